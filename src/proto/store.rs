@@ -88,24 +88,24 @@ pub struct StoreRequest {
 /// One transaction. No child appears twice in one of its lists, except in those of reads of rows, of keys and of sends.
 #[derive(Clone, Debug)]
 pub enum Operation {
-    /// M3: asks for the id of the store.
+    /// Asks for the id of the store (M3).
     Identify,
-    /// L1: opens a session. Its id and number are ignored.
+    /// Opens a session (L1). Its id and number are ignored.
     Open {
         /// The session.
         session: Session,
-        /// S5: the highest token or session id that the node has seen.
+        /// The highest token or session id that the node has seen (S5).
         floor: u64,
     },
-    /// L2: renews a session, and changes its locks.
+    /// Renews a session, and changes its locks (L2).
     Renew(Renewal),
-    /// L7: deletes the session with this id, which frees its locks.
+    /// Deletes the session with this id, which frees its locks (L7).
     Close(u64),
-    /// D2: compares the versions that the node holds with the rows of these children.
+    /// Compares the versions that the node holds with the rows of these children (D2).
     Read(Vec<(ChildKey, Option<Dot>)>),
-    /// S6: like `Read`, and also returns the kinds of the saved states of these children.
+    /// Like `Read`, and also returns the kinds of the saved states of these children (S6).
     Inspect(Vec<(ChildKey, Option<Dot>)>),
-    /// D3: stores changes of children.
+    /// Stores changes of children (D3).
     Write {
         /// The node.
         instance: InstanceId,
@@ -114,12 +114,12 @@ pub enum Operation {
         /// The changes.
         changes: Vec<Change>,
     },
-    /// D5: reads all children.
+    /// Reads all children (D5).
     Snapshot {
         /// The rows are left out if they have this checksum.
         unless: Option<u64>,
     },
-    /// S1: loads saved states.
+    /// Loads saved states (S1).
     Load {
         /// The node.
         instance: InstanceId,
@@ -128,21 +128,21 @@ pub enum Operation {
         /// The loads.
         loads: Vec<Load>,
     },
-    /// S2: saves or deletes states.
+    /// Saves or deletes states (S2).
     Save(Vec<Save>),
-    /// S4: deletes the slots of these children if they still have this token, and neither a state nor a lock.
+    /// Deletes the slots of these children if they still have this token, and neither a state nor a lock (S4).
     Forget(Vec<(ChildKey, u64)>),
-    /// V1: reads the token and the number of the slots of these children. It takes no lock.
+    /// Reads the token and the number of the slots of these children (V1). It takes no lock.
     ReadSlots(Vec<ChildKey>),
     /// Needs the connection, the tables, the locks and the commit that loads and saves need, and changes nothing.
     Probe,
-    /// S7: deletes the states of these children if they still have this token, and makes that token outdated.
+    /// Deletes the states of these children if they still have this token, and makes that token outdated (S7).
     Erase {
         /// As for `Open`.
         floor: u64,
         /// The children, each with its token as far as it is known, or else 0.
         slots: Vec<(ChildKey, u64)>,
-        /// O8: whether their keys go too, except for those that guard a retry.
+        /// Whether their keys go too, except for those that guard a retry (O8).
         with_keys: bool,
     },
     /// Reads the saved state of one child, for an operator. It supersedes no run.
@@ -151,15 +151,15 @@ pub enum Operation {
     List(Option<ChildKey>),
     /// Lists the scopes of the same cluster, for an operator.
     Scopes,
-    /// A1: like `Save`, and also changes and fetches messages.
+    /// Like `Save`, and also changes and fetches messages (A1).
     Commit(Vec<Commit>),
-    /// A8: returns children whose wake time has come, and postpones that.
+    /// Returns children whose wake time has come, and postpones that (A8).
     Poll {
         /// The most children.
         count_max: usize,
         /// Whether to count the overdue messages too, and those that wait to be moved.
         counts_overdue: bool,
-        /// O2: whether to report the messages from outside too.
+        /// Whether to report the messages from outside too (O2).
         reports_outside: bool,
         /// Which children.
         scan: Scan,
@@ -175,9 +175,9 @@ pub enum Operation {
         /// They are below these.
         before: Bytes,
     },
-    /// W4: reads rows and recorded calls, all at one moment.
+    /// Reads rows and recorded calls, all at one moment (W4).
     ReadRows(Vec<RowRead>),
-    /// W6, O5: removes some rows of dropped tables, and some expired keys.
+    /// Removes some rows of dropped tables, and some expired keys (W6, O5).
     Sweep {
         /// Whether it also looks for tables whose actor was deleted without them, which only happens in PostgreSQL.
         scans: bool,
@@ -195,23 +195,23 @@ pub enum Operation {
     ListKeys(Option<(ChildKey, RequestKey)>),
     /// Adds the keys that do not exist, for an operator. None appears twice.
     PutKeys(Vec<KeyRow>),
-    /// O8: deletes keys of one actor.
+    /// Deletes keys of one actor (O8).
     DeleteKeys {
         /// The actor.
         of: ChildKey,
         /// Which keys.
         keys: Vec<RequestKey>,
     },
-    /// O1: opts in to messages from outside, for these kinds.
+    /// Opts in to messages from outside, for these kinds (O1).
     Accept(Arc<[AcceptedKind]>),
-    /// O1: appends messages from outside. A repetition appends them again, so they need keys.
+    /// Appends messages from outside (O1). A repetition appends them again, so they need keys.
     Send {
         /// The messages.
         messages: Vec<OutsideRow>,
         /// What they need of the scope.
         admission: Admission,
     },
-    /// O2, O9: moves the oldest messages from outside of each kind to the durable messages, and drops the repeats.
+    /// Moves the oldest messages from outside of each kind to the durable messages, and drops the repeats (O2, O9).
     Move {
         /// How long their keys are kept, in microseconds.
         retention: u64,
@@ -362,11 +362,11 @@ pub struct Renewal {
     pub is_settled: bool,
     /// As for [`Operation::Open`].
     pub floor: u64,
-    /// L4: other sessions to delete, each on condition that it still has this number.
+    /// Other sessions to delete, each on condition that it still has this number (L4).
     pub expire: Vec<(u64, u64)>,
     /// Locks to release, if this session holds them.
     pub release: Vec<ChildKey>,
-    /// L5: locks to acquire, each for a version of its child.
+    /// Locks to acquire, each for a version of its child (L5).
     pub acquire: Vec<(ChildKey, Dot)>,
 }
 
@@ -375,7 +375,7 @@ pub struct Renewal {
 pub struct Renewed {
     /// The number that the session had before. If it is below an acknowledged one, the database has lost commits.
     pub previous: u64,
-    /// V1: a number that changes whenever the database may have lost commits: with a restart, a failover and a restore.
+    /// A number that changes whenever the database may have lost commits: with a restart, a failover and a restore (V1).
     pub generation: u64,
     /// The wrapping sum of [`record_hash`](super::crdt::replica::record_hash) over all rows.
     pub checksum: u64,
@@ -405,7 +405,7 @@ pub enum Grant {
 pub struct Row {
     /// Its record, as it was first written.
     pub record: Record<Desired>,
-    /// D4: the instance that runs this version of a temporary child.
+    /// The instance that runs this version of a temporary child (D4).
     pub runner: Option<InstanceId>,
 }
 
@@ -419,15 +419,15 @@ pub struct Change {
     pub removed: SmallVec<[Dot; 1]>,
     /// The version that it holds. It is stored only if the child then has no row and the store has not seen the version.
     pub record: Option<Record<Desired>>,
-    /// D4: whether the node is to become the [runner](Row::runner) of that version, unless another one is.
+    /// Whether the node is to become the [runner](Row::runner) of that version, unless another one is (D4).
     pub runs_here: bool,
 }
 
 impl Change {
-    /// D1: whether the change has a record, and the child's row has a version that is neither that one nor removed.
+    /// Whether the change has a record, and the child's row has a version that is neither that one nor removed (D1).
     pub(crate) fn is_refused_by(&self, row: Option<&Row>) -> bool {
-        let both = self.record.as_ref().zip(row);
-        both.is_some_and(|(new, row)| row.record.dot != new.dot && !self.removed.contains(&row.record.dot))
+        let Some(new) = &self.record else { return false };
+        row.is_some_and(|row| row.record.dot != new.dot && !self.removed.contains(&row.record.dot))
     }
 }
 
@@ -460,7 +460,7 @@ pub struct Load {
     pub key: ChildKey,
     /// On what authority it loads.
     pub basis: Basis,
-    /// S6: the load is refused if one of these kinds has saved the state. Usually empty.
+    /// The load is refused if one of these kinds has saved the state (S6). Usually empty.
     pub other_kinds: Arc<[Kind]>,
     /// Whether it returns a state of any size. Otherwise a large one may be [left out](Loaded::Large).
     pub takes_large: bool,
@@ -522,7 +522,7 @@ pub struct Save {
     pub number: u64,
     /// The state, or `None` to delete it.
     pub state: Option<Bytes>,
-    /// S6: the kind to record with the token, if there is a state. A run names it until one such save is confirmed.
+    /// The kind to record with the token, if there is a state (S6). A run names it until one such save is confirmed.
     pub kind: Option<Kind>,
 }
 

@@ -198,7 +198,8 @@ impl Store {
     }
 
     /// Creates the handle of a back end.
-    pub(super) fn new((id, jobs): Started) -> Store {
+    pub(super) fn new(started: Started) -> Store {
+        let (id, jobs) = started;
         Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, jobs }
     }
 
@@ -217,7 +218,9 @@ impl Store {
     /// Carries out one operation.
     async fn run(&self, scope: &Arc<ScopeName>, operation: Operation, timeout: Duration) -> Result<Answer, StoreError> {
         let (sender, answer) = oneshot::channel();
-        let done = Box::new(|result| _ = sender.send(result));
+        let done = Box::new(|result| {
+            let _ = sender.send(result);
+        });
         self.submit(Job { scope: scope.clone(), operation, timeout, progress: Box::new(|| {}), done });
         answer.await.map_err(|_| thread_ended())?
     }
@@ -235,10 +238,13 @@ type Started = (u64, mpsc::UnboundedSender<Queued>);
 
 /// Returns the URL that the environment names. An empty PostgreSQL URL takes everything from the `PG*` variables.
 fn url_from(variable: impl Fn(&str) -> Option<String>) -> Result<String, StoreError> {
-    let has_postgres = || ["PGHOST", "PGHOSTADDR", "PGDATABASE"].into_iter().any(|name| variable(name).is_some());
-    let url = variable("HAULOUT_STORE").or_else(|| variable("DATABASE_URL"));
-    url.or_else(|| has_postgres().then(|| "postgres://".to_owned()))
-        .ok_or_else(|| invalid("set HAULOUT_STORE or DATABASE_URL to the URL of the database, or set PGHOST"))
+    if let Some(url) = variable("HAULOUT_STORE").or_else(|| variable("DATABASE_URL")) {
+        return Ok(url);
+    }
+    if ["PGHOST", "PGHOSTADDR", "PGDATABASE"].into_iter().any(|name| variable(name).is_some()) {
+        return Ok("postgres://".to_owned());
+    }
+    Err(invalid("set HAULOUT_STORE or DATABASE_URL to the URL of the database, or set PGHOST"))
 }
 
 /// Returns an environment variable, unless it is empty.

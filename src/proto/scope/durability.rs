@@ -124,7 +124,7 @@ impl Durability<'_> {
     fn note_changes(&mut self, cx: &Context) {
         for (key, replaced) in self.table.take_changes() {
             // Another node may remove the new version before it is sent, while a write of that node with it is still on its way.
-            let written = self.held(&key).filter(|_| !cx.lacks(Rule::WrittenVersionsAreJournaled));
+            let written = if cx.lacks(Rule::WrittenVersionsAreJournaled) { None } else { self.held(&key) };
             self.store.journal.mark(&key, replaced.into_iter().chain(written));
         }
     }
@@ -141,6 +141,7 @@ impl Durability<'_> {
         self.advance_deletions(cx);
         self.publish_loading_kinds(cx);
         self.check_ready(cx);
+
         if let Some(refusal) = self.state.status.refusal() {
             self.store.reads.refuse_all(cx, refusal);
             let findings = self.store.saves.refuse_all(cx, refusal);
@@ -152,14 +153,14 @@ impl Durability<'_> {
     pub(crate) fn handle_result(&mut self, cx: &mut Context, ticket: u64, result: Result<Answer, StoreError>) {
         self.check_lease(cx);
         self.note_changes(cx);
+
+        let is_renewed = matches!(result, Ok(Answer::Renewed(_)));
         if self.store.lease.channel.awaits(ticket) && !self.state.status.knows_id() {
             self.handle_identity(cx, result);
         } else if self.store.lease.channel.awaits(ticket) {
             self.handle_session(cx, result);
-        } else if let Some(late) =
-            self.store.lease.take_late(cx.now(), ticket, matches!(result, Ok(Answer::Renewed(_))))
-        {
-            self.handle_late_renewal(cx, late, result);
+        } else if let Some((sent, number)) = self.store.lease.take_late(cx.now(), ticket, is_renewed) {
+            self.handle_late_renewal(cx, sent, number, result);
         } else if self.state.deletions.channel.awaits(ticket) {
             self.handle_erased(cx, result);
         } else if self.store.journal.channel.awaits(ticket) {
@@ -187,7 +188,10 @@ impl Durability<'_> {
     }
 
     pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
-        self.state.timer.take_if(|due| *due <= cx.now());
+        if self.state.timer.is_some_and(|due| due <= cx.now()) {
+            self.state.timer = None;
+        }
+
         let overdue: Vec<u64> = self.channels().filter_map(|channel| channel.overdue(cx.now())).collect();
         if self.store.lease.channel.overdue(cx.now()).is_some() {
             self.store.lease.keep_late(cx);
@@ -203,13 +207,16 @@ impl Durability<'_> {
         self.collect_replies(cx);
         self.release_replies(cx);
         self.advance_deletions(cx);
-        let may_send = self.state.status.refusal().is_none();
-        if may_send {
+
+        let may_use_store = self.state.status.refusal().is_none();
+        let mut session = None;
+        if may_use_store {
             self.send_session(cx);
+            session = self.session_deadline();
         }
-        let session = self.session_deadline().filter(|_| may_send);
+
         // Records must not reach a database that may turn out to be another than the cluster's.
-        let may_send = may_send && self.state.status.knows_id();
+        let may_send = may_use_store && self.state.status.knows_id();
         let may_poll = self.may_poll(cx);
         let may_load = !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock);
         if may_send {
@@ -217,20 +224,21 @@ impl Durability<'_> {
             self.send_erasures(cx);
             self.store.journal.send(cx, self.table);
             self.send_snapshot(cx);
-            for wakes in self.store.wakes.iter_mut() {
+            if let Some(wakes) = &mut self.store.wakes {
                 wakes.send(cx, self.table, may_poll);
             }
-            for outside in self.store.outside.iter_mut() {
+            if let Some(outside) = &mut self.store.outside {
                 outside.send(cx, self.table, may_poll);
             }
-            for sweeps in self.store.sweeps.iter_mut() {
+            if let Some(sweeps) = &mut self.store.sweeps {
                 sweeps.send(cx, self.table.scope());
             }
             self.store.reads.send(cx, self.table.scope(), &self.store.saves);
         }
         if may_send && may_load {
-            self.store.saves.send(cx, self.table, (self.store.lease.floor(), self.store.wakes.as_ref()));
+            self.store.saves.send(cx, self.table, self.store.lease.floor(), self.store.wakes.as_ref());
         }
+
         let store = &self.store;
         let state = &self.state;
         let requests = [
@@ -238,7 +246,7 @@ impl Durability<'_> {
             state.commands.read_deadline(),
             store.journal.deadline(),
             state.comparisons.deadline(),
-            store.saves.deadline().filter(|_| may_load),
+            if may_load { store.saves.deadline() } else { None },
             store.wakes.as_ref().and_then(|wakes| wakes.deadline(cx, may_poll)),
             store.outside.as_ref().and_then(|outside| outside.deadline(may_poll)),
             store.sweeps.as_ref().and_then(Sweeps::deadline),
@@ -251,8 +259,11 @@ impl Durability<'_> {
             state.deletions.expiry(),
             state.applies.next_check(cx.now()),
         ];
-        let due = requests.into_iter().filter(|_| may_send).chain(others).flatten().min().map(|due| due.max(cx.now()));
-        if let Some(due) = due.filter(|due| state.timer.is_none_or(|set| *due < set)) {
+        let next_request = if may_send { requests.into_iter().flatten().min() } else { None };
+        let Some(due) = others.into_iter().flatten().chain(next_request).min() else { return };
+
+        let due = due.max(cx.now());
+        if state.timer.is_none_or(|set| due < set) {
             self.state.timer = Some(due);
             cx.set_scope_timer(self.table.scope(), due.since(cx.now()), Wakeup::Store, ScopeTimer::Store);
         }

@@ -23,7 +23,7 @@ pub(super) use lease::Lease;
 pub(super) use locks::Locks;
 pub(super) use message_mover::Outside;
 pub(super) use reads::Reads;
-pub(super) use saves::{Action, Findings, Saves};
+pub(super) use saves::{Action, DoneCommit, Findings, Saves};
 pub(super) use sweeps::Sweeps;
 pub(super) use wakes::Wakes;
 
@@ -63,9 +63,9 @@ impl StoreState {
     /// Returns all channels, that of the session first.
     pub(super) fn channels(&self) -> impl Iterator<Item = &Channel> {
         let optional = [
-            self.wakes.as_ref().map(|it| &it.channel),
-            self.sweeps.as_ref().map(|it| &it.channel),
-            self.outside.as_ref().map(|it| &it.channel),
+            self.wakes.as_ref().map(|wakes| &wakes.channel),
+            self.sweeps.as_ref().map(|sweeps| &sweeps.channel),
+            self.outside.as_ref().map(|outside| &outside.channel),
         ];
         let single = [&self.lease.channel, &self.journal.channel].into_iter();
         single.chain(self.saves.channels()).chain(self.reads.channels()).chain(optional.into_iter().flatten())
@@ -73,9 +73,9 @@ impl StoreState {
 
     pub(super) fn channels_mut(&mut self) -> impl Iterator<Item = &mut Channel> {
         let optional = [
-            self.wakes.as_mut().map(|it| &mut it.channel),
-            self.sweeps.as_mut().map(|it| &mut it.channel),
-            self.outside.as_mut().map(|it| &mut it.channel),
+            self.wakes.as_mut().map(|wakes| &mut wakes.channel),
+            self.sweeps.as_mut().map(|sweeps| &mut sweeps.channel),
+            self.outside.as_mut().map(|outside| &mut outside.channel),
         ];
         let single = [&mut self.lease.channel, &mut self.journal.channel].into_iter();
         single.chain(self.saves.channels_mut()).chain(self.reads.channels_mut()).chain(optional.into_iter().flatten())

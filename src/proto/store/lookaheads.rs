@@ -34,7 +34,9 @@ impl Lookaheads {
                 self.alarms_from = self.alarms_from.min((due, MessageId::MIN));
             }
         }
-        if let Some(for_alarms) = self.wants_alarms.filter(|_| exchange.fetch.is_some()) {
+        if exchange.fetch.is_some()
+            && let Some(for_alarms) = self.wants_alarms
+        {
             exchange.lookahead = Some(Lookahead { for_alarms, from: *self.position_mut(for_alarms) });
         }
     }
@@ -50,6 +52,7 @@ impl Lookaheads {
                 *self.position_mut(for_alarms) = from;
             }
         }
-        self.wants_alarms = (is_ordinary && fetched.has_more == Some(true)).then_some(alarms <= others);
+        let looks_ahead = is_ordinary && fetched.has_more == Some(true);
+        self.wants_alarms = looks_ahead.then_some(alarms <= others);
     }
 }

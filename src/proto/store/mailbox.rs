@@ -1,4 +1,5 @@
-//! The durable messages that one run holds: when it fetches, what it delivers, which commits it may make, and what it gives back (A3, A5, A15, A19).
+//! The durable messages that one run holds: when it fetches, what it delivers, which commits it may make, and what it gives back (A3, A5,
+//! A15, A19).
 //!
 //! This is not part of the node, because it has to change in step with the child's own code. The driver keeps one for each run, and
 //! has at most one load, save or fetch of that run in progress.
@@ -16,7 +17,7 @@ use crate::spec::Spec;
 
 /// A run that holds this many messages fetches no more.
 const HELD_MAX: usize = 1_024;
-/// A16: one in this many requests has no cursor, and so finds a message behind it that nothing else has shown.
+/// One in this many requests has no cursor, and so finds a message behind it that nothing else has shown (A16).
 const CURSOR_USES_MAX: u32 = 32;
 
 /// Counts the loads of a run. A delivery or a commit is void after the next one.
@@ -91,8 +92,10 @@ pub struct Mailbox {
     held: OrdMap<MessageId, Held>,
     failures: Vec<(MessageId, Arc<str>)>,
     returns: Vec<MessageId>,
-    /// Where the store may begin to look for its messages, and the number of requests that have passed that on.
-    cursor: (u64, u32),
+    /// Where the store may begin to look for its messages.
+    cursor: u64,
+    /// The number of requests that have passed the cursor on.
+    cursor_uses: u32,
     lookaheads: Option<Box<Lookaheads>>,
     stop: Option<Stop>,
     open: Open,
@@ -100,8 +103,8 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
-    /// Creates the mailbox of a run. It fetches without a wake call, because the wake calls for a child that was down or locked have backed off.
-    /// The first run of an on-demand child that is not exclusive saves that request.
+    /// Creates the mailbox of a run. It fetches without a wake call, because the wake calls for a child that was down or locked have backed
+    /// off. The first run of an on-demand child that is not exclusive saves that request.
     pub fn new(rules: Rules, spec: &Spec, epoch: Epoch) -> Self {
         let is_woken = !spec.is_on_demand() || spec.is_exclusive() || epoch.run > 1;
         Mailbox { rules, is_woken, last_handling: Some(0), ..Mailbox::default() }
@@ -115,7 +118,8 @@ impl Mailbox {
     /// Takes the message that a wake call has carried, if a fetch would return just that one (A19). Otherwise it notes the wake call.
     pub fn offer(&mut self, carried: Carried) {
         if !self.may_take(&carried) {
-            return self.wake_call();
+            self.wake_call();
+            return;
         }
         self.is_used = true;
         self.held.insert(carried.row.id, Held { alarm: None, is_retry: false });
@@ -153,9 +157,18 @@ impl Mailbox {
     /// Voids all deliveries and the open commit, because a load is being sent.
     pub fn begin_load(&mut self) {
         // The load discards what the run did with its deliveries, so acknowledging one afterwards would lose its effect.
-        self.generation.0 += u64::from(!self.rules.lacks(Rule::LoadsVoidDeliveries));
-        (self.is_loaded, self.is_woken) = (false, self.is_woken || !self.held.is_empty());
-        (self.queue, self.held, self.cursor) = Default::default();
+        if !self.rules.lacks(Rule::LoadsVoidDeliveries) {
+            self.generation.0 += 1;
+        }
+        self.is_loaded = false;
+        if !self.held.is_empty() {
+            self.is_woken = true;
+        }
+
+        self.queue = VecDeque::new();
+        self.held = OrdMap::new();
+        self.cursor = 0;
+        self.cursor_uses = 0;
         self.lookaheads = None;
         if self.token != 0 {
             self.last_handling = None;
@@ -180,7 +193,9 @@ impl Mailbox {
         {
             // An alarm may have been fetched before it was replaced or cancelled, and must not reach the handler then.
             let is_cancelled = match (&row.content.alarm, &self.open) {
-                (Some(name), Open::Awaited(cancels)) if cancels.as_ref().is_none_or(|it| it.contains(name)) => true,
+                (Some(name), Open::Awaited(cancels)) if cancels.as_ref().is_none_or(|names| names.contains(name)) => {
+                    true
+                }
                 _ => !self.held.contains_key(&row.id),
             };
             if !is_cancelled || self.rules.lacks(Rule::CancelsReachFetched) {
@@ -215,7 +230,7 @@ impl Mailbox {
         }
     }
 
-    /// A15: notes the stop signal. The next request gives back the messages that the child has not taken.
+    /// Notes the stop signal (A15). The next request gives back the messages that the child has not taken.
     pub fn stop(&mut self, stop: Stop) {
         self.stop.get_or_insert(stop);
         for row in std::mem::take(&mut self.queue) {
@@ -225,7 +240,9 @@ impl Mailbox {
 
     /// Whether a run that stops has messages to give back or failures to report, or may have after the request in progress.
     pub fn has_last_report(&self) -> bool {
-        let is_reporting = |it: &Exchange| it.fetch.is_some() || !it.returns.is_empty() || !it.failures.is_empty();
+        let is_reporting = |exchange: &Exchange| {
+            exchange.fetch.is_some() || !exchange.returns.is_empty() || !exchange.failures.is_empty()
+        };
         let is_sent = self.sent.as_ref().is_some_and(|sent| is_reporting(&sent.exchange));
         self.stop.is_some()
             && self.is_delivering()
@@ -239,7 +256,7 @@ impl Mailbox {
     pub fn check_save(&self) -> Result<Generation, SaveError> {
         // The state may include the effects of the open commit, and must not be saved without that commit's messages.
         let is_clear = matches!(self.open, Open::None) || self.rules.lacks(Rule::OpenCommitsBlockSaves);
-        is_clear.then_some(self.generation).ok_or(SaveError::NotLoaded)
+        if is_clear { Ok(self.generation) } else { Err(SaveError::NotLoaded) }
     }
 
     /// Notes that the child has added the first message, cancellation or acknowledgement to a commit.
@@ -247,17 +264,18 @@ impl Mailbox {
     /// # Errors
     /// [`SaveError::NotLoaded`] if another commit is open. Saves then fail until the next load, even if that one succeeds.
     pub fn open_commit(&mut self) -> Result<(), SaveError> {
-        let checked = self.check_save();
+        if self.check_save().is_err() {
+            self.is_loaded = false;
+        }
         self.open = Open::Unconfirmed;
-        checked
-            .and_then(|_| self.is_loaded.then_some(()).ok_or(SaveError::NotLoaded))
-            .inspect_err(|_| self.is_loaded = false)
+        if self.is_loaded { Ok(()) } else { Err(SaveError::NotLoaded) }
     }
 
     /// Notes that the open commit is complete and valid, and waits for its turn.
     pub fn await_commit(&mut self, generation: Generation, changes: &Changes, state: StateChange) {
         if generation == self.generation && self.is_loaded {
-            self.open = Open::Awaited((state != StateChange::Delete).then(|| changes.cancels.clone()));
+            let cancels = if state == StateChange::Delete { None } else { Some(changes.cancels.clone()) };
+            self.open = Open::Awaited(cancels);
         }
     }
 
@@ -278,13 +296,21 @@ impl Mailbox {
         // An earlier commit may have cancelled an alarm that the child had taken.
         changes.done = changes.done.iter().copied().filter(|id| self.held.contains_key(id)).collect();
         let exchange = Exchange { changes, keeps_state: state == StateChange::Keep, ..Exchange::default() };
-        Ok(self.send(exchange, (state == StateChange::Delete, true), may_fetch))
+        let exchange = self.prepare(exchange, may_fetch);
+        self.sent =
+            Some(Sent { exchange: exchange.clone(), deletes: state == StateChange::Delete, is_open_commit: true });
+        Ok(exchange)
     }
 
     /// Returns what goes with a save that changes no messages, or `None` if it is a plain save.
     pub fn send_save(&mut self, deletes: bool, may_fetch: bool) -> Option<Arc<Exchange>> {
         let is_needed = self.is_used || may_fetch && self.wants_fetch(&BTreeSet::new());
-        is_needed.then(|| self.send(Exchange::default(), (deletes, false), may_fetch))
+        if !is_needed {
+            return None;
+        }
+        let exchange = self.prepare(Exchange::default(), may_fetch);
+        self.sent = Some(Sent { exchange: exchange.clone(), deletes, is_open_commit: false });
+        Some(exchange)
     }
 
     /// Returns a request that only fetches, gives back or reports failures, if one is needed. Call it while no other is in progress.
@@ -292,23 +318,23 @@ impl Mailbox {
         let has_report = self.queue.is_empty() && !self.failures.is_empty() || !self.returns.is_empty();
         let is_needed = has_report || self.wants_fetch(&BTreeSet::new());
         let is_free = self.is_loaded && matches!(self.open, Open::None);
-        (is_needed && is_free)
-            .then(|| self.send(Exchange { keeps_state: true, ..Exchange::default() }, (false, false), true))
+        if !is_needed || !is_free {
+            return None;
+        }
+        let exchange = self.prepare(Exchange { keeps_state: true, ..Exchange::default() }, true);
+        self.sent = Some(Sent { exchange: exchange.clone(), deletes: false, is_open_commit: false });
+        Some(exchange)
     }
 
-    /// A7: after a retried message, the next fetch waits for its acknowledgement or for a wake call. The next one may end the run again.
+    /// After a retried message, the next fetch waits for its acknowledgement or for a wake call (A7). The next one may end the run again.
     fn wants_fetch(&self, done: &BTreeSet<MessageId>) -> bool {
         let awaits_retry = || self.held.iter().any(|(id, held)| held.is_retry && !done.contains(id));
         let has_room = self.is_delivering() && self.queue.is_empty() && self.held.len() - done.len() < HELD_MAX;
         has_room && self.stop.is_none() && (self.is_woken || self.has_more && !awaits_retry())
     }
 
-    fn send(
-        &mut self,
-        mut exchange: Exchange,
-        (deletes, is_open_commit): (bool, bool),
-        may_fetch: bool,
-    ) -> Arc<Exchange> {
+    /// Adds the fetch, the reports and the cursor to a request that is about to be sent.
+    fn prepare(&mut self, mut exchange: Exchange, may_fetch: bool) -> Arc<Exchange> {
         let done = &exchange.changes.done;
         if may_fetch && self.wants_fetch(done) {
             exchange.fetch = Some(self.held.keys().copied().filter(|id| !done.contains(id)).collect());
@@ -317,11 +343,18 @@ impl Mailbox {
         if let Some(lookaheads) = &mut self.lookaheads {
             lookaheads.prepare(&mut exchange);
         }
-        (exchange.failures, exchange.returns) = (std::mem::take(&mut self.failures), std::mem::take(&mut self.returns));
-        self.cursor = if self.cursor.1 < CURSOR_USES_MAX { (self.cursor.0, self.cursor.1 + 1) } else { (0, 0) };
-        exchange.cursor = self.cursor.0;
+        exchange.failures = std::mem::take(&mut self.failures);
+        exchange.returns = std::mem::take(&mut self.returns);
+
+        if self.cursor_uses < CURSOR_USES_MAX {
+            self.cursor_uses += 1;
+        } else {
+            self.cursor = 0;
+            self.cursor_uses = 0;
+        }
+        exchange.cursor = self.cursor;
         self.is_used = true;
-        self.sent.insert(Sent { exchange: Arc::new(exchange), deletes, is_open_commit }).exchange.clone()
+        Arc::new(exchange)
     }
 
     /// Handles the result of the request in progress: `None` if it has failed. The next wake call repeats a failed fetch.
@@ -330,18 +363,23 @@ impl Mailbox {
         if is_open_commit {
             self.open = if fetched.is_some() && self.is_loaded { Open::None } else { Open::Unconfirmed };
         }
+
         let Changes { done, cancels, .. } = &exchange.changes;
         // A delete that has failed may have been carried out. If it was not, its alarms are fetched again.
-        let queued = BTreeSet::from_iter(self.queue.iter().filter(|_| fetched.is_none()).map(|row| row.id));
+        let queued = match fetched {
+            Some(_) => BTreeSet::new(),
+            None => self.queue.iter().map(|row| row.id).collect(),
+        };
         if deletes || !cancels.is_empty() {
             let is_cancelled = |held: &Held| held.alarm.as_ref().is_some_and(|name| deletes || cancels.contains(name));
             self.held.retain(|id, held| !is_cancelled(held) || fetched.is_none() && !queued.contains(id));
             // Only an empty queue permits a fetch, so cancelled alarms must not stay in it.
             self.queue.retain(|row| self.held.contains_key(&row.id) || self.rules.lacks(Rule::CancelsReachFetched));
         }
+
         let Some(fetched) = fetched else {
             self.has_more = false;
-            self.cursor.0 = 0;
+            self.cursor = 0;
             self.lookaheads = None;
             self.last_handling = None;
             return;
@@ -353,14 +391,20 @@ impl Mailbox {
         if exchange.fetch.is_some() && has_had_backlog && !self.rules.lacks(Rule::FetchesLookAhead) {
             self.lookaheads.get_or_insert_default().note_fetched(exchange.lookahead, &fetched);
         }
+
         let Fetched { messages, has_more, cursor, .. } = fetched;
-        self.cursor.0 = has_more.map_or(self.cursor.0, |_| cursor);
-        done.iter().for_each(|id| _ = self.held.remove(id));
-        self.has_more = has_more.unwrap_or(self.has_more);
+        if let Some(has_more) = has_more {
+            self.has_more = has_more;
+            self.cursor = cursor;
+        }
+        for id in done {
+            self.held.remove(id);
+        }
         for row in messages {
             self.held.insert(row.id, Held { alarm: row.content.alarm.clone(), is_retry: row.attempts > 1 });
             self.queue.push_back(row);
         }
+
         if let Some(stop) = self.stop {
             self.stop(stop);
         }
@@ -468,7 +512,10 @@ mod tests {
         mailbox.wake_call();
         mailbox.handle_result(Some(Fetched::default()));
 
-        assert_eq!(mailbox.send_fetch().expect("the wake call is followed").fetch.as_ref().map(|it| it.len()), Some(0));
+        assert_eq!(
+            mailbox.send_fetch().expect("the wake call is followed").fetch.as_ref().map(|held| held.len()),
+            Some(0)
+        );
         mailbox.handle_result(Some(Fetched { has_more: Some(false), ..Fetched::default() }));
         assert!(mailbox.take().is_none() && !mailbox.is_busy());
     }

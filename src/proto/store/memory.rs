@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::transactions::{self, Header, Result, Slot, Tables};
+use super::transactions::{self, Header, Result, Slot, Tables, Visit};
 use super::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Operation, Row, Session};
 use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::{Dot, Rules, ScopeId};
@@ -81,6 +81,15 @@ fn set<K: Ord, V: Clone>(map: &mut BTreeMap<K, V>, key: K, value: Option<&V>) ->
     Ok(())
 }
 
+/// Passes rows to `visit` until it returns `false`.
+fn visit_rows<T>(rows: impl Iterator<Item = T>, visit: Visit<'_, T>) {
+    for row in rows {
+        if !visit(row) {
+            break;
+        }
+    }
+}
+
 impl Tables for Transaction<'_> {
     fn id(&mut self) -> Result<u64> {
         Ok(self.id)
@@ -142,7 +151,8 @@ impl Tables for Transaction<'_> {
     }
 
     fn set_slot(&mut self, key: &ChildKey, slot: Slot) -> Result<()> {
-        self.scope.slots.entry(key.clone()).or_default().0 = slot;
+        let (stored, _) = self.scope.slots.entry(key.clone()).or_default();
+        *stored = slot;
         Ok(())
     }
 
@@ -158,7 +168,9 @@ impl Tables for Transaction<'_> {
     }
 
     fn set_state(&mut self, key: &ChildKey, state: Option<&Bytes>) -> Result<()> {
-        self.scope.slots.entry(key.clone()).and_modify(|(_, saved)| *saved = state.cloned());
+        if let Some((_, saved)) = self.scope.slots.get_mut(key) {
+            *saved = state.cloned();
+        }
         Ok(())
     }
 
@@ -167,20 +179,26 @@ impl Tables for Transaction<'_> {
     }
 
     fn set_kind(&mut self, key: &ChildKey, kind: Option<(u64, &Kind)>) -> Result<()> {
-        set(&mut self.scope.kinds, key.clone(), kind.map(|(token, kind)| (token, kind.clone())).as_ref())
+        let kind = kind.map(|(token, kind)| (token, kind.clone()));
+        set(&mut self.scope.kinds, key.clone(), kind.as_ref())
     }
 
     fn states_after(&mut self, after: Option<&ChildKey>) -> Result<Vec<(ChildKey, Bytes)>> {
         let states = self.scope.slots.iter().filter_map(|(key, (_, state))| Some((key.clone(), state.clone()?)));
         let mut states: Vec<_> = states.filter(|(key, _)| after.is_none_or(|after| key.id() > after.id())).collect();
         states.sort_by(|(one, _), (other, _)| one.id().cmp(other.id()));
+
         let mut bytes = 0;
-        let has_room = |(_, state): &(ChildKey, Bytes)| {
-            let has_room = bytes <= ANSWER_BYTES_TARGET;
+        let mut count = 0;
+        for (_, state) in &states {
+            if count == LISTED_MAX || bytes > ANSWER_BYTES_TARGET {
+                break;
+            }
             bytes += state.len();
-            has_room
-        };
-        Ok(states.into_iter().take(LISTED_MAX).take_while(has_room).collect())
+            count += 1;
+        }
+        states.truncate(count);
+        Ok(states)
     }
 
     fn ids_between(&mut self, after: &[u8], before: &[u8]) -> Result<Vec<ChildKey>> {

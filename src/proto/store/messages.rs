@@ -47,7 +47,8 @@ pub fn micros(duration: Duration) -> u64 {
 
 /// Converts a due time to that of the store. It rounds up, so that nothing is early.
 pub fn from_system_time(time: SystemTime) -> u64 {
-    micros(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().saturating_add(Duration::from_nanos(999)))
+    let since_epoch = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    micros(since_epoch.saturating_add(Duration::from_nanos(999)))
 }
 
 /// Returns the second since 1970 in which a time lies.
@@ -77,7 +78,7 @@ impl MessageId {
     /// No id is lower.
     pub const MIN: MessageId = MessageId([0; 20]);
 
-    /// A4: the sender's token, the number of its commit, and the position in that. It is public for the simulator.
+    /// Creates an id from the sender's token, the number of its commit, and the position in that (A4). It is public for the simulator.
     #[doc(hidden)]
     pub fn new(token: u64, number: u64, position: u32) -> Self {
         let mut bytes = [0; 20];
@@ -87,7 +88,7 @@ impl MessageId {
         MessageId(bytes)
     }
 
-    /// K10: the id of a row that is [deferred](Outgoing::deferred_until). Such ids follow all others, in the order of this second.
+    /// The id of a row that is [deferred](Outgoing::deferred_until) (K10). Such ids follow all others, in the order of this second.
     ///
     /// Its first bit is set, which no token has. The second takes 39 bits, the token 56, and the number and the position 32 each.
     pub(crate) fn deferred(second: u64, token: u64, number: u64, position: u32) -> Self {
@@ -130,9 +131,11 @@ impl FromStr for MessageId {
 
     fn from_str(text: &str) -> Result<Self, MessageError> {
         let mut parts = text.trim().splitn(3, '-');
-        let mut next = || parts.next()?.parse::<u64>().ok();
-        let mut id = || Some(MessageId::new(next()?, next()?, next()?.try_into().ok()?));
-        id().ok_or(MessageError::Id)
+        let mut next = || parts.next().and_then(|part| part.parse::<u64>().ok()).ok_or(MessageError::Id);
+        let token = next()?;
+        let number = next()?;
+        let position = u32::try_from(next()?).map_err(|_| MessageError::Id)?;
+        Ok(MessageId::new(token, number, position))
     }
 }
 
@@ -156,7 +159,7 @@ pub struct Outgoing {
     pub spec: Option<Arc<Spec>>,
     /// When it is due, or `None` for the time of the commit.
     pub due: Option<u64>,
-    /// K10: a time that becomes part of its id, so that a listing can stop before the rows that it does not need yet.
+    /// A time that becomes part of its id, so that a listing can stop before the rows that it does not need yet (K10).
     pub deferred_until: Option<u64>,
     /// What it says.
     pub content: Content,
@@ -183,7 +186,7 @@ pub struct MessageRow {
     pub fetched: Option<(u64, u64)>,
 }
 
-/// A8: when a child that has messages is to be woken.
+/// When a child that has messages is to be woken (A8).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wake {
     /// The time.
@@ -201,7 +204,7 @@ impl Wake {
     }
 }
 
-/// A14: wake rows that may wait for each other, and for no others.
+/// Wake rows that may wait for each other, and for no others (A14).
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WakeGroup {
     /// The kind in their spec, if they have one.
@@ -244,7 +247,7 @@ pub struct Changes {
     pub cancels: BTreeSet<Arc<str>>,
     /// New messages and alarms. No alarm appears twice, and a commit that deletes the state has none.
     pub sends: Vec<Outgoing>,
-    /// W1: the rows of its tables, and the calls that it records.
+    /// The rows of its tables, and the calls that it records (W1).
     pub rows: Option<Arc<RowChanges>>,
 }
 
@@ -258,7 +261,7 @@ impl Changes {
 /// A place among the messages to one child: before the one with this `next_at` and id.
 pub type QueuePosition = (u64, MessageId);
 
-/// A18: asks a fetch for only alarms, or only other messages. If it finds none, it is an ordinary fetch.
+/// Asks a fetch for only alarms, or only other messages (A18). If it finds none, it is an ordinary fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lookahead {
     /// Whether it is for alarms.
@@ -276,11 +279,11 @@ pub struct Exchange {
     pub changes: Changes,
     /// The messages that the child could not handle, each with its error.
     pub failures: Vec<(MessageId, Arc<str>)>,
-    /// A15: the messages that the run has fetched, and gives back because it stops.
+    /// The messages that the run has fetched, and gives back because it stops (A15).
     pub returns: Vec<MessageId>,
     /// If it fetches, the messages to leave out, because the run holds them.
     pub fetch: Option<BTreeSet<MessageId>>,
-    /// A16: the [cursor](Fetched::cursor) of the run's last request, or 0.
+    /// The [cursor](Fetched::cursor) of the run's last request, or 0 (A16).
     pub cursor: u64,
     /// What its fetch looks for first, if anything.
     pub lookahead: Option<Lookahead>,
@@ -298,12 +301,12 @@ impl Exchange {
     }
 }
 
-/// A1: a save that may change and fetch messages.
+/// A save that may change and fetch messages (A1).
 #[derive(Clone, Debug)]
 pub struct Commit {
     /// The save.
     pub save: Save,
-    /// A2: the last number of this run that the store has confirmed.
+    /// The last number of this run that the store has confirmed (A2).
     pub confirmed: u64,
     /// The spec with which its messages start the child, to replace the one in its wake row.
     pub spec: Option<Arc<Spec>>,
@@ -326,11 +329,12 @@ impl Commit {
             || changes.sends.iter().any(|send| send.to == self.save.key)
     }
 
-    /// A16: returns from which time on the store looks for the child's messages, unless the wake row shows that one may be earlier.
+    /// Returns from which time on the store looks for the child's messages, unless the wake row shows that one may be earlier (A16).
     pub fn cursor(&self) -> u64 {
         let own =
             self.exchange.changes.sends.iter().filter(|send| send.to == self.save.key).filter_map(|send| send.due);
-        own.fold(if self.exchange.returns.is_empty() { self.exchange.cursor } else { 0 }, u64::min)
+        let cursor = if self.exchange.returns.is_empty() { self.exchange.cursor } else { 0 };
+        own.fold(cursor, u64::min)
     }
 
     /// Returns the messages that it sends, with their ids.
@@ -376,7 +380,7 @@ pub struct Committed {
     pub fetched: Fetched,
     /// The wake time that it has set for its own child.
     pub wake_at: Option<u64>,
-    /// A17: when the child's next message is due, if that is so soon that the node has to make a wake call without a poll.
+    /// When the child's next message is due, if that is so soon that the node has to make a wake call without a poll (A17).
     pub wake_call_at: Option<u64>,
     /// Those of its messages that their wake calls may carry (A19).
     pub carried: Vec<Carried>,
@@ -417,7 +421,7 @@ pub struct Polled {
     pub next: Option<u64>,
     /// If it was asked for, the number of overdue messages, and the due time of the oldest or else `now`.
     pub overdue: Option<(u64, u64)>,
-    /// O2: whether messages from outside wait, if that was asked for.
+    /// Whether messages from outside wait, if that was asked for (O2).
     pub outside: Option<OutsideStatus>,
     /// How many of those wait, if the overdue messages were counted and the store has the SQL for that.
     pub unmoved: Option<Unmoved>,

@@ -11,7 +11,7 @@ use super::request_keys::Digest;
 use crate::proto::crdt::ChildKey;
 use crate::spec::Spec;
 
-/// O6: how a body in JSON begins. MessagePack never uses the first byte, so nodes up to 0.1.3 fail to read it, whatever its type is.
+/// How a body in JSON begins (O6). MessagePack never uses the first byte, so nodes up to 0.1.3 fail to read it, whatever its type is.
 pub const JSON_PREFIX: &[u8] = b"\xc1\x00j";
 /// The most messages in one move. The kinds that have any share this equally, and the size below.
 pub const MOVED_MAX: usize = 1_000;
@@ -20,7 +20,7 @@ pub const MOVED_BYTES_TARGET: usize = 4 << 20;
 /// A message that has waited this long to be moved is reported.
 pub const UNMOVED_TOO_LONG: Duration = Duration::from_secs(10);
 
-/// O9: returns what moves take for the kind of a receiver: its id up to and with the first slash, or nothing if it has none.
+/// Returns what moves take for the kind of a receiver: its id up to and with the first slash, or nothing if it has none (O9).
 pub fn kind_prefix(to: &ChildKey) -> &[u8] {
     let id = to.id().as_bytes();
     let len = id.iter().position(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
@@ -44,7 +44,7 @@ pub struct OutsideRow {
     pub key: Option<Bytes>,
     /// That of the body.
     pub digest: Digest,
-    /// O3: the last time at which it may be sent, if its key is generated. The key is needed no longer than that.
+    /// The last time at which it may be sent, if its key is generated (O3). The key is needed no longer than that.
     pub deadline: Option<u64>,
     /// When it was sent. The store fills that in, except in an import.
     pub sent: Option<u64>,
@@ -112,7 +112,7 @@ pub struct Moved {
     pub messages: Vec<(ChildKey, Option<Arc<Spec>>, u64)>,
     /// How many were dropped, because their key was known.
     pub repeats: usize,
-    /// O5: the receivers and the keys of those among them whose request was another than the first.
+    /// The receivers and the keys of those among them whose request was another than the first (O5).
     pub conflicts: Vec<(ChildKey, Bytes)>,
     /// Whether nothing was done, because another node is moving.
     pub is_busy: bool,

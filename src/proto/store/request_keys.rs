@@ -12,7 +12,7 @@ use crate::proto::crdt::ChildKey;
 pub const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 86_400);
 /// The largest reply to a call with a key.
 pub const REPLY_BYTES_MAX: usize = 64 << 10;
-/// O3: an expired key is kept this much longer, for a copy of its message that was sent in time and is not committed yet.
+/// An expired key is kept this much longer, for a copy of its message that was sent in time and is not committed yet (O3).
 pub const EXPIRY_MARGIN: Duration = Duration::from_secs(600);
 
 /// How long the database may work on a delete with keys. Millions of them take longer than other requests may.
@@ -117,7 +117,7 @@ pub struct KeyRow {
     pub expires: u64,
 }
 
-/// O8: how the key of a moved message is found. The table of messages has no column for it.
+/// How the key of a moved message is found (O8). The table of messages has no column for it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyLink {
     /// The [tag](Self::tag) of the key, which is the position in the message's id.
@@ -154,7 +154,7 @@ impl KeyLink {
     }
 }
 
-/// O8: a commit deletes the keys of its actor, except for those that still guard a retry.
+/// A commit deletes the keys of its actor, except for those that still guard a retry (O8).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyDeletion {
     /// That of the message whose handler deletes them. The same commit acknowledges it, so it is no longer pending.

@@ -1,4 +1,4 @@
-//! W7: the encoding of the keys of rows, whose bytes sort as the keys do in Rust. Users keep these, so it never changes.
+//! The encoding of the keys of rows, whose bytes sort as the keys do in Rust (W7). Users keep these, so it never changes.
 //!
 //! A key is a series of parts, and no part is the beginning of another. All integers share one form, so a key's type can be widened.
 //!
@@ -31,13 +31,17 @@ pub enum KeyPart {
 fn write_number(to: &mut Vec<u8>, number: u128, is_negative: bool) {
     let len = (128 - number.leading_zeros()).div_ceil(8) as u8;
     to.push(if is_negative { MINUS_ONE - len } else { ZERO + len });
-    to.extend(&if is_negative { !number } else { number }.to_be_bytes()[16 - usize::from(len)..]);
+    let bits = if is_negative { !number } else { number };
+    to.extend(&bits.to_be_bytes()[16 - usize::from(len)..]);
 }
 
 fn write_escaped(to: &mut Vec<u8>, tag: u8, content: &[u8]) {
     to.push(tag);
-    for byte in content.iter() {
-        to.extend(&[*byte, 0xff][..if *byte == 0 { 2 } else { 1 }]);
+    for &byte in content {
+        to.push(byte);
+        if byte == 0 {
+            to.push(0xff);
+        }
     }
     to.push(0);
 }
@@ -49,7 +53,9 @@ pub fn write_unsigned(to: &mut Vec<u8>, number: u128) {
 
 /// Appends an integer.
 pub fn write_signed(to: &mut Vec<u8>, number: i128) {
-    write_number(to, if number < 0 { !number } else { number }.cast_unsigned(), number < 0);
+    let is_negative = number < 0;
+    let magnitude = if is_negative { !number } else { number };
+    write_number(to, magnitude.cast_unsigned(), is_negative);
 }
 
 /// Appends text.
@@ -68,23 +74,31 @@ pub fn take_part(from: &mut &[u8]) -> Option<KeyPart> {
         BYTES => take_escaped(from).map(KeyPart::Bytes),
         TEXT => String::from_utf8(take_escaped(from)?).ok().map(KeyPart::Text),
         tag @ ZERO.. => take_number(from, tag - ZERO, 0).map(KeyPart::Unsigned),
-        tag => i128::try_from(take_number(from, MINUS_ONE - tag, 0xff)?).ok().map(|it| KeyPart::Negative(!it)),
+        tag => {
+            let magnitude = take_number(from, MINUS_ONE - tag, 0xff)?;
+            let magnitude = i128::try_from(magnitude).ok()?;
+            Some(KeyPart::Negative(!magnitude))
+        }
     }
 }
 
 fn take_number(from: &mut &[u8], len: u8, inverted: u8) -> Option<u128> {
-    let bytes = from.split_off(..usize::from(len)).filter(|it| it.len() <= 16 && it.first() != Some(&inverted))?;
+    let bytes = from.split_off(..usize::from(len))?;
+    if bytes.len() > 16 || bytes.first() == Some(&inverted) {
+        return None;
+    }
     Some(bytes.iter().fold(0, |number, byte| number << 8 | u128::from(byte ^ inverted)))
 }
 
 fn take_escaped(from: &mut &[u8]) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     loop {
-        match (*from.split_off_first()?, from.first()) {
-            (0, Some(0xff)) => content.extend(from.split_off_first().map(|_| 0)),
-            (0, _) => return Some(content),
-            (byte, _) => content.push(byte),
+        let byte = *from.split_off_first()?;
+        if byte == 0 {
+            let Some(rest) = from.strip_prefix(&[0xff]) else { return Some(content) };
+            *from = rest;
         }
+        content.push(byte);
     }
 }
 
@@ -95,7 +109,9 @@ pub fn to_json(mut key: &[u8]) -> Option<String> {
     let mut json = String::new();
     let mut count = 0;
     while count == 0 || !key.is_empty() {
-        json += if count > 0 { "," } else { "" };
+        if count > 0 {
+            json.push(',');
+        }
         count += 1;
         match take_part(&mut key)? {
             KeyPart::Negative(number) => write!(json, "{number}").ok()?,
@@ -103,7 +119,9 @@ pub fn to_json(mut key: &[u8]) -> Option<String> {
             KeyPart::Text(text) => write_string(&mut json, &text),
             KeyPart::Bytes(bytes) => {
                 json.push('"');
-                bytes.iter().try_for_each(|byte| write!(json, "{byte:02x}")).ok()?;
+                for byte in bytes {
+                    write!(json, "{byte:02x}").ok()?;
+                }
                 json.push('"');
             }
         }
@@ -117,7 +135,9 @@ fn write_string(json: &mut String, text: &str) {
         match character {
             '\0' => json.push(char::REPLACEMENT_CHARACTER),
             '"' | '\\' => json.extend(['\\', character]),
-            ..' ' => _ = write!(json, "\\u{:04x}", u32::from(character)),
+            ..' ' => {
+                let _ = write!(json, "\\u{:04x}", u32::from(character));
+            }
             _ => json.push(character),
         }
     }

@@ -24,7 +24,7 @@ pub const PAGE_ROWS_MAX: usize = 1_000;
 /// A page ends at this size of its values.
 pub const PAGE_BYTES_TARGET: usize = 1 << 20;
 
-/// W6: the most rows, and the most keys of requests, that one sweep removes.
+/// The most rows, and the most keys of requests, that one sweep removes (W6).
 pub const SWEPT_MAX: usize = 5_000;
 
 /// What a commit does to one table.
@@ -45,9 +45,9 @@ pub struct RowChanges {
     pub drops_all: bool,
     /// By the name of the table. They need a saved state, so a commit that deletes the state has none.
     pub tables: BTreeMap<Arc<str>, TableChanges>,
-    /// O8: whether it deletes the keys of its actor, before it records calls.
+    /// Whether it deletes the keys of its actor, before it records calls (O8).
     pub key_deletion: Option<KeyDeletion>,
-    /// O4: the calls with a key that it has handled.
+    /// The calls with a key that it has handled (O4).
     pub calls: BTreeMap<RequestKey, RecordedCall>,
     /// How long those are kept, in microseconds.
     pub retention: u64,
@@ -95,11 +95,18 @@ impl RowChanges {
 
     /// Returns the number of its writes, and their bytes.
     pub fn size(&self) -> (usize, usize) {
-        let rows = self.tables.values().flat_map(|table| &table.rows);
-        let sizes = rows.map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
-        let clears = self.tables.values().filter(|table| table.clears).count();
-        let sizes = sizes.chain(self.calls.values().map(|call| call.reply.len()));
-        sizes.fold((clears, 0), |(count, bytes), size| (count + 1, bytes + size))
+        let mut count = self.calls.len();
+        let mut bytes = self.calls.values().map(|call| call.reply.len()).sum();
+        for table in self.tables.values() {
+            if table.clears {
+                count += 1;
+            }
+            for (key, value) in &table.rows {
+                count += 1;
+                bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+            }
+        }
+        (count, bytes)
     }
 }
 
@@ -127,7 +134,11 @@ impl Range {
 
     /// Leaves out a key and all that come before it, in the order of the range.
     pub fn continue_after(&mut self, key: &Bytes) {
-        if self.is_reversed { self.to = key.clone() } else { self.from = successor(key) }
+        if self.is_reversed {
+            self.to = key.clone();
+        } else {
+            self.from = successor(key);
+        }
     }
 }
 
@@ -152,7 +163,7 @@ pub enum Query {
     Call(RequestKey),
 }
 
-/// W4: a query with what fences it.
+/// A query with what fences it (W4).
 #[derive(Clone, Debug)]
 pub struct RowRead {
     /// The actor.

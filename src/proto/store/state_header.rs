@@ -10,7 +10,10 @@ const PREFIX: [u8; 3] = [0xc1, 0x00, b'v'];
 /// Returns the version of a saved state, and its encoded value.
 pub fn split(state: &[u8]) -> (u32, &[u8]) {
     let header = state.strip_prefix(&PREFIX).and_then(<[u8]>::split_first_chunk);
-    header.map_or((0, state), |(version, value)| (u32::from_be_bytes(*version), value))
+    match header {
+        Some((version, value)) => (u32::from_be_bytes(*version), value),
+        None => (0, state),
+    }
 }
 
 /// Reverses [`split`]. It copies the value unless the version is 0.

@@ -78,7 +78,7 @@ pub trait Tables: MessageTables + RowTables + KeyTables + OutsideTables {
     fn sessions(&mut self) -> Result<Vec<Session>>;
     /// Inserts, replaces or deletes a session.
     fn set_session(&mut self, id: u64, session: Option<&Session>) -> Result<()>;
-    /// S5: raises the store's counter to at least `floor` and to its clock, and returns the next number.
+    /// Raises the store's counter to at least `floor` and to its clock, and returns the next number (S5).
     fn next_token(&mut self, floor: u64) -> Result<u64>;
     /// Returns the slot of a child.
     fn slot(&mut self, key: &ChildKey) -> Result<Option<Slot>>;
@@ -130,8 +130,14 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Identify => tables.id().map(Answer::Identity),
         Operation::Open { session, floor } => transaction.open(session, *floor),
         Operation::Renew(renewal) => transaction.renew(renewal),
-        Operation::Close(id) => tables.set_session(*id, None).map(|()| Answer::Done),
-        Operation::Read(held) => transaction.read(held).map(|(top, differences)| Answer::Compared { top, differences }),
+        Operation::Close(id) => {
+            tables.set_session(*id, None)?;
+            Ok(Answer::Done)
+        }
+        Operation::Read(held) => {
+            let (top, differences) = transaction.read(held)?;
+            Ok(Answer::Compared { top, differences })
+        }
         Operation::Inspect(held) => {
             let (top, differences) = transaction.read(held)?;
             let kinds = held.iter().map(|(key, _)| transaction.saved_kind(key)).collect::<Result<_>>()?;
@@ -144,17 +150,20 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
             Ok(Answer::Snapshot(Snapshot { top, seen: tables.seen()?, rows }))
         }
         Operation::Load { instance, floor, loads } => transaction.load_all(*instance, *floor, loads),
-        Operation::Save(saves) => saves.iter().map(|it| transaction.save(it)).collect::<Result<_>>().map(Answer::Saved),
+        Operation::Save(saves) => transaction.save_all(saves),
         Operation::Forget(slots) => transaction.forget(slots),
         Operation::ReadSlots(keys) => transaction.read_slots(keys),
         Operation::Probe => tables.probe().map(|()| Answer::Done),
         Operation::Erase { floor, slots, with_keys } => transaction.erase_all(slots, *floor, *with_keys),
-        Operation::Get(key) => Ok(Answer::States(Vec::from_iter(tables.state(key)?.map(|state| (key.clone(), state))))),
+        Operation::Get(key) => {
+            let found = tables.state(key)?.map(|state| (key.clone(), state));
+            Ok(Answer::States(Vec::from_iter(found)))
+        }
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
         Operation::Commit(commits) => transaction.commit_all(commits),
         Operation::Poll { count_max, counts_overdue, reports_outside, scan } => {
-            let outside = reports_outside.then(|| transaction.outside_status()).transpose()?;
-            let unmoved = counts_overdue.then(|| transaction.tables.count_outside()).transpose()?;
+            let outside = if *reports_outside { Some(transaction.outside_status()?) } else { None };
+            let unmoved = if *counts_overdue { Some(transaction.tables.count_outside()?) } else { None };
             let polled = transaction.poll(*count_max, *counts_overdue, scan)?;
             Ok(Answer::Polled(Polled { outside, unmoved, ..polled }))
         }
@@ -165,7 +174,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::ReadRows(reads) => transaction.read_rows(reads),
         Operation::Sweep { .. } => transaction.sweep(),
         Operation::ListRows { of, after, count_max } => {
-            transaction.list_rows((of.as_ref(), after.as_deref()), *count_max)
+            transaction.list_rows(of.as_ref(), after.as_deref(), *count_max)
         }
         Operation::ListKeys(after) => transaction.list_keys(after.as_ref()),
         Operation::PutKeys(rows) => transaction.put_keys(rows),
@@ -180,7 +189,11 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
 /// Returns the first row of a visit.
 fn first<R>(visit: impl FnOnce(Visit<'_, R>) -> Result<()>) -> Result<Option<R>> {
     let mut first = None;
-    visit(&mut |row| first.replace(row).is_some()).map(|()| first)
+    visit(&mut |row| {
+        first = Some(row);
+        false
+    })?;
+    Ok(first)
 }
 
 struct Transaction<'a, T> {
@@ -191,11 +204,15 @@ struct Transaction<'a, T> {
 // Durable children.
 impl<T: Tables> Transaction<'_, T> {
     fn is_over(&mut self, key: &ChildKey, version: Dot) -> Result<bool> {
-        Ok(self.tables.row(key)?.is_none_or(|row| row.record.dot != version) && self.tables.has_seen(version)?)
+        let is_held = self.tables.row(key)?.is_some_and(|row| row.record.dot == version);
+        Ok(!is_held && self.tables.has_seen(version)?)
     }
 
     fn difference(&mut self, key: &ChildKey, held: Option<Dot>, row: Option<Row>) -> Result<Difference> {
-        let is_over = held.map_or(Ok(false), |held| self.is_over(key, held))?;
+        let is_over = match held {
+            Some(held) => self.is_over(key, held)?,
+            None => false,
+        };
         Ok(Difference { key: key.clone(), row, is_over })
     }
 
@@ -214,18 +231,22 @@ impl<T: Tables> Transaction<'_, T> {
     fn write(&mut self, instance: InstanceId, top: u64, changes: &[Change]) -> Result<Answer> {
         let mut header = self.tables.header()?;
         header.top = header.top.max(top);
+
         let mut removed = Seen::default();
         for change in changes.iter().filter(|change| !change.removed.is_empty()) {
             // A version that is removed without its successor would look like a terminated child.
             let is_refused = change.is_refused_by(self.tables.row(&change.key)?.as_ref());
             if !is_refused || self.rules.lacks(Rule::RefusedChangesRemoveNothing) {
-                change.removed.iter().for_each(|dot| _ = removed.insert(*dot));
+                for dot in &change.removed {
+                    removed.insert(*dot);
+                }
             }
         }
         // Even a version that the store never held is remembered, or a late write would bring the child back.
         if !self.rules.lacks(Rule::StoreRemembersRemovals) {
             self.tables.add_seen(&removed)?;
         }
+
         let mut stored = Seen::default();
         let mut differences = Vec::new();
         for change in changes {
@@ -235,15 +256,19 @@ impl<T: Tables> Transaction<'_, T> {
             if after != before {
                 let hash = |row: &Option<Row>| row.as_ref().map_or(0, |row| record_hash(key.hash(), row.record.dot));
                 header.checksum = header.checksum.wrapping_sub(hash(&before)).wrapping_add(hash(&after));
-                after.iter().for_each(|row| _ = stored.insert(row.record.dot));
+                if let Some(row) = &after {
+                    stored.insert(row.record.dot);
+                }
                 self.tables.set_row(key, after.as_ref())?;
             }
+
             let held = change.record.as_ref().map(|record| record.dot);
             let is_refused = change.runs_here && after.as_ref().is_some_and(|row| row.runner != Some(instance));
             if after.as_ref().map(|row| row.record.dot) != held || is_refused {
                 differences.push(self.difference(key, held, after)?);
             }
         }
+
         self.tables.add_seen(&stored)?;
         self.tables.set_header(header)?;
         Ok(Answer::Compared { top: header.top, differences })
@@ -255,7 +280,10 @@ impl<T: Tables> Transaction<'_, T> {
         if row.is_none() && !self.tables.has_seen(record.dot)? {
             row = Some(Row { record: record.clone(), runner: None });
         }
-        if let Some(row) = row.as_mut().filter(|row| change.runs_here && row.record.dot == record.dot) {
+        if change.runs_here
+            && let Some(row) = &mut row
+            && row.record.dot == record.dot
+        {
             row.runner.get_or_insert(instance);
         }
         Ok(row)
@@ -266,7 +294,8 @@ impl<T: Tables> Transaction<'_, T> {
 impl<T: Tables> Transaction<'_, T> {
     fn next_token(&mut self, floor: u64) -> Result<u64> {
         // A restore can set the counter back, and tokens must not fall below those that nodes have already seen.
-        self.tables.next_token(if self.rules.lacks(Rule::TokensHaveFloor) { 0 } else { floor })
+        let floor = if self.rules.lacks(Rule::TokensHaveFloor) { 0 } else { floor };
+        self.tables.next_token(floor)
     }
 
     fn open(&mut self, session: &Session, floor: u64) -> Result<Answer> {
@@ -277,7 +306,9 @@ impl<T: Tables> Transaction<'_, T> {
 
     fn renew(&mut self, renewal: &Renewal) -> Result<Answer> {
         let mut sessions = self.tables.sessions()?;
-        let Some(own) = sessions.iter_mut().find(|it| it.id == renewal.session) else { return Ok(Answer::SessionGone) };
+        let Some(own) = sessions.iter_mut().find(|session| session.id == renewal.session) else {
+            return Ok(Answer::SessionGone);
+        };
         // A late renewal could otherwise release a lock that has been granted again.
         if own.number >= renewal.number && !self.rules.lacks(Rule::RenewalsAreOrdered) {
             return Ok(Answer::Ignored);
@@ -285,18 +316,27 @@ impl<T: Tables> Transaction<'_, T> {
         let previous = std::mem::replace(&mut own.number, renewal.number);
         own.is_settled = renewal.is_settled;
         self.tables.set_session(own.id, Some(own))?;
+
         let is_unconditional = self.rules.lacks(Rule::ExpiryIsConditional);
-        let is_expired = |it: &mut Session| {
+        let is_expired = |session: &mut Session| {
             // If the number has changed, the holder has renewed meanwhile, and its runs are still authorised.
-            let is_named = |&(id, number): &(u64, u64)| id == it.id && (number == it.number || is_unconditional);
-            it.id != renewal.session && renewal.expire.iter().any(is_named)
+            let is_named =
+                |&(id, number): &(u64, u64)| id == session.id && (number == session.number || is_unconditional);
+            session.id != renewal.session && renewal.expire.iter().any(is_named)
         };
         for expired in sessions.extract_if(.., is_expired) {
             self.tables.set_session(expired.id, None)?;
         }
-        let released = renewal.release.iter().map(|key| self.release(renewal.session, key)).collect::<Result<_>>()?;
-        let grants = renewal.acquire.iter().map(|(key, version)| self.acquire(renewal, &sessions, key, *version));
-        let grants = grants.collect::<Result<_>>()?;
+
+        let mut released = Vec::new();
+        for key in &renewal.release {
+            released.push(self.release(renewal.session, key)?);
+        }
+        let mut grants = Vec::new();
+        for (key, version) in &renewal.acquire {
+            grants.push(self.acquire(renewal, &sessions, key, *version)?);
+        }
+
         let generation = self.tables.generation();
         let checksum = self.tables.header()?.checksum;
         Ok(Answer::Renewed(Renewed { previous, generation, checksum, sessions, released, grants }))
@@ -313,9 +353,12 @@ impl<T: Tables> Transaction<'_, T> {
     }
 
     fn acquire(&mut self, renewal: &Renewal, sessions: &[Session], key: &ChildKey, version: Dot) -> Result<Grant> {
-        let is_other = |holder: &u64| *holder != renewal.session && sessions.iter().any(|it| it.id == *holder);
+        let is_other =
+            |holder: &u64| *holder != renewal.session && sessions.iter().any(|session| session.id == *holder);
         let holder = self.tables.slot(key)?.and_then(|slot| slot.session).filter(is_other);
-        if let Some(holder) = holder.filter(|_| !self.rules.lacks(Rule::LockIsExclusive)) {
+        if let Some(holder) = holder
+            && !self.rules.lacks(Rule::LockIsExclusive)
+        {
             return Ok(Grant::HeldBy(holder));
         }
         // A node beyond a partition may not know that the version has ended, and would run a finished job again.
@@ -325,6 +368,7 @@ impl<T: Tables> Transaction<'_, T> {
         if self.tables.is_busy(key) {
             return Ok(Grant::Busy);
         }
+
         let token = self.replace_token(key, renewal.floor)?;
         self.tables.set_slot(key, Slot { token, number: 0, session: Some(renewal.session), loader: None })?;
         Ok(Grant::Token(token))
@@ -336,27 +380,32 @@ impl<T: Tables> Transaction<'_, T> {
     fn load_all(&mut self, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Answer> {
         let sessions = self.tables.sessions()?;
         let mut bytes = 0;
-        let load = |load: &Load| {
-            let token = match self.take_token(&sessions, (instance, floor), load)? {
-                Ok(_) if bytes > ANSWER_BYTES_TARGET => return Ok(Loaded::Busy),
-                Ok(token) => token,
-                Err(refusal) => return Ok(refusal),
+        let mut results = Vec::new();
+        for load in loads {
+            let loaded = match self.take_token(&sessions, instance, floor, load)? {
+                Ok(_) if bytes > ANSWER_BYTES_TARGET => Loaded::Busy,
+                Ok(token) => {
+                    let size = self.tables.state_len(&load.key)?;
+                    if load.leaves_out(size, bytes) {
+                        Loaded::Large(size)
+                    } else {
+                        bytes += size;
+                        Loaded::State(token, self.tables.state(&load.key)?)
+                    }
+                }
+                Err(refusal) => refusal,
             };
-            let size = self.tables.state_len(&load.key)?;
-            if load.leaves_out(size, bytes) {
-                return Ok(Loaded::Large(size));
-            }
-            bytes += size;
-            Ok(Loaded::State(token, self.tables.state(&load.key)?))
-        };
-        loads.iter().map(load).collect::<Result<_>>().map(Answer::Loaded)
+            results.push(loaded);
+        }
+        Ok(Answer::Loaded(results))
     }
 
     /// Returns the token with which a run may save, or why it gets none.
     fn take_token(
         &mut self,
         sessions: &[Session],
-        (instance, floor): (InstanceId, u64),
+        instance: InstanceId,
+        floor: u64,
         Load { key, basis, other_kinds, .. }: &Load,
     ) -> Result<std::result::Result<u64, Loaded>> {
         if self.tables.is_busy(key) {
@@ -365,6 +414,7 @@ impl<T: Tables> Transaction<'_, T> {
         if !other_kinds.is_empty() && self.saved_kind(key)?.is_some_and(|kind| other_kinds.contains(&kind)) {
             return Ok(Err(Loaded::OtherKind));
         }
+
         let slot = self.tables.slot(key)?;
         let slot = match *basis {
             Basis::Token { token, number } => match slot.filter(|slot| slot.token == token) {
@@ -380,8 +430,12 @@ impl<T: Tables> Transaction<'_, T> {
                     Some((_, last)) if last > run => return Ok(Err(Loaded::Superseded)),
                     // A new token would take the state from the exclusive run that holds the lock.
                     _ if is_locked && !self.rules.lacks(Rule::LoadRespectsLock) => return Ok(Err(Loaded::Locked)),
-                    _ if version.map_or(Ok(false), |it| self.is_over(key, it))? => return Ok(Err(Loaded::Over)),
                     _ => {
+                        if let Some(version) = version
+                            && self.is_over(key, version)?
+                        {
+                            return Ok(Err(Loaded::Over));
+                        }
                         let token = self.replace_token(key, floor)?;
                         Slot { token, number: 0, session: None, loader: Some((instance, run)) }
                     }
@@ -392,11 +446,11 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Ok(slot.token))
     }
 
-    /// S6: returns the kind that has saved the state of a child. It is not known if a node that records no kinds has taken a token since.
+    /// Returns the kind that has saved the state of a child (S6). It is not known if a node that records no kinds has taken a token since.
     fn saved_kind(&mut self, key: &ChildKey) -> Result<Option<Kind>> {
         let Some((token, kind)) = self.tables.kind(key)? else { return Ok(None) };
         let is_current = self.tables.slot(key)?.is_some_and(|slot| slot.token == token);
-        Ok((is_current && self.tables.has_state(key)?).then_some(kind))
+        if is_current && self.tables.has_state(key)? { Ok(Some(kind)) } else { Ok(None) }
     }
 
     /// Returns a new token for the slot of a child, and carries the kind of its state over to it.
@@ -409,13 +463,21 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(token)
     }
 
-    /// S2: returns the slot to which a save applies.
+    /// Returns the slot to which a save applies (S2).
     fn slot_for(&mut self, Save { key, token, number, .. }: &Save) -> Result<Option<Slot>> {
+        let Some(slot) = self.tables.slot(key)? else { return Ok(None) };
         // The token keeps a stale run from overwriting a newer state, and the number does the same for a late request.
-        Ok(self.tables.slot(key)?.filter(|slot| {
-            (slot.token == *token || self.rules.lacks(Rule::SavesAreFenced))
-                && (slot.number <= *number || self.rules.lacks(Rule::SavesAreOrdered))
-        }))
+        let has_token = slot.token == *token || self.rules.lacks(Rule::SavesAreFenced);
+        let is_in_order = slot.number <= *number || self.rules.lacks(Rule::SavesAreOrdered);
+        Ok((has_token && is_in_order).then_some(slot))
+    }
+
+    fn save_all(&mut self, saves: &[Save]) -> Result<Answer> {
+        let mut results = Vec::new();
+        for save in saves {
+            results.push(self.save(save)?);
+        }
+        Ok(Answer::Saved(results))
     }
 
     fn save(&mut self, save: &Save) -> Result<Saved> {
@@ -434,7 +496,10 @@ impl<T: Tables> Transaction<'_, T> {
     fn write_state(&mut self, Save { key, token, state, kind, .. }: &Save) -> Result<()> {
         self.tables.set_state(key, state.as_ref())?;
         match (state, kind) {
-            (None, _) => self.drop_with_state(key).and_then(|()| self.tables.set_kind(key, None)),
+            (None, _) => {
+                self.drop_with_state(key)?;
+                self.tables.set_kind(key, None)
+            }
             (Some(_), Some(kind)) => self.tables.set_kind(key, Some((*token, kind))),
             (Some(_), None) => Ok(()),
         }
@@ -454,13 +519,18 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// A lock stays with its session, because its run may not have ended yet.
     fn erase(&mut self, key: &ChildKey, token: u64, floor: u64) -> Result<Erased> {
-        let Some(slot) = self.tables.slot(key)? else { return self.cancel_alarms(key).map(|()| Erased::Done) };
+        let Some(slot) = self.tables.slot(key)? else {
+            self.cancel_alarms(key)?;
+            return Ok(Erased::Done);
+        };
         // A late request must not erase a state that a later run has saved.
         if slot.token != token {
             return Ok(Erased::Token(slot.token));
-        } else if self.tables.is_busy(key) {
+        }
+        if self.tables.is_busy(key) {
             return Ok(Erased::Busy);
         }
+
         self.cancel_alarms(key)?;
         self.drop_with_state(key)?;
         self.tables.set_state(key, None)?;

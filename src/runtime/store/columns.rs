@@ -96,9 +96,11 @@ pub(super) fn checksum(rows: &[(ChildKey, Row)]) -> u64 {
 
 /// The columns of a row of the table `children`.
 pub(super) struct ChildColumns<'a> {
-    pub(super) dot: (i64, i64),
+    pub(super) writer: i64,
+    pub(super) serial: i64,
     pub(super) birth: i64,
-    pub(super) over: (Option<i64>, Option<i64>),
+    pub(super) over_writer: Option<i64>,
+    pub(super) over_serial: Option<i64>,
     pub(super) run: i64,
     pub(super) spec: &'a [u8],
     pub(super) runner: Option<i64>,
@@ -113,9 +115,9 @@ pub(super) struct RowDecoder {
 impl RowDecoder {
     pub(super) fn decode(&mut self, key: &ChildKey, columns: &ChildColumns<'_>) -> Result<Row> {
         let node = |column| instance(column).ok_or_else(|| corrupt_child(key, "the instance 0"));
-        let dot = |(writer, n): (i64, i64)| node(writer).map(|writer| Dot { writer, n: n.cast_unsigned() });
-        let over = match columns.over {
-            (Some(writer), Some(n)) => Some(dot((writer, n))?),
+        let dot = |writer: i64, n: i64| node(writer).map(|writer| Dot { writer, n: n.cast_unsigned() });
+        let over = match (columns.over_writer, columns.over_serial) {
+            (Some(writer), Some(n)) => Some(dot(writer, n)?),
             (None, None) => None,
             _ => return Err(corrupt_child(key, "an incomplete previous version")),
         };
@@ -123,7 +125,8 @@ impl RowDecoder {
             spec: self.spec(columns.spec).ok_or_else(|| corrupt_child(key, "an invalid spec"))?,
             run: u32::try_from(columns.run).map_err(|_| corrupt_child(key, "an invalid run number"))?,
         };
-        let record = Record { dot: dot(columns.dot)?, birth: columns.birth.cast_unsigned(), over, value };
+        let record =
+            Record { dot: dot(columns.writer, columns.serial)?, birth: columns.birth.cast_unsigned(), over, value };
         Ok(Row { record, runner: columns.runner.map(node).transpose()? })
     }
 
@@ -132,7 +135,10 @@ impl RowDecoder {
             return Some(spec.clone());
         }
         let (spec, rest) = postcard::take_from_bytes::<Spec>(bytes).ok()?;
-        let spec = (rest.is_empty() && !spec.is_too_large()).then(|| Arc::new(spec))?;
+        if !rest.is_empty() || spec.is_too_large() {
+            return None;
+        }
+        let spec = Arc::new(spec);
         self.specs.insert(bytes.into(), spec.clone());
         Some(spec)
     }
@@ -142,8 +148,10 @@ impl RowDecoder {
 pub(super) fn seen(rows: impl IntoIterator<Item = [i64; 3]>) -> Result<Seen> {
     let mut writers = BTreeMap::<InstanceId, Ranges>::new();
     for [writer, first, last] in rows {
-        let writer = instance(writer).filter(|_| first <= last);
-        let ranges = writers.entry(writer.ok_or_else(|| corrupt("the table seen has an invalid range"))?).or_default();
+        let ranges = match instance(writer) {
+            Some(writer) if first <= last => writers.entry(writer).or_default(),
+            _ => return Err(corrupt("the table seen has an invalid range")),
+        };
         // The two signs are the two ends of the unsigned numbers.
         if first < 0 {
             ranges.insert_range(first.cast_unsigned(), last.min(-1).cast_unsigned());
@@ -152,6 +160,7 @@ pub(super) fn seen(rows: impl IntoIterator<Item = [i64; 3]>) -> Result<Seen> {
             ranges.insert_range(first.max(0).cast_unsigned(), last.cast_unsigned());
         }
     }
+
     let mut seen = Seen::default();
     for (writer, ranges) in writers {
         seen.set(writer, ranges);

@@ -50,7 +50,10 @@ impl StoredChild {
 
     /// Returns its spec, or `None` for an entry that only remembers something.
     pub fn spec(&self) -> Option<ChildSpec> {
-        (!self.record.is_ended()).then(|| ChildSpec::of_desired(self.id.clone(), &self.record.value.spec))
+        if self.record.is_ended() {
+            return None;
+        }
+        Some(ChildSpec::of_desired(self.id.clone(), &self.record.value.spec))
     }
 
     /// Encodes everything but the id. Later versions of haulout can read it.
@@ -60,11 +63,12 @@ impl StoredChild {
 
     /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.
     pub fn from_bytes(id: ChildId, bytes: &[u8]) -> Option<StoredChild> {
-        let ((FORMAT, record, has_run), []) = postcard::take_from_bytes::<(u8, Record<Desired>, bool)>(bytes).ok()?
-        else {
+        let (exported, rest) = postcard::take_from_bytes::<(u8, Record<Desired>, bool)>(bytes).ok()?;
+        let (format, record, has_run) = exported;
+        if format != FORMAT || !rest.is_empty() || record.value.spec.is_too_large() {
             return None;
-        };
-        (!record.value.spec.is_too_large()).then_some(StoredChild { id, record, has_run })
+        }
+        Some(StoredChild { id, record, has_run })
     }
 }
 
@@ -96,12 +100,12 @@ impl Store {
         let answer = self.run(&name(cluster, scope), Operation::Snapshot { unless: None }, TIMEOUT).await?;
         let Answer::Snapshot(Snapshot { rows: Some(mut rows), .. }) = answer else { return Err(unexpected_answer()) };
         rows.sort_unstable_by(|(a, _), (b, _)| a.id().cmp(b.id()));
-        let child = |(key, row): (ChildKey, crate::proto::store::Row)| StoredChild {
+        let children = rows.into_iter().map(|(key, row)| StoredChild {
             id: key.id().clone(),
             has_run: row.runner.is_some(),
             record: row.record,
-        };
-        Ok(rows.into_iter().map(child).collect())
+        });
+        Ok(children.collect())
     }
 
     /// Adds exported children to a scope, and never replaces one. Live nodes start them within seconds, so import their states first.
@@ -118,7 +122,9 @@ impl Store {
             random().map(u64::from_be_bytes).map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
         let scope = name(cluster, scope);
         let mut dot = Dot { writer: InstanceId::new(random), n: 0 };
-        let mut children: BTreeMap<_, _> = children.into_iter().map(|it| (ChildKey::new(it.id.clone()), it)).collect();
+        let mut children: BTreeMap<_, _> =
+            children.into_iter().map(|child| (ChildKey::new(child.id.clone()), child)).collect();
+
         let mut imported = Imported::default();
         while !children.is_empty() {
             let mut batch: BTreeMap<_, _> = std::iter::from_fn(|| children.pop_first()).take(BATCH_MAX).collect();
@@ -126,30 +132,35 @@ impl Store {
             let Answer::Compared { top, differences } = self.run(&scope, read, TIMEOUT).await? else {
                 return Err(unexpected_answer());
             };
-            for (row, child) in differences.into_iter().filter_map(|it| it.row.zip(batch.remove(&it.key))) {
-                match row.record.value.spec.is_same(&child.record.value.spec) {
-                    true => imported.unchanged += 1,
-                    false => imported.conflicts.push(child.id),
+            for difference in differences {
+                let Some(child) = batch.remove(&difference.key) else { continue };
+                let Some(row) = difference.row else { continue };
+                if row.record.value.spec.is_same(&child.record.value.spec) {
+                    imported.unchanged += 1;
+                } else {
+                    imported.conflicts.push(child.id);
                 }
             }
+
             // A new version, because the store refuses one that it has seen end. Those of start-up children follow from their spec.
-            let change = |(key, StoredChild { mut record, has_run, .. })| {
+            let mut changes = Vec::with_capacity(batch.len());
+            for (key, StoredChild { mut record, has_run, .. }) in batch {
                 if record.birth != 0 {
                     dot.n += 1;
                     record.dot = dot;
                     record.birth = top + 1;
                     record.over = None;
                 }
-                Change { key, removed: SmallVec::new(), record: Some(record), runs_here: has_run }
-            };
-            let changes: Vec<_> = batch.into_iter().map(change).collect();
+                changes.push(Change { key, removed: SmallVec::new(), record: Some(record), runs_here: has_run });
+            }
+
             let count = changes.len();
             let write = Operation::Write { instance: dot.writer, top: top + 1, changes };
             let Answer::Compared { differences, .. } = self.run(&scope, write, TIMEOUT).await? else {
                 return Err(unexpected_answer());
             };
             imported.added += count.saturating_sub(differences.len());
-            imported.conflicts.extend(differences.into_iter().map(|it| it.key.id().clone()));
+            imported.conflicts.extend(differences.into_iter().map(|difference| difference.key.id().clone()));
         }
         imported.conflicts.sort_unstable();
         Ok(imported)

@@ -58,8 +58,10 @@ pub struct StoredKey(KeyRow);
 
 /// Checks the length of an idempotency key.
 pub(crate) fn checked_key(key: &str) -> Result<Bytes, MessageError> {
-    let is_valid = (1..=NAME_BYTES_MAX).contains(&key.len());
-    is_valid.then(|| Bytes::copy_from_slice(key.as_bytes())).ok_or(MessageError::Key { len: key.len() })
+    if !(1..=NAME_BYTES_MAX).contains(&key.len()) {
+        return Err(MessageError::Key { len: key.len() });
+    }
+    Ok(Bytes::copy_from_slice(key.as_bytes()))
 }
 
 /// Returns why a message was not stored.
@@ -90,7 +92,8 @@ impl PendingMessages {
         match self.run(Operation::Send { messages: vec![message.row], admission }).await {
             Ok(Answer::Sent { results, .. }) if results.len() == 1 => refusal(results[0]),
             Err(error) if is_refusal(&error) => Err(SendError::NotSent(error.to_string().into())),
-            other => Err(SendError::InDoubt(other.err().unwrap_or_else(unexpected_answer).to_string().into())),
+            Err(error) => Err(SendError::InDoubt(error.to_string().into())),
+            Ok(_) => Err(SendError::InDoubt(unexpected_answer().to_string().into())),
         }
     }
 
@@ -101,7 +104,8 @@ impl PendingMessages {
     /// # Errors
     /// See [`PendingMessages`].
     pub async fn outside(&self, after: Option<&OutsideMessage>) -> Result<Vec<OutsideMessage>, StoreError> {
-        match unless_missing(self.run(Operation::ListOutside(after.map_or(0, |it| it.number))).await)? {
+        let after = after.map_or(0, |message| message.number);
+        match unless_missing(self.run(Operation::ListOutside(after)).await)? {
             Some(Answer::Outside(rows)) => {
                 Ok(rows.into_iter().map(|(number, row)| OutsideMessage { row, number, kind: None }).collect())
             }
@@ -116,7 +120,7 @@ impl PendingMessages {
     /// See [`PendingMessages`]. Some may have been added, and those without a key would be added again.
     pub async fn put_outside(&self, messages: Vec<OutsideMessage>) -> Result<(), StoreError> {
         for batch in messages.chunks(BATCH_MAX) {
-            let messages = batch.iter().map(|it| it.row.clone()).collect();
+            let messages = batch.iter().map(|message| message.row.clone()).collect();
             self.run(Operation::Send { messages, admission: Admission::Any }).await?;
         }
         Ok(())
@@ -129,7 +133,7 @@ impl PendingMessages {
     /// # Errors
     /// See [`PendingMessages`].
     pub async fn keys(&self, after: Option<&StoredKey>) -> Result<Vec<StoredKey>, StoreError> {
-        self.list_keys(after.map(|it| (it.0.to.clone(), it.0.key.clone()))).await
+        self.list_keys(after.map(|StoredKey(row)| (row.to.clone(), row.key.clone()))).await
     }
 
     /// Returns the page of [keys](Self::keys) that begins with those of this actor, or with the next actor's if it has none.
@@ -155,8 +159,11 @@ impl PendingMessages {
     pub async fn put_keys(&self, keys: Vec<StoredKey>) -> Result<usize, StoreError> {
         let mut total = 0;
         for batch in keys.chunks(BATCH_MAX) {
-            let answer = self.run(Operation::PutKeys(batch.iter().map(|it| it.0.clone()).collect())).await?;
-            total += if let Answer::Edited(count) = answer { count } else { return Err(unexpected_answer()) };
+            let rows = batch.iter().map(|StoredKey(row)| row.clone()).collect();
+            let Answer::Edited(count) = self.run(Operation::PutKeys(rows)).await? else {
+                return Err(unexpected_answer());
+            };
+            total += count;
         }
         Ok(total)
     }
@@ -202,15 +209,28 @@ impl OutsideMessage {
     pub fn json(kind: &str, actor: &str, request: &str, body: &str) -> Result<OutsideMessage, MessageError> {
         let to = ChildKey::new(ChildId::new(format!("{kind}/{actor}"))?);
         let stored = json_body(body.as_bytes())?;
-        if !(1..=NAME_BYTES_MAX).contains(&request.len()) || kind.is_empty() {
-            return Err(MessageError::Name { len: if kind.is_empty() { 0 } else { request.len() } });
+        if kind.is_empty() {
+            return Err(MessageError::Name { len: 0 });
+        }
+        if !(1..=NAME_BYTES_MAX).contains(&request.len()) {
+            return Err(MessageError::Name { len: request.len() });
         }
         json::read::<serde::de::IgnoredAny>(body.as_bytes())
             .map_err(|why| MessageError::Unwritable(format!("it is not JSON: {why}").into()))?;
         depth::check_json(body.as_bytes()).map_err(|why| MessageError::Unwritable(why.into()))?;
+
         let digest = Digest::of_bytes(&stored);
-        let (spec, due, key, deadline, sent) = Default::default();
-        let row = OutsideRow { to, spec, name: request.into(), body: stored, due, key, digest, deadline, sent };
+        let row = OutsideRow {
+            to,
+            spec: None,
+            name: request.into(),
+            body: stored,
+            due: None,
+            key: None,
+            digest,
+            deadline: None,
+            sent: None,
+        };
         Ok(OutsideMessage { row, number: 0, kind: Some(kind.into()) })
     }
 
@@ -260,11 +280,12 @@ impl OutsideMessage {
 
     /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.
     pub fn from_bytes(to: ChildId, bytes: &[u8]) -> Option<OutsideMessage> {
-        let ((FORMAT, spec, name, body, due, key, digest, deadline, sent), []) =
-            postcard::take_from_bytes::<ExportedMessage<'_>>(bytes).ok()?
-        else {
+        let (exported, rest) = postcard::take_from_bytes::<ExportedMessage<'_>>(bytes).ok()?;
+        let (format, spec, name, body, due, key, digest, deadline, sent) = exported;
+        if format != FORMAT || !rest.is_empty() {
             return None;
-        };
+        }
+
         let to = ChildKey::new(to);
         let body = Bytes::copy_from_slice(body);
         let key = key.map(Bytes::copy_from_slice);
@@ -326,16 +347,17 @@ impl StoredKey {
 
     /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.
     pub fn from_bytes(to: ChildId, bytes: &[u8]) -> Option<StoredKey> {
-        let ((FORMAT, key, digest, reply, expires), []) = postcard::take_from_bytes::<ExportedKey<'_>>(bytes).ok()?
-        else {
-            return None;
-        };
+        let (exported, rest) = postcard::take_from_bytes::<ExportedKey<'_>>(bytes).ok()?;
+        let (format, key, digest, reply, expires) = exported;
         let is_valid =
             (2..=NAME_BYTES_MAX + 1).contains(&key.len()) && reply.len() <= REPLY_BYTES_MAX && expires <= TIME_MAX;
+        if format != FORMAT || !rest.is_empty() || !is_valid {
+            return None;
+        }
+
         let call = RecordedCall { digest: Digest(digest), reply: Bytes::copy_from_slice(reply) };
-        is_valid.then(|| {
-            StoredKey(KeyRow { to: ChildKey::new(to), key: RequestKey(Bytes::copy_from_slice(key)), call, expires })
-        })
+        let key = RequestKey(Bytes::copy_from_slice(key));
+        Some(StoredKey(KeyRow { to: ChildKey::new(to), key, call, expires }))
     }
 }
 

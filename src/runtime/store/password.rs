@@ -39,15 +39,20 @@ impl Password {
         tokio::task::spawn_blocking(move || {
             let call = async {
                 tokio::select! {
-                    password = fetch() => drop(sender.send(password.map_err(|error| error.to_string()))),
+                    password = fetch() => {
+                        let _ = sender.send(password.map_err(|error| error.to_string()));
+                    }
                     () = sender.closed() => {}
                 }
             };
             match runtime {
                 Some(runtime) => runtime.block_on(call),
-                None => _ = super::worker::block_on(call),
+                None => {
+                    let _ = super::worker::block_on(call);
+                }
             }
         });
+
         match tokio::time::timeout(patience, password).await {
             // Files and the output of commands usually end with a line break.
             Ok(Ok(password)) => Ok(password?.trim_end_matches(['\r', '\n']).to_owned()),

@@ -83,7 +83,7 @@ impl PendingMessages {
         to: Option<&ChildId>,
         after: Option<&PendingMessage>,
     ) -> Result<Vec<PendingMessage>, StoreError> {
-        self.page_after(to, after.map(|it| (it.row.due, it.row.id))).await
+        self.page_after(to, after.map(|message| (message.row.due, message.row.id))).await
     }
 
     pub(super) async fn page_after(
@@ -130,7 +130,7 @@ impl PendingMessages {
     /// See [`PendingMessages`]. Some may have been added. Try again only if no node has run since, or they are delivered twice.
     #[doc(alias = "import")]
     pub async fn put(&self, messages: Vec<PendingMessage>) -> Result<usize, StoreError> {
-        self.edit(messages.into_iter().map(|it| (it.row, it.spec)).collect(), Edit::Put).await
+        self.edit(messages.into_iter().map(|message| (message.row, message.spec)).collect(), Edit::Put).await
     }
 
     async fn edit<T: Clone>(&self, all: Vec<T>, edit: fn(Vec<T>) -> Edit) -> Result<usize, StoreError> {
@@ -196,7 +196,8 @@ impl PendingMessage {
 
     /// Returns how late it was by the store's clock when it was listed, if that is 30 s or more.
     pub fn overdue(&self) -> Option<Duration> {
-        Some(Duration::from_micros(self.now.saturating_sub(self.row.due))).filter(|late| *late >= OVERDUE_AFTER)
+        let late = Duration::from_micros(self.now.saturating_sub(self.row.due));
+        (late >= OVERDUE_AFTER).then_some(late)
     }
 
     /// Returns how often its receiver has fetched it. If an overdue message has 0, the receiver is not running or is not reading.
@@ -256,6 +257,7 @@ impl PendingMessage {
             && body.len().max(error.map_or(0, str::len)) <= MESSAGE_BYTES_MAX
             && (due..=TIME_MAX).contains(&next_at)
             && spec.as_ref().is_none_or(|spec| !spec.is_too_large());
+
         let content = Content { alarm: alarm.map(Arc::from), name: name.into(), body: Bytes::copy_from_slice(body) };
         let id = MessageId(id);
         let to = ChildKey::new(to);

@@ -42,13 +42,19 @@ use settings::Settings;
 /// Connects to the database of a URL or a `key=value` string.
 pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
     let connector = Connector::new(read_settings(url)?, password, opening);
-    worker::spawn(|opened, jobs| _ = worker::block_on(open_and_serve(connector, opened, jobs))).await
+    worker::spawn(|opened, jobs| {
+        let _ = worker::block_on(open_and_serve(connector, opened, jobs));
+    })
+    .await
 }
 
 /// Connects, and begins the transaction that serves all jobs.
 pub(super) async fn start_snapshot(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
     let connector = Connector::new(read_settings(url)?, password, opening);
-    worker::spawn(|opened, jobs| _ = worker::block_on(snapshot::open_and_serve(connector, opened, jobs))).await
+    worker::spawn(|opened, jobs| {
+        let _ = worker::block_on(snapshot::open_and_serve(connector, opened, jobs));
+    })
+    .await
 }
 
 /// Checks the settings, and leaves connecting to the first job.
@@ -56,7 +62,10 @@ pub(super) fn start_lazy(url: &str, password: Option<Password>, opening: Opening
     let settings = read_settings(url)?;
     tls::configure(&settings)?;
     let connector = Connector::new(settings, password, opening);
-    Ok((ID_UNKNOWN, worker::spawn_lazy(|jobs| _ = worker::block_on(Pool::new(connector).serve(jobs)))?))
+    let sender = worker::spawn_lazy(|jobs| {
+        let _ = worker::block_on(Pool::new(connector).serve(jobs));
+    })?;
+    Ok((ID_UNKNOWN, sender))
 }
 
 fn read_settings(url: &str) -> Result<Settings> {

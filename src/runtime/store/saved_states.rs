@@ -116,7 +116,8 @@ impl SavedStates {
     pub async fn delete(&self, id: impl AsRef<[u8]>) -> Result<bool, DeleteStateError> {
         // A mistyped name must not create rows, and a run without state need not be superseded.
         let Some(SavedState { id, .. }) = self.get(id).await? else { return Ok(false) };
-        self.replace(ChildKey::new(id), None).await.map(|()| true)
+        self.replace(ChildKey::new(id), None).await?;
+        Ok(true)
     }
 
     /// Like [`delete`](Self::delete), and also deletes the idempotency keys of that actor, as
@@ -144,7 +145,8 @@ impl SavedStates {
             let answer = self.store.run(&self.scope, erase, ERASE_WITH_KEYS_MAX).await?;
             Ok(matches!(answer, Answer::Erased(all) if all == [Erased::Done]))
         });
-        erased.await.map(|_| true)
+        erased.await?;
+        Ok(true)
     }
 
     /// Sets the saved state of a child to [bytes that were read](SavedState::bytes) from a store. It is for imports.
@@ -171,9 +173,13 @@ impl SavedStates {
         let Some((last, rest)) = prefix.split_last().filter(|(last, _)| (1..0xff).contains(*last)) else {
             return Ok(Vec::new());
         };
-        // The first are above every id that is below the prefix.
-        let after = after.map_or_else(|| [rest, &[last - 1], &[0xff; 256]].concat(), |after| [prefix, after].concat());
-        match self.run(Operation::ListIds { after: after.into(), before: [rest, &[last + 1]].concat().into() }).await? {
+        // The first page begins above every id that is below the prefix.
+        let after = match after {
+            None => [rest, &[last - 1], &[0xff; 256]].concat(),
+            Some(after) => [prefix, after].concat(),
+        };
+        let before = [rest, &[last + 1]].concat();
+        match self.run(Operation::ListIds { after: after.into(), before: before.into() }).await? {
             Answer::Ids(ids) => Ok(ids),
             _ => Err(unexpected_answer()),
         }
@@ -253,7 +259,8 @@ impl SavedState {
 
     /// Returns the version of the actor that has saved it. It is 0 for an actor that declares none, and for a plain child.
     pub fn version(&self) -> u32 {
-        state_header::split(&self.bytes).0
+        let (version, _) = state_header::split(&self.bytes);
+        version
     }
 
     /// Returns the state as it is stored, which includes its [version](Self::version).
@@ -290,8 +297,8 @@ impl SavedState {
     /// # Ok(()) }
     /// ```
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, LoadError> {
-        values::read(state_header::split(&self.bytes).1)
-            .map_err(|reason| LoadError::Deserialize { type_name: std::any::type_name::<T>(), reason })
+        let (_, value) = state_header::split(&self.bytes);
+        values::read(value).map_err(|reason| LoadError::Deserialize { type_name: std::any::type_name::<T>(), reason })
     }
 }
 

@@ -57,13 +57,15 @@ impl SendQueue {
             }
             waiting.push_back((row, sender));
         }
+
         loop {
             let turn = tokio::select! {
                 biased;
                 outcome = &mut outcome => return outcome.map_err(|_| thread_ended())?,
                 turn = self.turns.clone().acquire_owned() => turn.map_err(|_| thread_ended())?,
             };
-            if !self.send_batch(turn) {
+            let has_more = self.send_batch(turn);
+            if !has_more {
                 return outcome.await.map_err(|_| thread_ended())?;
             }
         }
@@ -71,7 +73,10 @@ impl SendQueue {
 
     /// Returns whether messages are left.
     fn send_batch(&self, turn: OwnedSemaphorePermit) -> bool {
-        let (mut waiting, mut messages, mut senders, mut bytes) = (lock(&self.waiting), Vec::new(), Vec::new(), 0);
+        let mut waiting = lock(&self.waiting);
+        let mut messages = Vec::new();
+        let mut senders = Vec::new();
+        let mut bytes = 0;
         while messages.len() < BATCH_MAX
             && bytes < BYTES_TARGET
             && let Some((row, sender)) = waiting.pop_front()
@@ -87,13 +92,15 @@ impl SendQueue {
         if messages.is_empty() {
             return has_more;
         }
+
         let done = Box::new(move |result: Result<Answer, StoreError>| {
             for (at, sender) in senders.into_iter().enumerate() {
-                _ = sender.send(match &result {
+                let outcome = match &result {
                     Ok(Answer::Sent { now, results }) if at < results.len() => Ok((*now, results[at])),
                     Ok(_) => Err(unexpected_answer()),
                     Err(error) => Err(error.clone()),
-                });
+                };
+                let _ = sender.send(outcome);
             }
             drop(turn);
         });

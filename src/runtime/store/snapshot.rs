@@ -28,6 +28,7 @@ pub(super) async fn serve(mut jobs: Jobs, mut read: impl AsyncFnMut(&ScopeName, 
             break "a read has timed out";
         }
     };
+
     drop(read);
     while let Some((job, _)) = jobs.recv().await {
         (job.done)(Err(StoreError::Unreachable(format!("the snapshot has ended, because {why}: start again").into())));

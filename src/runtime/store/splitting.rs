@@ -113,7 +113,8 @@ impl<'a> Splitting<'a> {
 
 /// Deleting keys needs a later addition than rows do. The lack of that must not fail the rows of others.
 fn first_parts(commits: &[Commit]) -> Vec<Vec<usize>> {
-    let (with_deletes, others): (Vec<_>, Vec<_>) = (0..commits.len()).partition(|at| deletes_keys(&commits[*at]));
+    let positions = 0..commits.len();
+    let (with_deletes, others): (Vec<_>, Vec<_>) = positions.partition(|at| deletes_keys(&commits[*at]));
     if with_deletes.is_empty() {
         vec![others]
     } else if others.is_empty() {

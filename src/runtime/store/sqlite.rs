@@ -52,7 +52,9 @@ pub(super) async fn start(path: &str, opening: Opening) -> Result<Started, Store
             let _ = opened.send(Ok(database.id()));
             serve(database, jobs);
         }
-        Err(error) => _ = opened.send(Err(error)),
+        Err(error) => {
+            let _ = opened.send(Err(error));
+        }
     })
     .await
 }
@@ -64,12 +66,16 @@ pub(super) async fn start_snapshot(path: &str, opening: Opening) -> Result<Start
     worker::spawn(move |opened, jobs| match open(&location, Database::open_snapshot) {
         Ok(database) => {
             let _ = opened.send(Ok(database.id()));
-            let _ = worker::block_on(snapshot::serve(jobs, async move |scope, it| database.read_snapshot(scope, it)));
+            let _ = worker::block_on(snapshot::serve(jobs, async move |scope, operation| {
+                database.read_snapshot(scope, operation)
+            }));
         }
         Err(StoreError::NoStore(_)) if opening == Opening::Any => {
             let _ = worker::block_on(snapshot::serve_empty(opened, jobs));
         }
-        Err(error) => _ = opened.send(Err(error)),
+        Err(error) => {
+            let _ = opened.send(Err(error));
+        }
     })
     .await
 }
@@ -77,7 +83,8 @@ pub(super) async fn start_snapshot(path: &str, opening: Opening) -> Result<Start
 /// Waits on another thread, because the caller's may be driving a runtime.
 pub(super) fn start_blocking(path: &str, opening: Opening) -> Result<Started, StoreError> {
     std::thread::scope(|scope| {
-        scope.spawn(|| worker::block_on(start(path, opening))?).join().map_err(|_| thread_ended())?
+        let thread = scope.spawn(|| worker::block_on(start(path, opening))?);
+        thread.join().map_err(|_| thread_ended())?
     })
 }
 
@@ -91,7 +98,8 @@ fn open(location: &Location, attempt: fn(&Location) -> Result<Database, StoreErr
         match attempt(location) {
             // The random part keeps processes that started together from colliding again.
             Err(StoreError::Timeout) if now() < deadline => {
-                sleep(POLL_INTERVAL * (1 + random().map_or(0, u32::from_be_bytes) % 16))
+                let jitter = random().map_or(0, u32::from_be_bytes) % 16;
+                sleep(POLL_INTERVAL * (1 + jitter));
             }
             result => return result,
         }
@@ -107,9 +115,10 @@ fn serve(mut database: Database, mut jobs: Jobs) {
             let Some(job) = jobs.blocking_recv() else { return };
             queue.push(job);
         }
-        for job in std::iter::from_fn(|| jobs.try_recv().ok()) {
+        while let Ok(job) = jobs.try_recv() {
             queue.push(job);
         }
+
         let began = now();
         queue.advance(began);
         let Some((at, job)) = queue.choose() else { continue };
@@ -123,6 +132,7 @@ fn serve(mut database: Database, mut jobs: Jobs) {
             }
             continue;
         }
+
         queue.block(at);
         sleep(if is_for_session { SESSION_POLL_INTERVAL } else { POLL_INTERVAL });
         if now() >= next_check {

@@ -151,15 +151,19 @@ impl StoredRows {
         let key = ChildKey::new(id.clone());
         let state = SavedStates::limited(state.into())?;
         let batches: Vec<_> = batches(rows).into_iter().map(Arc::new).collect();
+
         let write = async |token: u64, at: usize| {
-            let state = match at {
-                _ if at + 1 == batches.len() => Some(state.clone()),
-                0 => Some(Bytes::from_static(UNFINISHED_IMPORT)),
-                _ => None,
+            let state = if at + 1 == batches.len() {
+                Some(state.clone())
+            } else if at == 0 {
+                Some(Bytes::from_static(UNFINISHED_IMPORT))
+            } else {
+                None
             };
             let save = Save { key: key.clone(), token, number: at as u64 + 1, state, kind: None };
             self.commit(save, batches[at].clone()).await
         };
+
         let token = self.0.with_token(&key, |token| write(token, 0)).await?;
         for at in 1..batches.len() {
             if !write(token, at).await? {
@@ -174,15 +178,12 @@ impl StoredRows {
     async fn commit(&self, save: Save, rows: Arc<RowChanges>) -> Result<bool, StoreError> {
         let changes = Changes { rows: Some(rows), ..Changes::default() };
         let exchange = Exchange { keeps_state: save.state.is_none(), changes, ..Exchange::default() }.into();
-        match self
-            .0
-            .store
-            .run(&self.0.scope, Operation::Commit(vec![Commit { exchange, ..save.into() }]), TIMEOUT)
-            .await?
-        {
-            Answer::Committed { mut results, .. } if results.len() == 1 => {
-                results[0].rejection.take().map_or(Ok(results[0].saved == Saved::Done), Err)
-            }
+        let commit = Operation::Commit(vec![Commit { exchange, ..save.into() }]);
+        match self.0.store.run(&self.0.scope, commit, TIMEOUT).await? {
+            Answer::Committed { mut results, .. } if results.len() == 1 => match results[0].rejection.take() {
+                Some(error) => Err(error),
+                None => Ok(results[0].saved == Saved::Done),
+            },
             _ => Err(unexpected_answer()),
         }
     }
@@ -200,10 +201,11 @@ fn batches(rows: &[StoredRow]) -> Vec<RowChanges> {
             count = 0;
             bytes = 0;
         }
-        count = count + 1;
-        bytes = bytes + position.key.len() + value.len();
+        count += 1;
+        bytes += position.key.len() + value.len();
         batch.kind = kind.clone();
-        batch.tables.entry(position.table.clone()).or_default().rows.insert(position.key.clone(), Some(value.clone()));
+        let table = batch.tables.entry(position.table.clone()).or_default();
+        table.rows.insert(position.key.clone(), Some(value.clone()));
     }
     batches.push(batch);
     batches
@@ -212,15 +214,20 @@ fn batches(rows: &[StoredRow]) -> Vec<RowChanges> {
 impl StoredRow {
     /// Creates a row from what the methods of another have returned. Returns `None` if a part is invalid or exceeds its limit.
     pub fn new(actor: ChildId, kind: &str, table: &str, sort_key: &[u8], value: &str) -> Option<StoredRow> {
-        let is_valid =
-            [kind, table].iter().all(|name| (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains('\0'))
-                && sort_key.len() <= KEY_BYTES_MAX
-                && row_keys::to_json(sort_key).is_some()
-                && value.len() <= VALUE_BYTES_MAX
-                && json::is_storable(value.as_bytes());
+        let is_name = |name: &str| (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains('\0');
+        let is_valid = is_name(kind)
+            && is_name(table)
+            && sort_key.len() <= KEY_BYTES_MAX
+            && row_keys::to_json(sort_key).is_some()
+            && value.len() <= VALUE_BYTES_MAX
+            && json::is_storable(value.as_bytes());
+        if !is_valid {
+            return None;
+        }
+
         let position =
             RowPosition { of: ChildKey::new(actor), table: table.into(), key: Bytes::copy_from_slice(sort_key) };
-        is_valid.then(|| StoredRow(ListedRow { position, kind: kind.into(), value: value.to_owned().into() }))
+        Some(StoredRow(ListedRow { position, kind: kind.into(), value: value.to_owned().into() }))
     }
 
     /// Returns the id of its actor, which is `KIND/key`.

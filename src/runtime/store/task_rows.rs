@@ -51,7 +51,10 @@ impl Part {
 
     /// Heads have a time of their own, so a scan reads no other rows. Both are before the time to which users' alarms are clamped.
     fn due(self) -> u64 {
-        TIME_MAX - if self == Part::Head { 1_000_000 } else { 2_000_000 }
+        match self {
+            Part::Head => TIME_MAX - 1_000_000,
+            Part::Input | Part::Progress => TIME_MAX - 2_000_000,
+        }
     }
 
     /// Returns which part of a task a row is, and the name of that task. Returns `None` for a message or a user's alarm.
@@ -106,7 +109,7 @@ pub(crate) struct Head {
     pub(crate) error: Option<Arc<str>>,
     pub(crate) metadata: Metadata,
     pub(crate) input: Option<Bytes>,
-    /// K12: whether the open attempt is the only one on its node that is retried after crashes.
+    /// Whether the open attempt is the only one on its node that is retried after crashes (K12).
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_alone: bool,
     /// How many of the crashes have cut off such an attempt.
@@ -146,10 +149,8 @@ impl Head {
         if self.crashes < REPORTED_CRASHES_MIN {
             return self.error.clone();
         }
-        Some(
-            format!("{} attempts in a row were cut off by a crash, so it may be what ends the process", self.crashes)
-                .into(),
-        )
+        let crashes = self.crashes;
+        Some(format!("{crashes} attempts in a row were cut off by a crash, so it may be what ends the process").into())
     }
 
     /// Returns the time from which the task needs its actor to run.
@@ -306,10 +307,11 @@ impl StoredTask {
 
 /// Encodes an input, a checkpoint or a result. The error continues a sentence about it.
 pub(crate) fn encode<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, String> {
-    match values::write(value).map_err(|why| format!("can't be serialized: {why}"))? {
-        bytes if bytes.len() <= VALUE_BYTES_MAX => Ok(bytes.into()),
-        bytes => Err(format!("has {} bytes, and the limit is {VALUE_BYTES_MAX}", bytes.len())),
+    let bytes = values::write(value).map_err(|why| format!("can't be serialized: {why}"))?;
+    if bytes.len() > VALUE_BYTES_MAX {
+        return Err(format!("has {} bytes, and the limit is {VALUE_BYTES_MAX}", bytes.len()));
     }
+    Ok(bytes.into())
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {

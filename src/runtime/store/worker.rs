@@ -16,7 +16,8 @@ pub(super) type Jobs = mpsc::UnboundedReceiver<Queued>;
 pub(super) async fn spawn(serve: impl FnOnce(Opened, Jobs) + Send + 'static) -> Result<Started, StoreError> {
     let (opened, id) = oneshot::channel();
     let sender = spawn_lazy(|jobs| serve(opened, jobs))?;
-    Ok((id.await.map_err(|_| thread_ended())??, sender))
+    let id = id.await.map_err(|_| thread_ended())??;
+    Ok((id, sender))
 }
 
 /// Runs `serve` on a new thread, which keeps working while the user's runtime is blocked, and returns its queue.

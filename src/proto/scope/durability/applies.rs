@@ -43,7 +43,7 @@ pub(super) struct Applies(Vec<Apply>);
 
 impl Applies {
     pub(super) fn next_check(&self, now: Time) -> Option<Time> {
-        self.0.first().map(|_| now + CHECK_INTERVAL)
+        if self.0.is_empty() { None } else { Some(now + CHECK_INTERVAL) }
     }
 }
 
@@ -57,8 +57,9 @@ impl Durability<'_> {
 
     pub(super) fn advance_applies(&mut self, cx: &mut Context) {
         for apply in std::mem::take(&mut self.state.applies.0) {
-            let unfinished = self.advance_apply(cx, apply);
-            self.state.applies.0.extend(unfinished);
+            if let Some(unfinished) = self.advance_apply(cx, apply) {
+                self.state.applies.0.push(unfinished);
+            }
         }
     }
 
@@ -75,7 +76,7 @@ impl Durability<'_> {
                     self.api().command(cx, subcommand, *command);
                     Step::Run(parent)
                 }
-                Step::Run(parent) => match cx.subcommands().take(|it| it == parent).pop() {
+                Step::Run(parent) => match cx.subcommands().take(|other| other == parent).pop() {
                     None => return Some(apply),
                     // A full stop would lose changes that were acknowledged before their commit.
                     Some((_, reply @ Reply::Applied(Ok(_)))) if !cx.lacks(Rule::RepliesAwaitCommit) => {
@@ -115,9 +116,11 @@ impl Durability<'_> {
         if cx.now().since(apply.since.max(channel.succeeded())) < COMMAND_TIMEOUT {
             return Some(apply);
         }
-        let error = match (&apply.reply, channel.error(cx.now())) {
-            (None, error) => DurabilityError::NotApplied(error),
-            (Some(_), error) => DurabilityError::NotDurable(error),
+
+        let cause = channel.error(cx.now());
+        let error = match apply.reply {
+            None => DurabilityError::NotApplied(cause),
+            Some(_) => DurabilityError::NotDurable(cause),
         };
         self.state.commands.fail(cx, apply.request, error);
         None

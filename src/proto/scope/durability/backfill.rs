@@ -30,8 +30,12 @@ impl Backfill {
         self.sources.retain(|source| roster.get(*source).is_some());
         for (instance, member) in roster.others() {
             let is_source = member.store.is_none_or(|store| store.is_backfilling);
+            if !is_source {
+                continue;
+            }
             // A member without the store journals nothing, so the store may lack its changes until all children are compared.
-            if is_source && self.sources.insert(instance) && !cx.lacks(Rule::DurableAwaitsBackfill) {
+            let is_new = self.sources.insert(instance);
+            if is_new && !cx.lacks(Rule::DurableAwaitsBackfill) {
                 self.repair = Repair::Due;
             }
         }
@@ -45,11 +49,13 @@ impl Durability<'_> {
         if !state.backfill.is_pending() {
             return;
         }
+
         if !state.status.is_shared_by_all() {
             state.backfill.repair = Repair::Due;
         } else if self.sync.is_settled() {
             state.backfill.repair.advance(&mut state.comparisons, &self.store.journal);
         }
+
         let is_backfilling = state.backfill.is_pending();
         self.roster.change_store(cx, self.table, |store| store.is_backfilling = is_backfilling);
         self.report_status(cx);

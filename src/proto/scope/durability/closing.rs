@@ -48,17 +48,22 @@ impl Durability<'_> {
         let new = Closing { began: cx.now(), until: cx.now() + CLOSE_TIMEOUT, step: CloseStep::Flush, repair: None };
         let closing = state.closing.get_or_insert(new);
         closing.until = closing.until.max((progress + CLOSE_TIMEOUT).min(deadline));
+
         // Members that leave together may learn of each other only after they have deleted their sessions.
         if self.sync.is_settled() && !state.status.has_successor() && !cx.lacks(Rule::LastNodeRepairsStore) {
             closing.repair.get_or_insert(Repair::Due);
         }
+
         let is_written =
             store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle() && state.deletions.is_idle();
         // With a change in flight the checksums would differ, and all rows would be read.
-        if let Some(repair) = closing.repair.as_mut().filter(|_| store.journal.len() == 0) {
+        if store.journal.len() == 0
+            && let Some(repair) = &mut closing.repair
+        {
             repair.advance(&mut state.comparisons, &store.journal);
         }
         let is_repairing = closing.is_repairing() || closing.repair.is_some() && state.backfill.is_under_way();
+
         // A release also deletes an empty slot. It may wait for a locked row, so it gets only a part of the time.
         let is_released = store.locks.is_empty() || cx.now().since(closing.began) > CLOSE_TIMEOUT / 2;
         let may_delete = is_written && !is_repairing && is_released && !store.lease.channel.is_busy();
@@ -67,8 +72,10 @@ impl Durability<'_> {
             self.store.lease.abandon(cx.now());
             self.publish_lease(cx);
         }
-        let is_open = |closing: &Closing| (closing.step != CloseStep::Done || is_repairing) && cx.now() < closing.until;
-        self.state.closing.as_ref().is_some_and(is_open) && self.state.status.refusal().is_none()
+
+        let Some(closing) = &self.state.closing else { return false };
+        let has_work = closing.step != CloseStep::Done || is_repairing;
+        has_work && cx.now() < closing.until && self.state.status.refusal().is_none()
     }
 
     /// Returns when the store last took a write, or now if a comparison is making progress.

@@ -74,10 +74,15 @@ pub(super) struct Deletion {
 
 impl Commands {
     pub(super) fn answer(&mut self, cx: &mut Context, request: RequestId, reply: Reply) {
-        if let Some(deletion) = self.deleting.remove(&request).filter(|_| promises(&reply)) {
+        let deletion = self.deleting.remove(&request);
+        if let Some(deletion) = deletion
+            && promises(&reply)
+        {
             self.terminated.push((request, deletion));
             // From now on, something has been changed.
-            self.open.entry(request).and_modify(|failure| *failure = partly_deleted);
+            if let Some(failure) = self.open.get_mut(&request) {
+                *failure = partly_deleted;
+            }
         } else if self.open.remove(&request).is_some() {
             cx.reply(request, reply);
         }
@@ -105,17 +110,22 @@ impl Commands {
     }
 
     pub(super) fn read_deadline(&self) -> Option<Time> {
-        self.channel.deadline(self.unread.front().map(|_| Time::ZERO))
+        let due = if self.unread.is_empty() { None } else { Some(Time::ZERO) };
+        self.channel.deadline(due)
     }
 
     /// Returns when the next command fails, unless the store answers.
     pub(super) fn expiry(&self, journal: &Journal) -> Option<Time> {
-        let uncommitted = self.uncommitted.front().map(|it| it.since.max(journal.channel.succeeded()));
-        self.unread.front().map(|it| it.since).into_iter().chain(uncommitted).min().map(|since| since + COMMAND_TIMEOUT)
+        let uncommitted = self.uncommitted.front().map(|first| first.since.max(journal.channel.succeeded()));
+        let unread = self.unread.front().map(|first| first.since);
+        let since = unread.into_iter().chain(uncommitted).min()?;
+        Some(since + COMMAND_TIMEOUT)
     }
 
     fn remove_unread(&mut self, at: usize) -> Option<Unread> {
-        self.reading -= usize::from(at < self.reading);
+        if at < self.reading {
+            self.reading -= 1;
+        }
         self.unread.remove(at)
     }
 }
@@ -140,15 +150,22 @@ fn partly_deleted(error: DurabilityError) -> Reply {
     Reply::Terminated(Err(DurabilityError::NotDurable(cause).into()))
 }
 
-/// The answer to a read: the store's logical clock, the children that differ, and the kinds of their states if those were asked for.
-type Read = (u64, OrdMap<ChildKey, Difference>, Vec<Option<Kind>>);
+/// The answer to a read.
+struct Read {
+    /// The store's logical clock.
+    top: u64,
+    differences: OrdMap<ChildKey, Difference>,
+    /// The kinds of the children's states, if those were asked for.
+    kinds: Vec<Option<Kind>>,
+}
 
 fn read_of(answer: Answer) -> Result<Read, StoreError> {
     let (answer, kinds) = match answer {
         Answer::Inspected { top, differences, kinds } => (Answer::Compared { top, differences }, kinds),
         answer => (answer, Vec::new()),
     };
-    differences(answer).map(|(top, differences)| (top, differences, kinds))
+    let (top, differences) = differences(answer)?;
+    Ok(Read { top, differences, kinds })
 }
 
 /// Whether a reply tells the user what state the child is in now, and so has to be true after a full stop.
@@ -180,6 +197,7 @@ impl Durability<'_> {
             if let (Command::Delete { with_keys, .. }, Some(key)) = (&command, &key) {
                 commands.deleting.insert(request, Deletion { key: key.clone(), with_keys: *with_keys });
             }
+
             // A command reads its child first, or it could lose to an older row or be answered from a version that is over.
             match (self.state.status.refusal(), key) {
                 (Some(error), _) => commands.fail(cx, request, DurabilityError::NotApplied(error.clone())),
@@ -203,13 +221,17 @@ impl Durability<'_> {
         }
         let reading = commands.unread.len().min(READS_MAX);
         let asked: OrdMap<_, _> =
-            commands.unread.range(..reading).map(|it| (it.key.clone(), self.held(&it.key))).collect();
+            commands.unread.range(..reading).map(|unread| (unread.key.clone(), self.held(&unread.key))).collect();
         let others = self.roster.kinds().others();
-        let needs_kind =
-            |it: &Unread| matches!(&it.command, Command::SeekOrStart { spec, .. } if others.contains_key(&spec.kind));
-        let read = if commands.unread.range(..reading).any(needs_kind) { Operation::Inspect } else { Operation::Read };
+        let needs_kind = |unread: &Unread| match &unread.command {
+            Command::SeekOrStart { spec, .. } => others.contains_key(&spec.kind),
+            _ => false,
+        };
+        let needs_kinds = commands.unread.range(..reading).any(needs_kind);
+        let held = asked.clone().into_iter().collect();
+        let read = if needs_kinds { Operation::Inspect(held) } else { Operation::Read(held) };
+
         let commands = &mut self.state.commands;
-        let read = read(asked.clone().into_iter().collect());
         commands.reading = reading;
         commands.asked = (asked, self.table.desired().next_dot().n);
         commands.channel.send(cx, self.table.scope(), commands.channel.stretched(REQUEST_TIMEOUT), read);
@@ -220,24 +242,32 @@ impl Durability<'_> {
         let commands = &mut self.state.commands;
         let reading = std::mem::take(&mut commands.reading);
         let (asked, next) = std::mem::take(&mut commands.asked);
-        let Some((_, (top, mut differences, kinds))) = commands.channel.finish(cx, result.and_then(read_of)) else {
+        let Some((_, Read { top, mut differences, kinds })) = commands.channel.finish(cx, result.and_then(read_of))
+        else {
             return;
         };
-        let kinds: OrdMap<_, _> = asked.keys().zip(kinds).filter_map(|(key, it)| Some((key.clone(), it?))).collect();
+
+        let kinds: OrdMap<_, _> =
+            asked.keys().zip(kinds).filter_map(|(key, kind)| Some((key.clone(), kind?))).collect();
         let read: Vec<Unread> = commands.unread.drain(..reading).collect();
         // A version that a command writes must have a higher logical clock than every row, or it could lose to an older one.
         self.table.replicas().desired.note_top(top);
+
         let mut unsure = OrdSet::new();
         for (key, asked) in asked {
             let (stored, merged) = match differences.remove(&key) {
                 None => (asked, Merged::Done),
                 Some(Difference { row, is_over, .. }) => {
-                    (row.as_ref().map(|row| row.record.dot), self.merge_row(cx, &key, row, asked.filter(|_| is_over)))
+                    let stored = row.as_ref().map(|row| row.record.dot);
+                    let ended = if is_over { asked } else { None };
+                    let merged = self.merge_row(cx, &key, row, ended);
+                    (stored, merged)
                 }
             };
             // A version that has arrived since the request may be one that the store has removed.
             let is_checked = |held: Dot| {
-                Some(held) == asked || Some(held) == stored || held.writer == self.table.me() && held.n >= next
+                let is_written_since = held.writer == self.table.me() && held.n >= next;
+                Some(held) == asked || Some(held) == stored || is_written_since
             };
             if merged == Merged::Later || !self.held(&key).is_none_or(is_checked) {
                 unsure.insert(key);
@@ -245,33 +275,41 @@ impl Durability<'_> {
                 self.store.journal.mark(&key, stored);
             }
         }
-        let (again, ready): (Vec<_>, Vec<_>) = read.into_iter().partition(|it| unsure.contains(&it.key));
-        for it in ready {
-            match self.reply_without_change(cx, &it, kinds.get(&it.key)) {
-                Some(reply) => self.state.commands.answer(cx, it.request, reply),
-                None => self.decide(cx, it.request, it.key, it.command),
+
+        let (again, ready): (Vec<_>, Vec<_>) = read.into_iter().partition(|unread| unsure.contains(&unread.key));
+        for unread in ready {
+            match self.reply_without_change(cx, &unread, kinds.get(&unread.key)) {
+                Some(reply) => self.state.commands.answer(cx, unread.request, reply),
+                None => self.decide(cx, unread.request, unread.key, unread.command),
             }
         }
+
         let commands = &mut self.state.commands;
         if !again.is_empty() {
             commands.channel.pause(cx.now());
         }
-        for it in again.into_iter().rev() {
-            commands.unread.push_front(it);
+        for unread in again.into_iter().rev() {
+            commands.unread.push_front(unread);
         }
     }
 
     /// Returns the reply to a command that the read has settled, given the kind that has saved the child's state.
     fn reply_without_change(&mut self, cx: &Context, read: &Unread, saved_by: Option<&Kind>) -> Option<Reply> {
         let Command::SeekOrStart { spec, .. } = &read.command else {
-            return (read.is_repeated && self.table.live(&read.key).is_none()).then_some(Reply::Terminated(Ok(())));
+            let is_deleted = read.is_repeated && self.table.live(&read.key).is_none();
+            return is_deleted.then_some(Reply::Terminated(Ok(())));
         };
-        let is_other = |kind: &&Kind| self.roster.kinds().others().get(&spec.kind).is_some_and(|it| it.contains(kind));
+
         // A run of another type would overwrite the saved state.
-        let other = saved_by.filter(is_other).filter(|_| !cx.lacks(Rule::KindsDoNotMix))?;
-        self.api()
-            .needs_start(&read.key, spec)
-            .then(|| Reply::Found(Err(Undelivered::other_kind("the saved state", other))))
+        let saved_by = saved_by?;
+        let other_kinds = self.roster.kinds().others().get(&spec.kind)?;
+        if !other_kinds.contains(saved_by) || cx.lacks(Rule::KindsDoNotMix) {
+            return None;
+        }
+        if !self.api().needs_start(&read.key, spec) {
+            return None;
+        }
+        Some(Reply::Found(Err(Undelivered::other_kind("the saved state", saved_by))))
     }
 
     fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
@@ -282,6 +320,7 @@ impl Durability<'_> {
             }
             return;
         }
+
         // No member is asked for the child: what it has and the store lacks was either never acknowledged, or has been terminated.
         let is_unknown = self.table.live(&key).is_none() && self.state.status.is_shared_by_all();
         let parent = cx.subcommands().begin();
@@ -309,6 +348,7 @@ impl Durability<'_> {
                 commands.answer(cx, request, reply);
             }
         }
+
         for event in self.delivery.take_completions() {
             match &event {
                 Event::ChildCompleted { id, .. } if must_wait(&ChildKey::new(id.clone()), cx) => {
@@ -324,20 +364,24 @@ impl Durability<'_> {
         let commands = &mut self.state.commands;
         let journal = &self.store.journal;
         let now = cx.now();
-        let is_late = |it: &Uncommitted| now.since(it.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
+        let is_late =
+            |waiting: &Uncommitted| now.since(waiting.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
         while commands.uncommitted.front().is_some_and(|first| journal.has_passed(first.barrier) || is_late(first))
             && let Some(first) = commands.uncommitted.pop_front()
         {
-            match journal.has_passed(first.barrier) {
-                true => commands.answer(cx, first.request, first.reply),
-                false => commands.fail(cx, first.request, DurabilityError::NotDurable(journal.channel.error(cx.now()))),
+            if journal.has_passed(first.barrier) {
+                commands.answer(cx, first.request, first.reply);
+            } else {
+                commands.fail(cx, first.request, DurabilityError::NotDurable(journal.channel.error(cx.now())));
             }
         }
+
         while commands.completions.front().is_some_and(|(barrier, _)| journal.has_passed(*barrier))
             && let Some((_, event)) = commands.completions.pop_front()
         {
             cx.event(self.table.scope(), event);
         }
+
         while commands.unread.front().is_some_and(|first| cx.now().since(first.since) >= COMMAND_TIMEOUT)
             && let Some(first) = commands.remove_unread(0)
         {
@@ -350,13 +394,17 @@ impl Durability<'_> {
         let commands = &mut self.state.commands;
         let journal = &self.store.journal;
         let failure = commands.open.remove(&request)?;
-        if let Some(at) = commands.unread.iter().position(|it| it.request == request) {
+        if let Some(at) = commands.unread.iter().position(|unread| unread.request == request) {
             commands.remove_unread(at);
             commands.deleting.remove(&request);
             return Some(failure(DurabilityError::NotApplied(commands.channel.error(cx.now()))));
         }
-        let is_confirmed = commands.deciding.values().any(|(it, key)| *it == request && !journal.contains(key));
-        (!is_confirmed).then(|| failure(DurabilityError::NotDurable(journal.channel.error(cx.now()))))
+        let is_confirmed =
+            commands.deciding.values().any(|(deciding, key)| *deciding == request && !journal.contains(key));
+        if is_confirmed {
+            return None;
+        }
+        Some(failure(DurabilityError::NotDurable(journal.channel.error(cx.now()))))
     }
 
     /// Fails all commands, because the node has left. Call after the API has failed their subcommands.

@@ -77,20 +77,28 @@ impl Comparisons {
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
-        let next = || self.channel.deadline(self.is_running().then_some(Time::ZERO));
-        self.merging.as_ref().map(|merging| merging.due).or_else(next)
+        match &self.merging {
+            Some(merging) => Some(merging.due),
+            None => self.channel.deadline(self.is_running().then_some(Time::ZERO)),
+        }
     }
 
     /// Notes the checksums after a renewal, and begins a comparison if they call for one.
-    pub(super) fn note_checksums(&mut self, cx: &Context, checksums: (u64, u64)) {
+    pub(super) fn note_checksums(&mut self, cx: &Context, stored: u64, own: u64) {
         let now = cx.now();
-        if checksums.0 == checksums.1 {
-            return (self.disagreement, self.is_suspicious) = (None, false);
+        if stored == own {
+            self.disagreement = None;
+            self.is_suspicious = false;
+            return;
         }
+
+        let checksums = (stored, own);
         let seen = self.disagreement.get_or_insert(Disagreement { since: now, checksums, stable_since: Some(now) });
-        if std::mem::replace(&mut seen.checksums, checksums) != checksums {
+        if seen.checksums != checksums {
+            seen.checksums = checksums;
             seen.stable_since = Some(now);
         }
+
         // Checksums also differ while changes are in flight. If both stay the same, the difference is unlikely to resolve itself.
         let is_stable = seen.stable_since.is_some_and(|since| now.since(since) >= STABLE_FOR);
         let is_due = self.is_suspicious || is_stable || now.since(seen.since) >= BUSY_INTERVAL;
@@ -139,7 +147,7 @@ impl Durability<'_> {
         let comparisons = &mut self.state.comparisons;
         if comparisons.is_running() && comparisons.merging.is_none() && comparisons.channel.is_ready(cx.now()) {
             comparisons.begun += 1;
-            comparisons.named = (!comparisons.needs_rows).then(|| self.table.desired().checksum());
+            comparisons.named = if comparisons.needs_rows { None } else { Some(self.table.desired().checksum()) };
             let timeout = comparisons.channel.stretched(SNAPSHOT_TIMEOUT);
             let unless = comparisons.named;
             comparisons.channel.send(cx, self.table.scope(), timeout, Operation::Snapshot { unless });
@@ -154,6 +162,7 @@ impl Durability<'_> {
         });
         let Some((_, Snapshot { top, seen, rows })) = comparisons.channel.finish(cx, result) else { return };
         self.table.replicas().desired.note_top(top);
+
         match rows {
             Some(rows) => {
                 cx.count().store_comparisons += 1;
@@ -172,6 +181,7 @@ impl Durability<'_> {
         let Some(mut merging) = self.state.comparisons.merging.take_if(|merging| merging.due <= cx.now()) else {
             return;
         };
+
         for _ in 0..merging.rows.len().min(ROWS_PER_TURN) {
             let Some((key, row)) = merging.rows.pop_front() else { break };
             let stored = row.record.dot;
@@ -186,10 +196,12 @@ impl Durability<'_> {
                 }
             }
         }
+
         if merging.rows.is_empty() {
             self.compare_unstored(cx, &merging);
             // The store's seen versions include those of its rows, and must not hide a row that was refused.
-            self.finish_comparison(Some(merging.seen).filter(|_| !merging.has_refused));
+            let seen = if merging.has_refused { None } else { Some(merging.seen) };
+            self.finish_comparison(seen);
         } else {
             self.state.comparisons.merging = Some(merging);
         }
@@ -201,9 +213,10 @@ impl Durability<'_> {
         let unstored = held.filter(|(_, held)| !merging.stored.contains(*held));
         let unstored: Vec<(ChildKey, Dot)> = unstored.map(|(key, held)| (key.clone(), held)).collect();
         for (key, held) in unstored {
-            match merging.seen.contains(held) {
-                true => self.drop_ended(cx, &key, Some(held)),
-                false => self.store.journal.mark(&key, None),
+            if merging.seen.contains(held) {
+                self.drop_ended(cx, &key, Some(held));
+            } else {
+                self.store.journal.mark(&key, None);
             }
         }
     }

@@ -52,7 +52,8 @@ impl Deletions {
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
-        self.channel.deadline(self.erasing.front().map(|_| Time::ZERO))
+        let due = if self.erasing.is_empty() { None } else { Some(Time::ZERO) };
+        self.channel.deadline(due)
     }
 
     /// Returns when the next command fails, unless the store answers.
@@ -64,7 +65,11 @@ impl Deletions {
 impl Durability<'_> {
     pub(super) fn send_erasures(&mut self, cx: &mut Context) {
         let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
-        let Some(first) = erasing.front().filter(|_| channel.is_ready(cx.now())) else { return };
+        let Some(first) = erasing.front() else { return };
+        if !channel.is_ready(cx.now()) {
+            return;
+        }
+
         let with_keys = first.with_keys;
         let count_max = if with_keys { BATCH_WITH_KEYS_MAX } else { BATCH_MAX };
         let mut slots = OrdMap::new();
@@ -75,10 +80,11 @@ impl Durability<'_> {
             sent_for.insert(erasure.request);
         }
         *sent = slots.keys().cloned().collect();
+
         let erase = Operation::Erase { floor: self.store.lease.floor(), slots: slots.into_iter().collect(), with_keys };
         let timeout = channel.stretched(REQUEST_TIMEOUT);
         let lifetime = if with_keys { ERASE_WITH_KEYS_MAX } else { timeout };
-        channel.send_outliving(cx, self.table.scope(), (timeout, lifetime), erase);
+        channel.send_outliving(cx, self.table.scope(), timeout, lifetime, erase);
     }
 
     pub(super) fn handle_erased(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
@@ -92,29 +98,36 @@ impl Durability<'_> {
                 self.state.commands.fail(cx, erasure.request, DurabilityError::NotDurable(error.clone()));
             }
             erasing.retain(|erasure| !is_refused(erasure));
-            return channel.abandon();
+            channel.abandon();
+            return;
         }
+
         let result = result.and_then(|answer| match answer {
             Answer::Erased(all) if all.len() == sent.len() => Ok(all),
             _ => Err(unexpected()),
         });
         let Some((_, all)) = channel.finish(cx, result) else { return };
+
         let mut done = Vec::new();
         erasing.retain_mut(|Erasure { request, key, token, .. }| {
-            let erased = sent.binary_search(key).ok().filter(|_| sent_for.contains(request)).map(|at| all[at]);
-            match erased {
-                Some(Erased::Done) => done.push((*request, key.clone())),
-                Some(Erased::Token(current)) => *token = current,
-                Some(Erased::Busy) => channel.pause(cx.now()),
-                None => {}
+            let Ok(at) = sent.binary_search(key) else { return true };
+            if !sent_for.contains(request) {
+                return true;
             }
-            erased != Some(Erased::Done)
+            match all[at] {
+                Erased::Done => done.push((*request, key.clone())),
+                Erased::Token(current) => *token = current,
+                Erased::Busy => channel.pause(cx.now()),
+            }
+            all[at] != Erased::Done
         });
+
         for (request, key) in done {
             // A call may have started a run that loaded before the erase, and that run would answer from the deleted state.
-            match cx.lacks(Rule::DeletesEndLaterRuns) {
-                true => self.state.commands.answer(cx, request, Reply::Terminated(Ok(()))),
-                false => self.state.commands.terminate_again(cx.now(), self.table.scope(), request, key),
+            if cx.lacks(Rule::DeletesEndLaterRuns) {
+                self.state.commands.answer(cx, request, Reply::Terminated(Ok(())));
+            } else {
+                self.state.commands.terminate_again(cx.now(), self.table.scope(), request, key);
             }
         }
     }

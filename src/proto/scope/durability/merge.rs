@@ -5,7 +5,7 @@ use crate::error::StoreError;
 use crate::proto::Dot;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
-use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::unexpected;
 use crate::proto::store::{Answer, Difference, Row};
 
@@ -30,7 +30,7 @@ impl Durability<'_> {
         self.table.record(key).map(|record| record.dot)
     }
 
-    /// D2: merges the row of a child, and drops the version `ended`, which the store has seen and does not hold. If the store then lacks
+    /// Merges the row of a child, and drops the version `ended`, which the store has seen and does not hold (D2). If the store then lacks
     /// something, the child goes into the journal.
     pub(super) fn merge_row(
         &mut self,
@@ -46,26 +46,35 @@ impl Durability<'_> {
         if new.as_ref().is_some_and(|record| self.table.desired().is_left_to_pull(record.dot)) {
             return Merged::Later;
         }
+
         // If the row wins anyway, it goes first, so that the child sees an update and not a terminate.
-        let wins = |new: &Record<Desired>, own: &Record<Desired>| {
-            new.over == Some(own.dot) || (new.birth, new.dot) > (own.birth, own.dot)
+        let row_wins = match (&new, self.table.record(key)) {
+            (Some(new), Some(own)) => new.over == Some(own.dot) || (new.birth, new.dot) > (own.birth, own.dot),
+            _ => false,
         };
-        if !new.as_ref().zip(self.table.record(key)).is_some_and(|(new, own)| wins(new, own)) {
+        if !row_wins {
             self.drop_ended(cx, key, ended);
         }
-        if new.is_some_and(|record| !self.writer().merge(cx, key, record)) {
-            return Merged::Refused;
+        if let Some(record) = new {
+            let is_accepted = self.writer().merge(cx, key, record);
+            if !is_accepted {
+                return Merged::Refused;
+            }
         }
         self.drop_ended(cx, key, ended);
+
         let held = self.held(key);
-        if held != stored || before.is_some() && before != held && before != ended {
+        let has_replaced_own = before.is_some() && before != held && before != ended;
+        if held != stored || has_replaced_own {
             self.store.journal.mark(key, stored.into_iter().chain(before));
         }
         Merged::Done
     }
 
     pub(super) fn drop_ended(&mut self, cx: &mut Context, key: &ChildKey, ended: Option<Dot>) {
-        if let Some(ended) = ended.filter(|ended| self.held(key) == Some(*ended)) {
+        if let Some(ended) = ended
+            && self.held(key) == Some(ended)
+        {
             self.writer().merge_indirect_removal(cx, key, ended);
         }
     }
@@ -75,14 +84,21 @@ impl Durability<'_> {
         let all = self.store.journal.take_sent();
         let Some((_, (top, mut differences))) = self.store.journal.channel.finish(cx, result.and_then(differences))
         else {
-            return all.into_iter().for_each(|sent| self.store.journal.retry(sent));
+            for sent in all {
+                self.store.journal.retry(sent);
+            }
+            return;
         };
         self.table.replicas().desired.note_top(top);
+
         for sent in all {
             let key = &sent.key.clone();
             match differences.remove(key) {
-                None if sent.runs_here && self.store.journal.note_runner(key, sent.held) => {
-                    self.runner().resume(cx, key)
+                None if sent.runs_here => {
+                    let is_waiting = self.store.journal.note_runner(key, sent.held);
+                    if is_waiting {
+                        self.runner().resume(cx, key);
+                    }
                 }
                 None => {}
                 Some(Difference { row: Some(row), .. }) if Some(row.record.dot) == sent.held => {
@@ -95,7 +111,8 @@ impl Durability<'_> {
                     }
                 }
                 Some(Difference { row, is_over, .. }) => {
-                    match self.merge_row(cx, key, row, sent.held.filter(|_| is_over)) {
+                    let ended = if is_over { sent.held } else { None };
+                    match self.merge_row(cx, key, row, ended) {
                         Merged::Done => self.store.journal.retry(sent),
                         Merged::Later => {
                             self.store.journal.retry(sent);

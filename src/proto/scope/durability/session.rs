@@ -23,12 +23,13 @@ fn are_valid(sessions: &[Session]) -> bool {
 }
 
 impl Durability<'_> {
-    /// L6, L7: stops and aborts the exclusive children as the lease runs out, and publishes whether this node has one.
+    /// Stops and aborts the exclusive children as the lease runs out, and publishes whether this node has one (L6, L7).
     pub(super) fn check_lease(&mut self, cx: &mut Context) {
         let is_ending = self.store.lease.begins_to_end(cx.now());
         // Without a lease this node can't get a lock, so exclusive children must be placed on other members.
         let has_lease = self.store.lease.is_valid(cx.now()) || cx.lacks(Rule::OwnersNeedLease);
         self.roster.change_store(cx, self.table, |store| store.has_lease = has_lease);
+
         let voids = !cx.lacks(Rule::LapsedGrantsAreVoid);
         if is_ending && self.state.closing.is_none() && voids {
             let children = self.store.locks.children();
@@ -41,13 +42,16 @@ impl Durability<'_> {
                     warn!(scope = &*scope, child = %Escaped(&id), children, "the lease was not renewed in time, so exclusive children stop; check the store")
                 );
             }
-            for key in children.iter() {
+            for key in &children {
                 self.runner().stop_for_lease(cx, key, left);
             }
         }
+
         // Another node may get the locks from now on, so even a later renewal must not authorise these runs again.
-        if self.store.lease.lapses(cx.now()) && voids {
-            cx.output_all(self.store.locks.void(cx.now()).into_iter().map(|run| Output::RevokeChild { run }));
+        let has_lapsed = self.store.lease.lapses(cx.now());
+        if has_lapsed && voids {
+            let revoked = self.store.locks.void(cx.now());
+            cx.output_all(revoked.into_iter().map(|run| Output::RevokeChild { run }));
         }
     }
 
@@ -57,15 +61,21 @@ impl Durability<'_> {
 
     pub(super) fn session_deadline(&self) -> Option<Time> {
         let lease = &self.store.lease;
-        let locks = &self.store.locks;
-        let due = locks.next_due().filter(|_| lease.id().is_some()).map_or(lease.due(), |due| due.min(lease.due()));
-        lease.channel.deadline((self.close_step() != Some(CloseStep::Done)).then_some(due))
+        if self.close_step() == Some(CloseStep::Done) {
+            return lease.channel.deadline(None);
+        }
+        let due = match self.store.locks.next_due() {
+            Some(lock_due) if lease.id().is_some() => lock_due.min(lease.due()),
+            _ => lease.due(),
+        };
+        lease.channel.deadline(Some(due))
     }
 
     pub(super) fn send_session(&mut self, cx: &mut Context) {
         if self.store.lease.channel.is_busy() || self.session_deadline().is_none_or(|due| due > cx.now()) {
             return;
         }
+
         let operation = match (self.close_step(), self.store.lease.id()) {
             _ if !self.state.status.knows_id() => Some(Operation::Identify),
             (Some(CloseStep::Delete(id)), _) => Some(Operation::Close(id)),
@@ -81,11 +91,12 @@ impl Durability<'_> {
                 Some(Operation::Open { session, floor: self.store.lease.floor() })
             }
         };
+
         let lease = &mut self.store.lease;
         let scope = self.table.scope();
         match operation {
             Some(renewal @ Operation::Renew(_)) => {
-                lease.channel.send_outliving(cx, scope, (lease.timeout(), lease.length()), renewal);
+                lease.channel.send_outliving(cx, scope, lease.timeout(), lease.length(), renewal);
             }
             Some(other) => lease.channel.send(cx, scope, lease.single_timeout(), other),
             None => {}
@@ -101,18 +112,20 @@ impl Durability<'_> {
         if !expire.is_empty() {
             locks.hurry(cx.now());
         }
+
         let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version());
         // If the lock were released before the completion is committed, another node could run the finished job again.
         let must_wait = |key: &ChildKey| journal.contains(key) && !cx.lacks(Rule::ReleaseAwaitsCommit);
         // An acquisition waits for the counter, which may be what holds up the last renewal.
         let is_at_risk = lease.is_at_risk(cx.now());
-        let changes =
-            if is_at_risk { &[] } else { locks.take_due((cx.now(), lease.interval()), version_of, must_wait) };
+        let changes = if is_at_risk { &[] } else { locks.take_due(cx.now(), lease.interval(), version_of, must_wait) };
         if changes.is_empty() && lease.due() > cx.now() && !is_at_risk {
             return None;
         }
-        let release = changes.iter().filter(|it| it.version.is_none()).map(|it| it.key.clone()).collect();
-        let acquire = changes.iter().filter_map(|it| Some((it.key.clone(), it.version?))).collect();
+
+        let release =
+            changes.iter().filter(|change| change.version.is_none()).map(|change| change.key.clone()).collect();
+        let acquire = changes.iter().filter_map(|change| Some((change.key.clone(), change.version?))).collect();
         let (session, number) = lease.next_request()?;
         let is_settled = self.sync.is_settled();
         Some(Renewal { session, number, is_settled, floor: lease.floor(), expire, release, acquire })
@@ -138,49 +151,62 @@ impl Durability<'_> {
             }
             _ => false,
         };
-        is_valid.then_some(answer).ok_or_else(unexpected)
+        if is_valid { Ok(answer) } else { Err(unexpected()) }
     }
 
     pub(super) fn handle_session(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let result = result.and_then(|answer| self.checked(cx, answer));
-        self.state.comparisons.is_suspicious |= result.is_err();
+        if result.is_err() {
+            self.state.comparisons.is_suspicious = true;
+        }
         if !matches!(result, Ok(Answer::Renewed(_) | Answer::Done)) {
             // Loads and saves use other connections, and may or may not be affected.
             self.store.saves.health.probe_at(cx.now());
         }
+
         match self.store.lease.channel.finish(cx, result) {
             Some((sent, Answer::Opened { id, sessions })) => {
                 self.store.lease.open(id);
-                self.extend_lease(cx, (sent, 0), sessions);
+                self.extend_lease(cx, sent, 0, sessions);
             }
             Some((_, Answer::Renewed(renewed))) if self.store.lease.has_lost_commits(cx, &renewed) => {
                 cx.event(self.table.scope(), Event::CommitsLost { affected: Vec::new(), maybe_affected: Vec::new() });
                 self.note_generation(cx, &renewed);
                 self.store.saves.verify_all(cx, self.table, Time::ZERO);
-                self.store.lease.shared = self.store.lease.id().filter(|_| self.store.lease.is_taken(cx, &renewed));
+                let lease = &mut self.store.lease;
+                lease.shared = if lease.is_taken(cx, &renewed) { lease.id() } else { None };
                 self.abandon_session(cx);
             }
-            Some((sent, Answer::Renewed(renewed))) => return self.handle_renewed(cx, sent, renewed),
+            Some((sent, Answer::Renewed(renewed))) => {
+                self.handle_renewed(cx, sent, renewed);
+                return;
+            }
             Some((_, Answer::SessionGone)) => {
                 // It has probably expired. But a backup from before it was opened lacks it too.
                 self.store.saves.verify_all(cx, self.table, cx.now());
                 self.abandon_session(cx);
             }
-            Some(_) if self.store.lease.shared.take().is_some() => {}
-            Some(_) => self.state.closing.iter_mut().for_each(|closing| closing.step = CloseStep::Done),
+            Some(_) if self.store.lease.shared.is_some() => self.store.lease.shared = None,
+            Some(_) => {
+                if let Some(closing) = &mut self.state.closing {
+                    closing.step = CloseStep::Done;
+                }
+            }
             None => {}
         }
+
         for sent in self.store.locks.take_sent() {
-            self.store.locks.retry((cx.now(), Duration::ZERO), &sent);
+            self.store.locks.retry(cx.now(), Duration::ZERO, &sent);
         }
     }
 
-    /// L8: extends the lease with the answer to a renewal that had timed out. Its changes of locks are repeated, and what is wrong with
+    /// Extends the lease with the answer to a renewal that had timed out (L8). Its changes of locks are repeated, and what is wrong with
     /// the session is left to the next answer.
     pub(super) fn handle_late_renewal(
         &mut self,
         cx: &mut Context,
-        late: (Time, u64),
+        sent: Time,
+        number: u64,
         result: Result<Answer, StoreError>,
     ) {
         let Ok(Answer::Renewed(renewed)) = result else { return };
@@ -188,7 +214,7 @@ impl Durability<'_> {
             self.store.lease.note_lost_commits();
         } else if are_valid(&renewed.sessions) {
             self.note_generation(cx, &renewed);
-            self.extend_lease(cx, late, renewed.sessions);
+            self.extend_lease(cx, sent, number, renewed.sessions);
         }
     }
 
@@ -204,8 +230,9 @@ impl Durability<'_> {
         self.publish_lease(cx);
     }
 
-    fn extend_lease(&mut self, cx: &mut Context, request: (Time, u64), sessions: Vec<Session>) {
-        if self.store.lease.extend(cx, request, sessions) {
+    fn extend_lease(&mut self, cx: &mut Context, sent: Time, number: u64, sessions: Vec<Session>) {
+        let has_other_ended = self.store.lease.extend(cx, sent, number, sessions);
+        if has_other_ended {
             self.store.locks.hurry(cx.now());
         }
         self.publish_lease(cx);
@@ -219,40 +246,47 @@ impl Durability<'_> {
     fn handle_renewed(&mut self, cx: &mut Context, sent: Time, renewed: Renewed) {
         self.note_generation(cx, &renewed);
         let Renewed { checksum, sessions, released, grants, .. } = renewed;
-        self.extend_lease(cx, (sent, self.store.lease.last_number()), sessions);
-        let retry = (cx.now(), self.store.lease.interval());
+        self.extend_lease(cx, sent, self.store.lease.last_number(), sessions);
+
+        let retry_max = self.store.lease.interval();
         let mut changes = self.store.locks.take_sent().into_iter();
         for (is_released, change) in released.into_iter().zip(changes.by_ref()) {
-            match is_released {
-                true => self.store.locks.released(cx.now(), &change),
-                false => self.store.locks.retry(retry, &change),
+            if is_released {
+                self.store.locks.released(cx.now(), &change);
+            } else {
+                self.store.locks.retry(cx.now(), retry_max, &change);
             }
         }
+
         for (grant, change) in grants.into_iter().zip(changes) {
             let is_slow = self.store.locks.waited(cx.now(), &change).is_some_and(|waited| waited >= HOLDER_DELAY);
+            let mut is_granted = false;
             match grant {
-                Grant::Token(token) => self.store.lease.note_token(token),
+                Grant::Token(token) => {
+                    self.store.lease.note_token(token);
+                    if self.store.lease.is_valid(cx.now()) {
+                        is_granted = self.store.locks.granted(cx.now(), &change, token);
+                    }
+                }
                 Grant::HeldBy(session) => {
-                    let holder = self.store.lease.peer(session).filter(|_| is_slow).map(|holder| holder.name.clone());
-                    if let Some(it) = holder {
-                        self.runner().claims().note_wait(cx, &change.key, WaitingFor::Lock(it));
+                    if is_slow && let Some(holder) = self.store.lease.peer(session) {
+                        let waiting_for = WaitingFor::Lock(holder.name.clone());
+                        self.runner().claims().note_wait(cx, &change.key, waiting_for);
                     }
                 }
                 // The answer to a write says what has become of the child.
                 Grant::Over => self.store.journal.mark(&change.key, None),
                 Grant::Busy => {}
             }
-            match grant {
-                Grant::Token(token)
-                    if self.store.lease.is_valid(cx.now()) && self.store.locks.granted(cx.now(), &change, token) =>
-                {
-                    self.runner().resume(cx, &change.key);
-                }
-                _ => self.store.locks.retry(retry, &change),
+            if is_granted {
+                self.runner().resume(cx, &change.key);
+            } else {
+                self.store.locks.retry(cx.now(), retry_max, &change);
             }
         }
+
         if self.sync.is_settled() && self.state.status.compares() {
-            self.state.comparisons.note_checksums(cx, (checksum, self.table.desired().checksum()));
+            self.state.comparisons.note_checksums(cx, checksum, self.table.desired().checksum());
         }
     }
 
@@ -263,7 +297,7 @@ impl Durability<'_> {
         let first = if self.state.locks_checked < self.table.records_len() { self.state.locks_checked } else { 0 };
         self.state.locks_checked = first + CHECKED_MAX;
         let is_mine =
-            |claim: &Claim| claim.last_error.as_ref().is_some_and(|it| Claim::lock_holder(it) == Some(cx.name()));
+            |claim: &Claim| claim.last_error.as_ref().is_some_and(|error| Claim::lock_holder(error) == Some(cx.name()));
         for (key, entry) in self.table.iter_from(first).take(CHECKED_MAX) {
             if entry.record().is_some_and(|record| record.value.spec.is_exclusive())
                 && self.table.foreign_claims(key).any(|(_, claim)| is_mine(claim))
@@ -273,7 +307,7 @@ impl Durability<'_> {
         }
     }
 
-    /// M1: returns the addresses of the nodes in the store that are not members here.
+    /// Returns the addresses of the nodes in the store that are not members here (M1).
     pub(crate) fn seeds(&self, cx: &Context) -> Vec<SocketAddr> {
         self.store.lease.seeds(cx).map(|session| session.addr).collect()
     }

@@ -48,8 +48,6 @@ pub(super) struct Status {
 
 impl Status {
     pub(super) fn new(id: u64) -> Self {
-        let reported = StoreStatus::Starting;
-        let reported_at = Time::ZERO;
         Status {
             id,
             trusted: None,
@@ -61,8 +59,8 @@ impl Status {
             compares: false,
             has_successor: false,
             loading: None,
-            reported,
-            reported_at,
+            reported: StoreStatus::Starting,
+            reported_at: Time::ZERO,
             lacks_cause: false,
         }
     }
@@ -107,14 +105,15 @@ impl Durability<'_> {
         self.state.comparisons.is_suspicious = true;
         // Their fault may be that of the database, and they take this node's silence for health.
         let failing = self.roster.others().filter(|(_, member)| member.is_store_failing()).count();
-        if std::mem::replace(&mut self.state.status.failing_others, failing) < failing {
+        let failing_before = std::mem::replace(&mut self.state.status.failing_others, failing);
+        if failing > failing_before {
             self.store.saves.health.probe_at(cx.now());
         }
         self.runner().review_store(cx);
         self.report_status(cx);
     }
 
-    /// M3: takes the id of a store that had not been reached when this node joined the scope.
+    /// Takes the id of a store that had not been reached when this node joined the scope (M3).
     pub(super) fn handle_identity(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let channel = &mut self.store.lease.channel;
         let status = &mut self.state.status;
@@ -125,20 +124,26 @@ impl Durability<'_> {
         });
         let Some((_, id)) = channel.finish(cx, id) else {
             let findings = self.store.saves.note_blocked(cx, sent, &channel.error(cx.now()));
-            return self.runner().handle_findings(cx, findings);
+            self.runner().handle_findings(cx, findings);
+            return;
         };
+
         status.id = id;
-        match status.trusted.take().filter(|(_, trusted)| *trusted != id && !cx.lacks(Rule::OneStorePerScope)) {
+        match status.trusted.take() {
             // The member record keeps saying nothing, because this node may be the one that has settled first by now.
-            Some((node, _)) => (status.other, status.is_final) = (Some(node), true),
-            None => self.roster.change_store(cx, self.table, |store| store.id = id),
+            Some((node, trusted)) if trusted != id && !cx.lacks(Rule::OneStorePerScope) => {
+                status.other = Some(node);
+                status.is_final = true;
+            }
+            _ => self.roster.change_store(cx, self.table, |store| store.id = id),
         }
     }
 
     /// Publishes the kinds of which a run has loaded here, if there is a new one.
     pub(super) fn publish_loading_kinds(&mut self, cx: &mut Context) {
         let kinds = &self.store.loading_kinds;
-        if std::mem::replace(&mut self.state.status.loading_kinds, kinds.len()) < kinds.len() {
+        let published = std::mem::replace(&mut self.state.status.loading_kinds, kinds.len());
+        if published < kinds.len() {
             self.roster.publish_loading(cx, self.table, kinds);
         }
     }
@@ -150,21 +155,26 @@ impl Durability<'_> {
         let with_store = present.clone().filter_map(|(instance, member)| Some((instance, member, member.store?)));
         let with_store = with_store.filter(|(.., store)| store.id != ID_UNKNOWN);
         let settled = with_store.clone().filter(|(_, member, _)| member.record.settled);
+
         // The member that settled first decides. Until one has, any disagreement stops everybody.
         let first = settled.clone().min_by_key(|(instance, member, _)| (member.record.joined, *instance));
         let other = first.or_else(|| with_store.clone().find(|(.., store)| store.id != status.id));
         let other = other.filter(|(.., store)| store.id != status.id && !cx.lacks(Rule::OneStorePerScope));
         if !status.knows_id() {
-            let trusted = first.map(|(_, member, store)| (member.record.name.clone(), store.id));
-            status.trusted = status.trusted.take().or(trusted);
+            if status.trusted.is_none() {
+                status.trusted = first.map(|(_, member, store)| (member.record.name.clone(), store.id));
+            }
         } else if !status.is_final {
             status.other = other.map(|(_, member, _)| member.record.name.clone());
             status.is_final = other.is_some() && first.is_some() && !is_settled;
         }
+
         let without = present.filter(|(_, member)| member.store.is_none());
         status.without = without.map(|(_, member)| &member.record.name).min().cloned();
+
         let able = settled.filter(|(.., store)| store.id == status.id && store.has_lease);
-        status.has_successor = able.clone().any(|(it, member, _)| it != self.table.me() && !member.is_leaving());
+        status.has_successor =
+            able.clone().any(|(instance, member, _)| instance != self.table.me() && !member.is_leaving());
         status.compares = able.map(|(instance, ..)| instance).min() == Some(self.table.me());
     }
 
@@ -185,11 +195,13 @@ impl Durability<'_> {
             status.loading = None;
             return false;
         }
-        let comparisons = &mut self.state.comparisons;
-        cx.lacks(Rule::ColdStartLoads) || {
-            let loading = *status.loading.get_or_insert_with(|| comparisons.request());
-            comparisons.has_finished(loading)
+
+        if cx.lacks(Rule::ColdStartLoads) {
+            return true;
         }
+        let comparisons = &mut self.state.comparisons;
+        let loading = *status.loading.get_or_insert_with(|| comparisons.request());
+        comparisons.has_finished(loading)
     }
 
     fn current_status(&self, cx: &Context) -> StoreStatus {
@@ -218,6 +230,7 @@ impl Durability<'_> {
     pub(super) fn report_status(&mut self, cx: &mut Context) {
         let is_failing = self.store.saves.health.failing().is_some() || self.runner.is_unfit_for_store();
         self.roster.change_store(cx, self.table, |store| store.is_failing = is_failing);
+
         let new = self.current_status(cx);
         let status = &mut self.state.status;
         let is_other_kind = discriminant(&new) != discriminant(&status.reported);

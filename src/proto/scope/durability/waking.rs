@@ -7,14 +7,15 @@ use super::Durability;
 use crate::error::{CallError, StoreError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::store_client::{Findings, Outside, Sweeps, Wakes};
+use crate::proto::scope::store_client::{DoneCommit, Findings, Outside, Sweeps, Wakes};
 use crate::proto::store::Answer;
 use crate::proto::store::outside_messages::{AcceptedKind, OutsideStatus};
 use crate::spec::{ChildId, Spec};
 
 impl Durability<'_> {
     pub(crate) fn use_messages(&mut self, starts: Vec<(ChildId, Arc<Spec>)>) {
-        self.store.wakes.get_or_insert_with(Wakes::new).starts.0 = starts;
+        let wakes = self.store.wakes.get_or_insert_with(Wakes::new);
+        wakes.starts.0 = starts;
         self.api.hold_ready();
     }
 
@@ -23,12 +24,13 @@ impl Durability<'_> {
     }
 
     pub(crate) fn accept_outside(&mut self, kinds: Vec<AcceptedKind>, retention: Duration) {
-        self.store.wakes.get_or_insert_with(Wakes::new).reports_outside = true;
+        let wakes = self.store.wakes.get_or_insert_with(Wakes::new);
+        wakes.reports_outside = true;
         self.store.outside = Some(Outside::new(kinds, retention));
     }
 
     pub(crate) fn note_outside(&mut self, cx: &Context, status: OutsideStatus) {
-        for outside in self.store.outside.iter_mut() {
+        if let Some(outside) = &mut self.store.outside {
             outside.note(cx.now(), status);
         }
     }
@@ -37,8 +39,8 @@ impl Durability<'_> {
     /// at the first node. An outage of the store does not count, because the other nodes have it too.
     pub(super) fn check_ready(&mut self, cx: &mut Context) {
         let is_out = self.store.saves.health.has_failure() || self.state.status.refusal().is_some();
-        let may_be_ready = |it: &Wakes| it.refusal().is_none() && (!it.awaits_clock() || is_out);
-        let is_held = |it: &Outside| it.holds_ready(is_out || it.channel.failing(cx.now()).is_some());
+        let may_be_ready = |wakes: &Wakes| wakes.refusal().is_none() && (!wakes.awaits_clock() || is_out);
+        let is_held = |outside: &Outside| outside.holds_ready(is_out || outside.channel.failing(cx.now()).is_some());
         if self.store.wakes.as_ref().is_some_and(may_be_ready) && !self.store.outside.as_ref().is_some_and(is_held) {
             self.api.release_ready(cx);
         }
@@ -64,28 +66,31 @@ impl Durability<'_> {
     }
 
     pub(super) fn handle_moved(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
-        let moved = self.store.outside.as_mut().and_then(|outside| outside.handle(cx, self.table, result));
-        let Some((wakes, (sent, moved))) = self.store.wakes.as_mut().zip(moved) else { return };
+        let Some(outside) = &mut self.store.outside else { return };
+        let Some((sent, moved)) = outside.handle(cx, self.table, result) else { return };
+        let Some(wakes) = &mut self.store.wakes else { return };
+
         wakes.note_clock(cx, self.table, sent, moved.now);
-        wakes.note_sends(
-            cx,
-            self.table,
-            moved.now,
-            &mut moved.messages.iter().map(|(to, spec, due)| (to, spec, *due)),
-            &[],
-        );
-        if let Some(sweeps) = self.store.sweeps.as_mut().filter(|_| !moved.messages.is_empty()) {
+        let mut sends = moved.messages.iter().map(|(to, spec, due)| (to, spec, *due));
+        wakes.note_sends(cx, self.table, moved.now, &mut sends, &[]);
+        if !moved.messages.is_empty()
+            && let Some(sweeps) = &mut self.store.sweeps
+        {
             sweeps.note_write(cx.now(), None);
         }
     }
 
     pub(super) fn note_commits(&mut self, cx: &mut Context, findings: &Findings) {
-        let Some((wakes, (sent, now))) = self.store.wakes.as_mut().zip(findings.clock) else { return };
+        let Some(wakes) = &mut self.store.wakes else { return };
+        let Some((sent, now)) = findings.clock else { return };
+
         wakes.note_clock(cx, self.table, sent, now);
-        for (key, exchange, committed) in &findings.commits {
+        for DoneCommit { key, exchange, committed } in &findings.commits {
             wakes.note_commit(cx, self.table, now, key, exchange, &committed.carried);
             wakes.note_own_times(now, key, committed);
-            if let Some((sweeps, rows)) = self.store.sweeps.as_mut().zip(exchange.changes.rows.as_deref()) {
+            if let Some(sweeps) = &mut self.store.sweeps
+                && let Some(rows) = &exchange.changes.rows
+            {
                 sweeps.note_write(cx.now(), Some(rows));
             }
         }

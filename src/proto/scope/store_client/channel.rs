@@ -75,11 +75,13 @@ impl Channel {
 
     /// Returns a timeout, lengthened after earlier ones have expired or the last answer was slow.
     pub(crate) fn stretched(&self, timeout: Duration) -> Duration {
-        (timeout * (1 << self.timeouts.min(DOUBLINGS_MAX))).max(self.latency * 2).min(timeout * (1 << DOUBLINGS_MAX))
+        let doubled = timeout * (1 << self.timeouts.min(DOUBLINGS_MAX));
+        let longest = timeout * (1 << DOUBLINGS_MAX);
+        doubled.max(self.latency * 2).min(longest)
     }
 
     pub(crate) fn send(&mut self, cx: &mut Context, scope: ScopeId, timeout: Duration, operation: Operation) {
-        self.send_outliving(cx, scope, (timeout, timeout), operation);
+        self.send_outliving(cx, scope, timeout, timeout, operation);
     }
 
     /// Sends a request that the back end keeps for `lifetime`, although this channel is free again after `timeout`.
@@ -87,7 +89,8 @@ impl Channel {
         &mut self,
         cx: &mut Context,
         scope: ScopeId,
-        (timeout, lifetime): (Duration, Duration),
+        timeout: Duration,
+        lifetime: Duration,
         operation: Operation,
     ) {
         let ticket = cx.next_store_ticket();
@@ -98,7 +101,8 @@ impl Channel {
     /// Restarts the timeout of the request in flight, if it has this ticket.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
         // A large state may take longer than any timeout, and would otherwise never load.
-        if let Some(request) = self.in_flight.as_mut().filter(|request| request.ticket == ticket)
+        if let Some(request) = &mut self.in_flight
+            && request.ticket == ticket
             && !cx.lacks(Rule::ProgressIsNoTimeout)
         {
             request.progressed = cx.now();
@@ -119,7 +123,8 @@ impl Channel {
         match result {
             Ok(answer) => {
                 // An answer is handled after its timeout only if this process was paused, which says nothing about the store.
-                let latency = Some(cx.now().since(progressed)).filter(|it| *it <= timeout).unwrap_or(self.latency);
+                let silence = cx.now().since(progressed);
+                let latency = if silence <= timeout { silence } else { self.latency };
                 *self = Channel { succeeded: cx.now(), latency, ..Channel::default() };
                 Some((sent, answer))
             }
@@ -127,9 +132,11 @@ impl Channel {
                 cx.count().store_failures += 1;
                 self.ready_at = cx.now() + RETRY.nth(self.failures);
                 self.failures = self.failures.saturating_add(1);
-                let is_timeout = matches!(error, StoreError::Timeout | StoreError::NoStandby);
-                self.timeouts = self.timeouts.saturating_add(u32::from(is_timeout));
-                self.failing = Some((self.failing.take().map_or(sent, |(since, _)| since), error));
+                if matches!(error, StoreError::Timeout | StoreError::NoStandby) {
+                    self.timeouts = self.timeouts.saturating_add(1);
+                }
+                let since = self.failing.as_ref().map_or(sent, |(since, _)| *since);
+                self.failing = Some((since, error));
                 None
             }
         }
@@ -152,7 +159,10 @@ impl Channel {
 
     /// Returns when to look at the channel again, if its next request is due at `due`.
     pub(crate) fn deadline(&self, due: Option<Time>) -> Option<Time> {
-        self.in_flight.map(InFlight::until).or(due.map(|due| due.max(self.ready_at)))
+        match self.in_flight {
+            Some(request) => Some(request.until()),
+            None => due.map(|due| due.max(self.ready_at)),
+        }
     }
 
     /// When a request last succeeded.
@@ -162,8 +172,9 @@ impl Channel {
 
     /// Returns since when requests have been failing, and the last error.
     pub(crate) fn failing(&self, now: Time) -> Option<(Time, &StoreError)> {
+        let (since, error) = self.failing.as_ref()?;
         let is_recent = self.is_busy() || now.since(self.ready_at) < FAILURE_AGE_MAX;
-        self.failing.as_ref().filter(|_| is_recent).map(|(since, error)| (*since, error))
+        is_recent.then_some((*since, error))
     }
 
     /// Returns the last error if requests have kept failing for `duration`. The time after a failure counts only while a retry is
@@ -172,7 +183,9 @@ impl Channel {
         let (since, error) = self.failing.as_ref()?;
         let next = self.in_flight.map_or(now, |request| request.sent);
         let until = if self.is_busy() { now } else { now.min(self.ready_at) };
-        (next.since(self.ready_at) < FAILURE_AGE_MAX && until.since(*since) >= duration).then_some(error)
+        let is_recent = next.since(self.ready_at) < FAILURE_AGE_MAX;
+        let has_lasted = until.since(*since) >= duration;
+        (is_recent && has_lasted).then_some(error)
     }
 
     /// Returns the error for something that has waited too long for this channel.

@@ -75,8 +75,9 @@ impl Health {
 
     /// Returns the error with which requests keep failing, and when the last of them was sent.
     pub(crate) fn failing(&self) -> Option<(&StoreError, Time)> {
-        let lasting = self.failures.iter().flatten().filter(|it| it.last.since(it.first_sent) >= FAILING_MIN);
-        lasting.map(|it| (&it.error, it.last_sent)).max_by_key(|(_, sent)| *sent)
+        let lasting =
+            self.failures.iter().flatten().filter(|failure| failure.last.since(failure.first_sent) >= FAILING_MIN);
+        lasting.map(|failure| (&failure.error, failure.last_sent)).max_by_key(|(_, sent)| *sent)
     }
 
     /// Returns since when no request of a class could have succeeded, and the error.
@@ -92,10 +93,16 @@ impl Health {
 
     /// Returns when to probe. `is_tried` says whether a request of a class is waiting, whose result will tell more than a probe.
     pub(super) fn probe_due(&self, is_tried: impl Fn(Class) -> bool) -> Option<Time> {
+        if is_tried(Class::Probe) {
+            return None;
+        }
         let untried = Class::ALL.into_iter().filter(|class| !is_tried(*class));
         let failed = untried.filter_map(|class| Some(self.failures[class as usize].as_ref()?.last)).max();
-        let asked = self.probe_due.filter(|_| !self.has_failure() && !is_tried(Class::Save));
-        failed.map(|at| at + PROBE_PAUSE).or(asked).filter(|_| !is_tried(Class::Probe))
+        match failed {
+            Some(at) => Some(at + PROBE_PAUSE),
+            None if self.has_failure() || is_tried(Class::Save) => None,
+            None => self.probe_due,
+        }
     }
 
     pub(super) fn note_failure(&mut self, now: Time, class: Class, sent: Time, error: &StoreError) {
@@ -109,9 +116,11 @@ impl Health {
         if self.has_failure() {
             self.recovered = now;
         }
-        let is_over = |other| other == class || other == Class::Probe || class == Class::Probe && !is_tried(other);
-        for other in Class::ALL.into_iter().filter(|other| is_over(*other)) {
-            self.failures[other as usize] = None;
+        for other in Class::ALL {
+            let is_over = other == class || other == Class::Probe || (class == Class::Probe && !is_tried(other));
+            if is_over {
+                self.failures[other as usize] = None;
+            }
         }
         self.succeeded = Some(now);
     }

@@ -69,7 +69,8 @@ impl Journal {
     fn insert(&mut self, key: &ChildKey, serial: u64, versions: impl IntoIterator<Item = Dot>) {
         let entry = self.queued.entry(key.clone()).or_insert_with(|| Entry { serial: u64::MAX, ..Entry::default() });
         if serial < entry.serial {
-            self.order.remove(&std::mem::replace(&mut entry.serial, serial));
+            self.order.remove(&entry.serial);
+            entry.serial = serial;
             self.order.insert(serial, key.clone());
         }
         entry.versions.extend(versions);
@@ -90,12 +91,14 @@ impl Journal {
 
     /// Whether the store has confirmed everything up to a [`barrier`](Self::barrier).
     pub(crate) fn has_passed(&self, barrier: u64) -> bool {
-        self.order.keys().next().into_iter().chain(&self.first_sent).all(|first| *first > barrier)
+        let first_queued = self.order.keys().next();
+        first_queued.is_none_or(|first| *first > barrier) && self.first_sent.is_none_or(|first| first > barrier)
     }
 
     /// Whether the store has recorded that this node runs this version of a temporary child. If not, asks it to.
     pub(crate) fn record_runner(&mut self, key: &ChildKey, version: Dot) -> bool {
-        let is_recorded = *self.runners.entry(key.clone()).or_default() == Some(version);
+        let recorded = self.runners.entry(key.clone()).or_default();
+        let is_recorded = *recorded == Some(version);
         if !is_recorded {
             self.mark(key, None);
         }
@@ -104,7 +107,9 @@ impl Journal {
 
     /// Notes that the store has recorded the runner. Returns whether the child still waits for that.
     pub(crate) fn note_runner(&mut self, key: &ChildKey, version: Option<Dot>) -> bool {
-        self.runners.get_mut(key).map(|recorded| *recorded = version).is_some()
+        let Some(recorded) = self.runners.get_mut(key) else { return false };
+        *recorded = version;
+        true
     }
 
     /// Whether the store may have recorded this node as the runner of a child that has not started.
@@ -121,6 +126,7 @@ impl Journal {
         if self.order.is_empty() || !self.channel.is_ready(cx.now()) {
             return;
         }
+
         self.first_sent = self.order.keys().next().copied();
         let mut changes = Vec::new();
         let mut bytes = 0;
@@ -131,17 +137,29 @@ impl Journal {
             let mut entry = self.queued.remove(&key).unwrap_or_default();
             let record = table.record(&key).cloned();
             let held = record.as_ref().map(|record| record.dot);
+
             // The version that is sent is remembered too: a request that has timed out may arrive after it has lost to another.
-            entry.versions.extend(record.iter().flat_map(|record| record.over).chain(held));
+            if let Some(record) = &record {
+                if let Some(replaced) = record.over {
+                    entry.versions.push(replaced);
+                }
+                entry.versions.push(record.dot);
+            }
             entry.versions.sort_unstable();
             entry.versions.dedup();
-            let removed =
-                entry.versions.iter().copied().filter(|it| Some(*it) != held && table.has_seen(*it)).collect();
+
+            let removed = entry
+                .versions
+                .iter()
+                .copied()
+                .filter(|version| Some(*version) != held && table.has_seen(*version))
+                .collect();
             let runs_here = self.runners.contains_key(&key) && table.run(&key).map(|run| run.version()) == held;
             bytes += record.as_ref().map_or(0, |record| record.value.spec.payload_bytes());
             changes.push(Change { key: key.clone(), removed, record, runs_here });
             self.sent.push(Sent { key, held, runs_here, entry });
         }
+
         sort_by(&mut self.sent, |one, other| one.key.cmp(&other.key));
         let timeout = self.channel.stretched(REQUEST_TIMEOUT + Duration::from_micros(bytes as u64));
         let write = Operation::Write { instance: table.me(), top: table.desired().top(), changes };

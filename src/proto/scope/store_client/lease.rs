@@ -53,9 +53,9 @@ pub(crate) struct Lease {
     pub(crate) shared: Option<u64>,
     length: Duration,
     own: Option<Own>,
-    /// L8: the renewals that have timed out since the last acknowledged one, each with its number. Their answers still count.
+    /// The renewals that have timed out since the last acknowledged one, each with its number (L8). Their answers still count.
     late: Vec<(InFlight, u64)>,
-    /// L3: until when this node's runs are authorised.
+    /// Until when this node's runs are authorised (L3).
     until: Time,
     phase: Phase,
     /// When the last acknowledged request was sent.
@@ -63,7 +63,7 @@ pub(crate) struct Lease {
     /// When the next request is due, for a renewal or an expiry.
     due: Time,
     peers: OrdMap<u64, Peer>,
-    /// S5: the highest token or session id that this node has seen.
+    /// The highest token or session id that this node has seen (S5).
     floor: u64,
 }
 
@@ -101,8 +101,11 @@ impl Lease {
     pub(crate) fn keep_late(&mut self, cx: &Context) {
         self.late.retain(|(request, _)| cx.now().since(request.sent) < self.length);
         // Its answer may still extend the lease. Otherwise slow commits would end every lease, although each renewal succeeds.
-        if !cx.lacks(Rule::LateRenewalsCount) {
-            self.late.extend(self.channel.in_flight().zip(self.own.map(|own| own.sent)));
+        if !cx.lacks(Rule::LateRenewalsCount)
+            && let Some(request) = self.channel.in_flight()
+            && let Some(own) = self.own
+        {
+            self.late.push((request, own.sent));
         }
     }
 
@@ -113,7 +116,8 @@ impl Lease {
 
     /// Takes the late renewal with this ticket, and returns when it was sent and its number.
     pub(crate) fn take_late(&mut self, now: Time, ticket: u64, has_succeeded: bool) -> Option<(Time, u64)> {
-        let (request, number) = self.late.extract_if(.., |(request, _)| request.ticket == ticket).next()?;
+        let at = self.late.iter().position(|(request, _)| request.ticket == ticket)?;
+        let (request, number) = self.late.remove(at);
         if has_succeeded {
             self.channel.note_late_success(now, request, self.timeout_max());
         }
@@ -133,7 +137,7 @@ impl Lease {
         self.until
     }
 
-    /// L6: when exclusive children are told to stop.
+    /// When exclusive children are told to stop (L6).
     fn stop_at(&self) -> Time {
         self.until - self.length / 5
     }
@@ -198,13 +202,13 @@ impl Lease {
         Some((own.id, own.sent))
     }
 
-    /// L4: returns the sessions that have not been renewed for their lease, with their numbers.
+    /// Returns the sessions that have not been renewed for their lease, with their numbers (L4).
     pub(crate) fn expired(&self, now: Time) -> Vec<(u64, u64)> {
         let expired = self.peers.values().filter(|peer| peer.expires <= now);
         expired.map(|peer| (peer.session.id, peer.session.number)).collect()
     }
 
-    /// L4: postpones the expiry of other sessions by a time in which this node did not run. If its clock has only jumped, their holders
+    /// Postpones the expiry of other sessions by a time in which this node did not run (L4). If its clock has only jumped, their holders
     /// had no time to renew them, and are still authorised.
     pub(crate) fn skip(&mut self, unwatched: Duration) {
         for peer in self.peers.values_mut() {
@@ -235,28 +239,31 @@ impl Lease {
 
     /// Makes every later answer show lost commits too. Only the first renewal after a restore finds the old number.
     pub(crate) fn note_lost_commits(&mut self) {
-        for own in self.own.iter_mut() {
+        if let Some(own) = &mut self.own {
             own.acknowledged = u64::MAX;
         }
     }
 
     /// Whether the id of this node's session belongs to another node.
     pub(crate) fn is_taken(&self, cx: &Context, renewed: &Renewed) -> bool {
-        renewed.sessions.iter().any(|it| Some(it.id) == self.id() && it.instance != cx.me().instance)
+        renewed.sessions.iter().any(|session| Some(session.id) == self.id() && session.instance != cx.me().instance)
     }
 
     /// Ends the lease now. If the session still exists, it expires like that of any other node.
     pub(crate) fn abandon(&mut self, now: Time) {
-        (self.own, self.until, self.due) = (None, self.until.min(now), Time::ZERO);
+        self.own = None;
+        self.until = self.until.min(now);
+        self.due = Time::ZERO;
         self.late.clear();
     }
 
     /// Extends the lease after the request with this number, sent at `sent`, has succeeded. Returns whether another session has ended.
-    pub(crate) fn extend(&mut self, cx: &Context, (sent, number): (Time, u64), sessions: Vec<Session>) -> bool {
-        for own in self.own.iter_mut() {
+    pub(crate) fn extend(&mut self, cx: &Context, sent: Time, number: u64, sessions: Vec<Session>) -> bool {
+        if let Some(own) = &mut self.own {
             own.acknowledged = number;
         }
         self.late.retain(|(_, late)| *late > number);
+
         // Other nodes may count from the commit, which can be long before the answer arrives but never before the sending.
         let from = if cx.lacks(Rule::LeaseCountsFromSending) { cx.now() } else { sent };
         // The margin allows for clocks that are 5 % slow here and 5 % fast on the observer.
@@ -266,6 +273,7 @@ impl Lease {
         if cx.now() < self.stop_at() {
             self.phase = Phase::Valid;
         }
+
         let has_ended = self.observe(cx, sent, sessions);
         self.due = self.peers.values().map(|peer| peer.expires).fold(sent + self.interval(), Time::min);
         has_ended
@@ -281,7 +289,8 @@ impl Lease {
                 continue;
             }
             // The holder relies on the length of its own lease, which may be longer than this node's.
-            let expires = seen + if cx.lacks(Rule::ExpiryUsesHoldersLease) { self.length } else { session.lease };
+            let length = if cx.lacks(Rule::ExpiryUsesHoldersLease) { self.length } else { session.lease };
+            let expires = seen + length;
             let peer = match before.remove(&session.id) {
                 None => Peer { session, first_seen: cx.now(), expires, is_renewed: false },
                 Some(old) if old.session.number != session.number => Peer { session, expires, is_renewed: true, ..old },
@@ -303,13 +312,13 @@ impl Lease {
         self.peers.values().filter(move |peer| !is_known(peer.session.instance))
     }
 
-    /// M1: returns the sessions of the nodes that this one should try to join.
+    /// Returns the sessions of the nodes that this one should try to join (M1).
     pub(crate) fn seeds<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = &'a Session> {
         self.strangers(cx).map(|peer| &peer.session)
     }
 
-    /// M2: returns a node that may be alive and that this one must join rather than begin a cluster, and whether it is certainly alive.
-    /// Of two nodes that have not settled, the one with the older session may begin.
+    /// Returns a node that may be alive and that this one must join rather than begin a cluster, and whether it is certainly alive (M2). Of
+    /// two nodes that have not settled, the one with the older session may begin.
     pub(crate) fn awaited<'a>(&'a self, cx: &'a Context) -> Option<(&'a Session, bool)> {
         let goes_first = |peer: &&Peer| peer.session.is_settled || self.id().is_none_or(|id| peer.session.id < id);
         let is_watched = |peer: &Peer| self.renewed.since(peer.first_seen) >= WATCHED_MIN;

@@ -55,7 +55,8 @@ impl Locks {
         self.schedule(key, None);
         self.serial += 1;
         self.locks.insert(key.clone(), Lock { step, serial: self.serial, since: now, due: None });
-        self.schedule(key, matches!(step, Step::Wanted | Step::Unwanted).then_some(now));
+        let needs_request = matches!(step, Step::Wanted | Step::Unwanted);
+        self.schedule(key, needs_request.then_some(now));
     }
 
     fn schedule(&mut self, key: &ChildKey, due: Option<Time>) {
@@ -63,7 +64,9 @@ impl Locks {
         if let Some(old) = std::mem::replace(&mut lock.due, due) {
             self.due.remove(&(old, key.clone()));
         }
-        self.due.extend(due.map(|due| (due, key.clone())));
+        if let Some(due) = due {
+            self.due.insert((due, key.clone()));
+        }
     }
 
     fn step(&self, key: &ChildKey) -> Option<Step> {
@@ -147,7 +150,8 @@ impl Locks {
     /// `must_wait` holds for its child.
     pub(crate) fn take_due(
         &mut self,
-        (now, retry_max): (Time, Duration),
+        now: Time,
+        retry_max: Duration,
         version_of: impl Fn(&ChildKey) -> Option<Dot>,
         must_wait: impl Fn(&ChildKey) -> bool,
     ) -> &[Sent] {
@@ -155,15 +159,16 @@ impl Locks {
             && let Some((_, key)) = self.due.first().filter(|(due, _)| *due <= now).cloned()
         {
             self.schedule(&key, None);
-            let step = self.locks[&key].step;
-            let serial = self.locks[&key].serial;
-            let sent = Sent { version: version_of(&key).filter(|_| step == Step::Wanted), key, serial };
+            let Lock { step, serial, .. } = self.locks[&key];
+            let version = if step == Step::Wanted { version_of(&key) } else { None };
+            let sent = Sent { key, serial, version };
             if step == Step::Unwanted && must_wait(&sent.key) {
-                self.retry((now, retry_max), &sent);
+                self.retry(now, retry_max, &sent);
             } else {
                 self.sent.push(sent);
             }
         }
+
         // Releases first, as in the renewal and its answer.
         let acquisitions: Vec<Sent> = self.sent.extract_if(.., |sent| sent.version.is_some()).collect();
         self.sent.extend(acquisitions);
@@ -187,7 +192,7 @@ impl Locks {
     }
 
     /// Tries a change again after as long as it has waited so far, and at most `retry_max`.
-    pub(crate) fn retry(&mut self, (now, retry_max): (Time, Duration), sent: &Sent) {
+    pub(crate) fn retry(&mut self, now: Time, retry_max: Duration, sent: &Sent) {
         if let Some(waited) = self.waited(now, sent) {
             self.schedule(&sent.key, Some(now + waited.min(retry_max).max(RETRY_MIN)));
         }
@@ -202,7 +207,11 @@ impl Locks {
     /// Records a grant. Returns whether it counts.
     pub(crate) fn granted(&mut self, now: Time, sent: &Sent, token: u64) -> bool {
         // A grant counts only if it was asked for after the node last gave the lock up, since that release frees an earlier one.
-        let version = self.waited(now, sent).and(sent.version);
-        version.map(|version| self.set(now, &sent.key, Step::Granted(version, token))).is_some()
+        if self.waited(now, sent).is_none() {
+            return false;
+        }
+        let Some(version) = sent.version else { return false };
+        self.set(now, &sent.key, Step::Granted(version, token));
+        true
     }
 }

@@ -66,7 +66,9 @@ impl Outside {
     /// Acts on what a poll has reported, or on a message that this node has sent.
     pub(crate) fn note(&mut self, now: Time, status: OutsideStatus) {
         match status {
-            OutsideStatus::Closed => _ = self.accept_at.get_or_insert(now),
+            OutsideStatus::Closed => {
+                self.accept_at.get_or_insert(now);
+            }
             OutsideStatus::Waiting => self.move_at = Some(now),
             OutsideStatus::Empty => {}
         }
@@ -74,13 +76,15 @@ impl Outside {
 
     /// `may_move` says whether this node can reach children.
     pub(crate) fn deadline(&self, may_move: bool) -> Option<Time> {
-        self.channel.deadline(self.accept_at.or(self.move_at.filter(|_| may_move)))
+        let move_at = if may_move { self.move_at } else { None };
+        self.channel.deadline(self.accept_at.or(move_at))
     }
 
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, may_move: bool) {
         if self.channel.is_busy() || self.deadline(may_move).is_none_or(|due| due > cx.now()) {
             return;
         }
+
         let operation = match self.accept_at {
             Some(_) => Operation::Accept(self.kinds.clone()),
             None => {
@@ -106,25 +110,31 @@ impl Outside {
         if let Err(error @ StoreError::Permission(_)) = &result {
             self.note_refusal(cx, table, error);
         }
+
         let (sent, moved) = self.channel.finish(cx, result)?;
         let Some(moved) = moved else {
             self.accept_at = None;
             self.is_refused = false;
             return None;
         };
+
         let count = moved.messages.len() + moved.repeats;
         if count > 0 || moved.is_busy {
             self.polls_until = cx.now() + POLL_TIME;
         }
-        let next = if count >= BACKLOG { cx.now() } else { sent + POLL_INTERVAL };
-        self.move_at = self.move_at.or((cx.now() < self.polls_until).then_some(next));
+        if self.move_at.is_none() && cx.now() < self.polls_until {
+            let next = if count >= BACKLOG { cx.now() } else { sent + POLL_INTERVAL };
+            self.move_at = Some(next);
+        }
         self.report(cx, table, &moved);
         Some((sent, moved))
     }
 
     fn note_refusal(&mut self, cx: &Context, table: &Table, error: &StoreError) {
         self.is_refused = true;
-        self.accept_at = self.accept_at.map(|_| cx.now() + REFUSAL_PAUSE);
+        if self.accept_at.is_some() {
+            self.accept_at = Some(cx.now() + REFUSAL_PAUSE);
+        }
         if self.refusal_warnings.note(cx.now(), ()).is_some() {
             line!(
                 SCOPE,
@@ -138,12 +148,16 @@ impl Outside {
         }
     }
 
-    fn report(&mut self, cx: &mut Context, table: &Table, Moved { messages, repeats, conflicts, .. }: &Moved) {
+    fn report(&mut self, cx: &mut Context, table: &Table, moved: &Moved) {
+        let Moved { messages, repeats, conflicts, .. } = moved;
         cx.count().outside_messages_moved += messages.len() as u64;
         cx.count().outside_messages_repeated += *repeats as u64;
         cx.count().outside_messages_conflicting += conflicts.len() as u64;
-        for (to, key) in conflicts.iter().filter(|(to, _)| self.conflict_warnings.note(cx.now(), to.clone()).is_some())
-        {
+
+        for (to, key) in conflicts {
+            if self.conflict_warnings.note(cx.now(), to.clone()).is_none() {
+                continue;
+            }
             line!(
                 SCOPE,
                 [scope = table.scope_name(), child = to.id().clone(), key = String::from_utf8_lossy(key).into_owned()],

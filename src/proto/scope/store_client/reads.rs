@@ -34,13 +34,13 @@ impl Pending {
 /// Whether an answer has a result of the right kind for each query of a batch.
 fn fits(batch: &[Pending], results: &[Option<Found>]) -> bool {
     let queries = || batch.iter().flat_map(|pending| &pending.queries);
-    let is_misfit = |(query, found): (&Query, &Option<Found>)| {
+    let is_misfit = |query: &Query, found: &Option<Found>| {
         matches!(
             (query, found),
             (Query::Call(_), Some(Found::Rows { .. })) | (Query::Rows { .. }, Some(Found::Call(_)))
         )
     };
-    queries().count() == results.len() && !queries().zip(results).any(is_misfit)
+    queries().count() == results.len() && !queries().zip(results).any(|(query, found)| is_misfit(query, found))
 }
 
 /// See the module.
@@ -71,7 +71,8 @@ impl Reads {
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
-        self.channels().filter_map(|channel| channel.deadline(self.queue.front().map(|_| Time::ZERO))).min()
+        let due = if self.queue.is_empty() { None } else { Some(Time::ZERO) };
+        self.channels().filter_map(|channel| channel.deadline(due)).min()
     }
 
     /// Sends a batch on each free lane.
@@ -106,17 +107,20 @@ impl Reads {
         result: Result<Answer, StoreError>,
     ) -> Findings {
         let mut findings = Findings::default();
-        let Some((channel, batch)) = self.lanes.iter_mut().find(|it| it.0.awaits(ticket)) else { return findings };
+        let Some((channel, batch)) = self.lanes.iter_mut().find(|(channel, _)| channel.awaits(ticket)) else {
+            return findings;
+        };
         let batch = std::mem::take(batch);
         let sent = channel.in_flight().map_or(cx.now(), |request| request.sent);
         let result = result.and_then(|answer| match answer {
             Answer::Found(all) if fits(&batch, &all) => Ok(all),
             _ => Err(unexpected()),
         });
+
         // The store works, and only an administrator can help.
         if let Err(error @ StoreError::Permission(_)) = result {
             channel.abandon();
-            for pending in batch.iter() {
+            for pending in &batch {
                 pending.answer(cx, Err(error.clone().into()));
             }
         } else if let Some((_, all)) = channel.finish(cx, result) {

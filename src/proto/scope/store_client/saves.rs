@@ -86,16 +86,22 @@ impl Action {
     /// Returns about how many bytes it sends.
     pub(crate) fn bytes(&self) -> usize {
         let Action::Save(state, exchange) = self else { return 0 };
-        let of_messages = |Exchange { changes, failures, returns, fetch, .. }: &Exchange| {
-            let rows =
-                changes.sends.len() + changes.done.len() + changes.cancels.len() + failures.len() + returns.len();
-            let sent =
-                changes.sends.iter().map(|it| it.content.body.len() + it.spec.as_ref().map_or(0, |it| it.args.len()));
-            let (writes, written) = changes.rows.as_ref().map_or((0, 0), |rows| rows.size());
-            let content = sent.sum::<usize>() + written + writes * WRITE_BYTES;
-            content + rows * ROW_BYTES + fetch.as_ref().map_or(0, |_| BYTES_TARGET / FETCHES_MAX)
-        };
-        state.as_ref().map_or(0, Bytes::len) + exchange.as_deref().map_or(0, of_messages)
+        let state_bytes = state.as_ref().map_or(0, Bytes::len);
+        let Some(Exchange { changes, failures, returns, fetch, .. }) = exchange.as_deref() else { return state_bytes };
+
+        let rows = changes.sends.len() + changes.done.len() + changes.cancels.len() + failures.len() + returns.len();
+        let mut bytes = state_bytes + rows * ROW_BYTES;
+        for send in &changes.sends {
+            bytes += send.content.body.len() + send.spec.as_ref().map_or(0, |spec| spec.args.len());
+        }
+        if let Some(rows) = &changes.rows {
+            let (writes, written) = rows.size();
+            bytes += written + writes * WRITE_BYTES;
+        }
+        if fetch.is_some() {
+            bytes += BYTES_TARGET / FETCHES_MAX;
+        }
+        bytes
     }
 
     /// Returns the answer to a save or commit.
@@ -134,7 +140,7 @@ struct User {
     is_granted: bool,
     is_loaded: bool,
     number: u64,
-    /// A2: the last number that the slot is known to have had.
+    /// The last number that the slot is known to have had (A2).
     confirmed: u64,
     /// When the store's answer with that number arrived.
     confirmed_at: Time,
@@ -183,6 +189,15 @@ struct Tier {
 const SMALL: usize = 0;
 const LARGE: usize = 1;
 
+/// A commit that the store has confirmed.
+#[derive(Debug)]
+pub(crate) struct DoneCommit {
+    pub(crate) key: ChildKey,
+    pub(crate) exchange: Arc<Exchange>,
+    /// Its result, without the fetched messages.
+    pub(crate) committed: Committed,
+}
+
 /// What the caller has to do after loads and saves have ended.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
@@ -198,8 +213,8 @@ pub(crate) struct Findings {
     pub(crate) other_kind: Vec<ChildKey>,
     /// The runs whose save has ended, and whether it is committed: `None` if it had nothing to lose.
     pub(crate) saves_ended: Vec<(RunId, Option<bool>)>,
-    /// The commits that are done, each with its result but without the fetched messages.
-    pub(crate) commits: Vec<(ChildKey, Arc<Exchange>, Committed)>,
+    /// The commits that are done.
+    pub(crate) commits: Vec<DoneCommit>,
     /// When their request was sent, and the store's time in its answer.
     pub(crate) clock: Option<(Time, u64)>,
     pub(crate) highest_token: u64,
@@ -265,15 +280,20 @@ impl Saves {
             cx.output(action.answer(run, Err(SaveError::NotLoaded)));
             return false;
         }
+
         user.number += 1;
-        let key = key.clone();
-        let token = user.token;
-        let number = user.number;
-        let kind = table.run(&key).map(|run| run.spec().kind.clone());
-        let bytes = action.bytes();
-        let asked = cx.now();
-        let pending =
-            Pending { run, key, kind, action, bytes, token, number, asked, stuck_since: None, is_in_doubt: false };
+        let pending = Pending {
+            run,
+            key: key.clone(),
+            kind: table.run(key).map(|run| run.spec().kind.clone()),
+            bytes: action.bytes(),
+            action,
+            token: user.token,
+            number: user.number,
+            asked: cx.now(),
+            stuck_since: None,
+            is_in_doubt: false,
+        };
         self.queue_of(&pending).push_back(pending);
         true
     }
@@ -295,9 +315,10 @@ impl Saves {
         self.users.get(&run).filter(|user| user.is_loaded).map(|user| user.bytes)
     }
 
-    /// W4: returns the token of a run that has loaded, and the last number that the store has confirmed to it.
+    /// Returns the token of a run that has loaded, and the last number that the store has confirmed to it (W4).
     pub(super) fn fence_of(&self, run: RunId) -> Option<(u64, u64)> {
-        self.users.get(&run).filter(|user| user.is_loaded).and_then(|user| Some((user.token?, user.confirmed)))
+        let user = self.users.get(&run).filter(|user| user.is_loaded)?;
+        Some((user.token?, user.confirmed))
     }
 
     pub(crate) fn is_saving(&self, run: RunId) -> bool {
@@ -321,8 +342,13 @@ impl Saves {
     /// Forgets a run that has ended. Its load or save is not sent any more.
     pub(crate) fn end_run(&mut self, table: &Table, run: RunId, key: &ChildKey) {
         self.verify_ended(table, key, run);
-        let user = self.users.remove(&run).filter(|user| !user.is_granted && !user.has_state);
-        self.unused.extend(user.and_then(|user| Some((key.clone(), user.token?))));
+        let Some(user) = self.users.remove(&run) else { return };
+        if !user.is_granted
+            && !user.has_state
+            && let Some(token) = user.token
+        {
+            self.unused.insert(key.clone(), token);
+        }
     }
 
     /// Whether nothing but a probe waits for the store.
@@ -378,11 +404,10 @@ impl Saves {
                 }
             }
             for pending in loads.take_all() {
-                match is_given_up(pending.run) {
-                    true => {
-                        cx.output(Output::Loaded { run: pending.run, result: Err(LoadError::Store(error.clone())) })
-                    }
-                    false => loads.push_back(pending),
+                if is_given_up(pending.run) {
+                    cx.output(Output::Loaded { run: pending.run, result: Err(LoadError::Store(error.clone())) });
+                } else {
+                    loads.push_back(pending);
                 }
             }
         }
@@ -390,8 +415,13 @@ impl Saves {
 
     /// Returns when a tier has its next request.
     fn due(&self, tier: usize) -> Option<Time> {
-        let probe = || (tier == SMALL).then(|| self.health.probe_due(self.tried()))?;
-        self.has_queued(tier).then_some(Time::ZERO).or_else(probe)
+        if self.has_queued(tier) {
+            Some(Time::ZERO)
+        } else if tier == SMALL {
+            self.health.probe_due(self.tried())
+        } else {
+            None
+        }
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
@@ -404,18 +434,19 @@ impl Saves {
     }
 
     /// Sends a batch on each free lane. `floor` is the highest token that this node has seen.
-    pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, (floor, wakes): (u64, Option<&Wakes>)) {
+    pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, floor: u64, wakes: Option<&Wakes>) {
         while self.delayed.front().is_some_and(|(due, _)| *due <= cx.now())
             && let Some((_, pending)) = self.delayed.pop_front()
         {
             self.queue_of(&pending).push_front(pending);
         }
+
         self.verification.send(cx, table.scope());
         for tier in [SMALL, LARGE] {
             while self.due(tier).is_some_and(|due| due <= cx.now())
                 && let Some(lane) = self.tiers[tier].lanes.iter().position(|lane| lane.channel.is_ready(cx.now()))
             {
-                self.take_turn(cx, table, (tier, lane), (floor, wakes));
+                self.take_turn(cx, table, tier, lane, floor, wakes);
             }
         }
     }
@@ -424,22 +455,28 @@ impl Saves {
         &mut self,
         cx: &mut Context,
         table: &Table,
-        at @ (tier, lane): (usize, usize),
-        (floor, wakes): (u64, Option<&Wakes>),
+        tier: usize,
+        lane: usize,
+        floor: u64,
+        wakes: Option<&Wakes>,
     ) {
         self.tiers[tier].turn += 1;
         let is_probe_due = || self.health.probe_due(self.tried()).is_some_and(|due| due <= cx.now());
         let (class, operation) = match self.tiers[tier].turn % 4 {
             0 => (Some(Class::Load), self.next_loads(cx, tier, lane, table, floor)),
-            1 => (Some(Class::Save), self.next_saves(at, table, wakes)),
+            1 => (Some(Class::Save), self.next_saves(tier, lane, table, wakes)),
             _ if tier == LARGE => return,
             2 => (None, self.next_unused(lane)),
             _ => (Some(Class::Probe), is_probe_due().then_some(Operation::Probe)),
         };
-        let (Some(operation), lane) = (operation, &mut self.tiers[tier].lanes[lane]) else { return };
-        let bytes: usize = lane.batch.iter().filter(|it| it.class() == Class::Save).map(|it| it.bytes).sum();
+        let Some(operation) = operation else { return };
+
+        let lane = &mut self.tiers[tier].lanes[lane];
+        let bytes: usize =
+            lane.batch.iter().filter(|pending| pending.class() == Class::Save).map(|pending| pending.bytes).sum();
         // The last attempt may have timed out on the other lane.
-        let least = REQUEST_TIMEOUT * if lane.batch.iter().any(|it| it.is_in_doubt) { 2 } else { 1 };
+        let is_in_doubt = lane.batch.iter().any(|pending| pending.is_in_doubt);
+        let least = if is_in_doubt { REQUEST_TIMEOUT * 2 } else { REQUEST_TIMEOUT };
         // The server needs time to write them, which shows no progress: a second for each megabyte.
         let timeout = lane.channel.stretched(REQUEST_TIMEOUT).max(least) + Duration::from_micros(bytes as u64);
         lane.class = class;
@@ -454,7 +491,8 @@ impl Saves {
             && bytes < LOAD_BYTES_TARGET
             && let Some(pending) = queue.pop()
         {
-            let Some((user, run)) = self.users.get(&pending.run).zip(table.run(&pending.key)) else { continue };
+            let Some(user) = self.users.get(&pending.run) else { continue };
+            let Some(run) = table.run(&pending.key) else { continue };
             let Action::Load(other_kinds) = &pending.action else { continue };
             let basis = match user.token {
                 Some(token) => Basis::Token { token, number: pending.number },
@@ -466,6 +504,7 @@ impl Saves {
             bytes += pending.bytes;
             lanes[lane].batch.push(pending);
         }
+
         let lane = &mut lanes[lane];
         if !cx.lacks(Rule::LoadsAwaitVerification) {
             lane.verifying = self.verification.before(&lane.batch);
@@ -473,10 +512,13 @@ impl Saves {
         if !lane.verifying.is_empty() {
             return Some(verification::operation(&lane.verifying));
         }
-        (!loads.is_empty()).then(|| Operation::Load { instance: table.me(), floor, loads })
+        if loads.is_empty() {
+            return None;
+        }
+        Some(Operation::Load { instance: table.me(), floor, loads })
     }
 
-    fn next_saves(&mut self, (tier, lane): (usize, usize), table: &Table, wakes: Option<&Wakes>) -> Option<Operation> {
+    fn next_saves(&mut self, tier: usize, lane: usize, table: &Table, wakes: Option<&Wakes>) -> Option<Operation> {
         let Tier { saves: queue, lanes, .. } = &mut self.tiers[tier];
         let mut saves = Vec::new();
         let mut bytes = 0;
@@ -485,44 +527,57 @@ impl Saves {
             && let Some(pending) = queue.pop()
         {
             let Some(user) = self.users.get_mut(&pending.run) else { continue };
-            let (Some(token), state) = (user.token, pending.state().cloned()) else { continue };
+            let Some(token) = user.token else { continue };
+            let state = pending.state().cloned();
             if !pending.action.keeps_state() {
-                user.has_state &= state.is_some();
-                user.has_kind &= state.is_some();
+                if state.is_none() {
+                    user.has_state = false;
+                    user.has_kind = false;
+                }
                 user.bytes = state.as_ref().map_or(0, Bytes::len);
             }
             bytes += pending.bytes;
-            let kind = pending.kind.clone().filter(|_| !user.has_kind && state.is_some());
+            let kind = if !user.has_kind && state.is_some() { pending.kind.clone() } else { None };
             saves.push(Save { key: pending.key.clone(), token, number: pending.number, state, kind });
             lanes[lane].batch.push(pending);
         }
+
         let batch = &self.tiers[tier].lanes[lane].batch;
         let is_refused = wakes.and_then(Wakes::refusal).is_some();
-        let is_plain = |it: &Pending| it.action.exchange().is_none() || is_refused && !it.action.needs_messages();
-        let Some(wakes) = wakes.filter(|_| !batch.iter().all(is_plain)) else {
-            return (!saves.is_empty()).then_some(Operation::Save(saves));
-        };
-        let commits = saves.into_iter().zip(batch).map(|(save, it)| self.commit(table, wakes, save, it));
-        Some(Operation::Commit(commits.collect()))
+        let is_plain =
+            |pending: &Pending| pending.action.exchange().is_none() || is_refused && !pending.action.needs_messages();
+        if let Some(wakes) = wakes
+            && !batch.iter().all(is_plain)
+        {
+            let commits = saves.into_iter().zip(batch).map(|(save, pending)| self.commit(table, wakes, save, pending));
+            return Some(Operation::Commit(commits.collect()));
+        }
+        if saves.is_empty() { None } else { Some(Operation::Save(saves)) }
     }
 
     fn commit(&self, table: &Table, wakes: &Wakes, save: Save, pending: &Pending) -> Commit {
-        let Some((exchange, user)) = pending.action.exchange().cloned().zip(self.users.get(&pending.run)) else {
-            return save.into();
-        };
-        let own = exchange.changes.sends.iter().filter(|send| send.to == save.key);
-        let spec = table.run(&save.key).map(|run| run.spec()).and_then(|spec| match spec.is_on_demand() {
-            true => own.clone().next().map(|_| spec),
+        let Some(exchange) = pending.action.exchange().cloned() else { return save.into() };
+        let Some(user) = self.users.get(&pending.run) else { return save.into() };
+
+        let sends_to_self = || exchange.changes.sends.iter().filter(|send| send.to == save.key);
+        let spec = match table.run(&save.key).map(|run| run.spec()) {
             // It may have been started as a plain child, whose kind has become an actor since.
-            false => wakes.starts.find(&save.key).filter(|start| start.kind == spec.kind),
-        });
-        let spec = spec.or_else(|| own.clone().find_map(|send| send.spec.as_ref()));
+            Some(spec) if !spec.is_on_demand() => wakes.starts.find(&save.key).filter(|start| start.kind == spec.kind),
+            Some(spec) if sends_to_self().next().is_some() => Some(spec),
+            _ => None,
+        };
+        let spec = spec.or_else(|| sends_to_self().find_map(|send| send.spec.as_ref()));
         Commit { spec: spec.cloned(), save, confirmed: user.confirmed, exchange }
     }
 
     fn next_unused(&mut self, lane: usize) -> Option<Operation> {
-        let slots: Vec<_> = std::iter::from_fn(|| self.unused.pop_first()).take(BATCH_MAX).collect();
+        let mut slots = Vec::new();
+        while slots.len() < BATCH_MAX
+            && let Some(slot) = self.unused.pop_first()
+        {
+            slots.push(slot);
+        }
         self.tiers[SMALL].lanes[lane].forgetting.clone_from(&slots);
-        (!slots.is_empty()).then_some(Operation::Forget(slots))
+        if slots.is_empty() { None } else { Some(Operation::Forget(slots)) }
     }
 }

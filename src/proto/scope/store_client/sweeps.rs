@@ -39,7 +39,8 @@ impl Sweeps {
 
     /// Notes that this node has committed these changes, or with `None` the keys of messages.
     pub(crate) fn note_write(&mut self, now: Time, changes: Option<&RowChanges>) {
-        self.sweep_by(now + if changes.is_some_and(RowChanges::hides_rows) { GATHER_TIME } else { INTERVAL });
+        let delay = if changes.is_some_and(RowChanges::hides_rows) { GATHER_TIME } else { INTERVAL };
+        self.sweep_by(now + delay);
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
@@ -47,9 +48,12 @@ impl Sweeps {
     }
 
     pub(crate) fn send(&mut self, cx: &mut Context, scope: ScopeId) {
-        if self.channel.is_ready(cx.now()) && self.due.take_if(|due| *due <= cx.now()).is_some() {
+        if self.channel.is_ready(cx.now()) && self.due.is_some_and(|due| due <= cx.now()) {
+            self.due = None;
             let scans = self.scan_at <= cx.now();
-            self.scan_at = if scans { cx.now() + INTERVAL } else { self.scan_at };
+            if scans {
+                self.scan_at = cx.now() + INTERVAL;
+            }
             self.channel.send(cx, scope, REQUEST_TIMEOUT * 5, Operation::Sweep { scans });
         }
     }

@@ -1,8 +1,9 @@
-//! Wakes the children whose durable messages are due: polls the store for them, and makes wake calls (A8 to A11). It also follows the store's clock.
+//! Wakes the children whose durable messages are due: polls the store for them, and makes wake calls (A8 to A11). It also follows the
+//! store's clock.
 //!
 //! Polls and wake calls may be lost or repeated, because the store keeps a child's wake time until its messages are gone.
 //!
-//! A14: a group of receivers whose wake calls are all taken is *behind*. The usual polls pass over its rows, and it makes polls of its own
+//! A group of receivers whose wake calls are all taken is *behind* (A14). The usual polls pass over its rows, and it makes polls of its own
 //! as it gets room.
 
 use std::sync::Arc;
@@ -125,14 +126,14 @@ impl Wakes {
         }
     }
 
-    /// A9: whether loads have to wait, so that a run that has loaded knows the store's time.
+    /// Whether loads have to wait, so that a run that has loaded knows the store's time (A9).
     pub(crate) fn awaits_clock(&self) -> bool {
         self.origin.is_none() && self.refusal.is_none()
     }
 
     /// Returns why a commit with messages would fail. A node that has used the tables keeps trying instead.
     pub(crate) fn refusal(&self) -> Option<&StoreError> {
-        self.refusal.as_ref().filter(|_| self.origin.is_none())
+        if self.origin.is_none() { self.refusal.as_ref() } else { None }
     }
 
     pub(crate) fn overdue(&self) -> (u64, Duration) {
@@ -159,12 +160,16 @@ impl Wakes {
     }
 
     fn poll_due(&self, cx: &Context, may_poll: bool) -> Option<Time> {
-        let wanted = |last: Time| match may_poll && self.usual_room(cx) > 0 || self.awaits_clock() {
-            true if may_poll && self.next_behind(cx).is_some() => last + POLL_PAUSE,
-            true => self.poll_at.clamp(last + POLL_PAUSE, last + POLL_INTERVAL),
-            false => last + POLL_INTERVAL,
+        let Some(last) = self.polled else { return self.channel.deadline(Some(Time::ZERO)) };
+        let is_wanted = (may_poll && self.usual_room(cx) > 0) || self.awaits_clock();
+        let due = if !is_wanted {
+            last + POLL_INTERVAL
+        } else if may_poll && self.next_behind(cx).is_some() {
+            last + POLL_PAUSE
+        } else {
+            self.poll_at.clamp(last + POLL_PAUSE, last + POLL_INTERVAL)
         };
-        self.channel.deadline(Some(self.polled.map_or(Time::ZERO, wanted)))
+        self.channel.deadline(Some(due))
     }
 
     /// `may_poll` says whether this node can reach children. If not, it only reads the clock.
@@ -181,6 +186,7 @@ impl Wakes {
                 _ = self.wake_call(cx, table, &key, WakeCall { start: None, polls: 0, carried: None });
             }
         }
+
         if self.channel.is_busy() || self.poll_due(cx, may_poll).is_none_or(|due| due > cx.now()) {
             return;
         }
@@ -190,13 +196,17 @@ impl Wakes {
                 cursor.rewind(at);
             }
         }
+
         // Usual polls get every other turn, however many groups are behind.
         let is_usual_due = self.poll_at <= cx.now() && self.purpose != Purpose::Usual;
-        self.purpose = match self.next_behind(cx).filter(|_| !is_usual_due) {
-            _ if !may_poll || self.usual_room(cx) == 0 => Purpose::Clock,
-            Some(group) => Purpose::Behind(group.clone()),
-            None => Purpose::Usual,
+        self.purpose = if !may_poll || self.usual_room(cx) == 0 {
+            Purpose::Clock
+        } else if !is_usual_due && let Some(group) = self.next_behind(cx) {
+            Purpose::Behind(group.clone())
+        } else {
+            Purpose::Usual
         };
+
         let (count_max, scan) = self.begin_scan(cx);
         let counts_overdue = self.count_at <= cx.now();
         let reports_outside = self.reports_outside;
@@ -214,7 +224,8 @@ impl Wakes {
             *polled = cx.now();
             let scan = Scan { from: cursor.begin(cx.now(), may_sweep), groups: vec![group.clone()], is_inverted: true };
             return (self.wake_calls.room(cx, group).div_ceil(2), scan);
-        } else if self.purpose == Purpose::Clock {
+        }
+        if self.purpose == Purpose::Clock {
             // The polls begin as soon as they may.
             self.poll_at = cx.now();
             return (0, Scan::default());
@@ -231,6 +242,7 @@ impl Wakes {
         if !self.wake_calls.has_groups {
             self.behind.clear();
         }
+
         let up_to = match scanned {
             Scanned::All => None,
             Scanned::UpTo(position) => Some(position),
@@ -239,12 +251,15 @@ impl Wakes {
         match &self.purpose {
             Purpose::Clock => {}
             Purpose::Usual => {
-                if self.cursor.end((sent, cx.now()), up_to, clock) {
+                let has_more = self.cursor.end(sent, cx.now(), up_to, clock);
+                if has_more {
                     self.poll_at = cx.now();
                 }
             }
             Purpose::Behind(group) => {
-                if self.behind.get_mut(group).is_some_and(|(cursor, _)| !cursor.end((sent, cx.now()), up_to, clock)) {
+                let Some((cursor, _)) = self.behind.get_mut(group) else { return };
+                let has_more = cursor.end(sent, cx.now(), up_to, clock);
+                if !has_more {
                     self.behind.remove(group);
                     // The usual polls go on from where this one has ended, which includes what was committed meanwhile.
                     self.poll_at = cx.now();
@@ -271,21 +286,22 @@ impl Wakes {
             self.poll_at = cx.now();
             return None;
         };
+
         let Polled { now, wakes, scanned, next, overdue, outside, unmoved } = polled;
         self.note_clock(cx, table, sent, now);
         self.end_scan(cx, sent, scanned, now);
         for (key, Wake { spec, polls, .. }) in wakes {
-            if let Err((group, wake_call)) =
-                self.wake_call(cx, table, &key, WakeCall { start: spec, polls, carried: None })
-            {
+            let wake_call = WakeCall { start: spec, polls, carried: None };
+            if let Err((group, wake_call)) = self.wake_call(cx, table, &key, wake_call) {
                 self.wake_calls.queue(key, &group, wake_call);
             }
         }
+
         if let Some(at) = next {
             self.poll_by(at);
         }
-        if let Some(overdue) = overdue {
-            self.note_overdue(cx, table, now, overdue);
+        if let Some((messages, oldest)) = overdue {
+            self.note_overdue(cx, table, now, messages, oldest);
             self.note_unmoved(cx, table, now, unmoved.unwrap_or_default());
         }
         outside
@@ -308,8 +324,8 @@ impl Wakes {
         }
     }
 
-    fn note_overdue(&mut self, cx: &Context, table: &Table, now: u64, (messages, oldest): (u64, u64)) {
-        let before = self.overdue.0;
+    fn note_overdue(&mut self, cx: &Context, table: &Table, now: u64, messages: u64, oldest: u64) {
+        let (before, _) = self.overdue;
         let late = Duration::from_micros(now.saturating_sub(oldest));
         self.overdue = (messages, late);
         self.count_at = cx.now() + COUNT_INTERVAL;
@@ -342,7 +358,8 @@ impl Wakes {
     pub(crate) fn note_clock(&mut self, cx: &mut Context, table: &Table, sent: Time, time: u64) {
         let origin_if = |at: Time| time.min(TIME_MAX).saturating_sub(micros(at.since(Time::ZERO)));
         let origin = self.origin.unwrap_or(0).clamp(origin_if(cx.now()), origin_if(sent));
-        if self.origin.replace(origin) != Some(origin) {
+        if self.origin != Some(origin) {
+            self.origin = Some(origin);
             cx.output(Output::StoreClock { scope: table.scope(), origin });
         }
     }
@@ -365,8 +382,10 @@ impl Wakes {
 
     /// Acts on the times that a commit has returned for its own child. The run fetches what is due already.
     pub(crate) fn note_own_times(&mut self, now: u64, key: &ChildKey, committed: &Committed) {
-        for at in committed.wake_at.iter().filter(|at| **at > now) {
-            self.note_wake(*at);
+        if let Some(at) = committed.wake_at
+            && at > now
+        {
+            self.note_wake(at);
         }
         if committed.fetched.has_more.is_some() {
             self.soon.set(key, committed.wake_call_at.map(|at| self.local(at)));
@@ -387,6 +406,7 @@ impl Wakes {
         cx.count().durable_messages_sent += changes.sends.len() as u64;
         cx.count().durable_messages_done += changes.done.len() as u64;
         cx.count().durable_messages_failed += failures.len() as u64;
+
         let to_others = changes.sends.iter().filter(|send| send.to != *from);
         let mut sends = to_others.map(|send| (&send.to, &send.spec, send.due.unwrap_or(now)));
         self.note_sends(cx, table, now, &mut sends, carried);
@@ -412,7 +432,11 @@ impl Wakes {
     ) {
         let mut receivers = OrdMap::new();
         for (to, spec, due) in sends {
-            if due > now { self.note_wake(due) } else { _ = receivers.insert(to.clone(), spec.clone()) }
+            if due > now {
+                self.note_wake(due);
+            } else {
+                receivers.insert(to.clone(), spec.clone());
+            }
         }
         for (to, start) in receivers {
             let carried = carried.iter().find(|carried| carried.row.to == to).cloned().map(Box::new);
@@ -438,7 +462,8 @@ impl Wakes {
         if wake_call.start.is_none() && table.live(key).is_none() {
             wake_call.start = self.starts.find(key).cloned();
         }
-        let Err(wake_call) = self.wake_calls.try_wake(cx, table, (key, &group), wake_call) else { return Ok(()) };
+
+        let Err(wake_call) = self.wake_calls.try_wake(cx, table, key, &group, wake_call) else { return Ok(()) };
         if self.wake_calls.has_groups {
             self.behind.entry(group.clone()).or_insert_with(|| (self.cursor.fork(cx.now()), Time::ZERO));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Transaction, set};
+use super::{Transaction, set, visit_rows};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::OVERDUE_MAX;
 use crate::proto::store::outside_messages::{OutsideRow, Unmoved, kind_prefix};
@@ -71,24 +71,31 @@ impl RowTables for Transaction<'_> {
         let own = all.heads.range((id_of(of), Arc::from(""))..).take_while(|(_, head)| head.of == *of);
         let named = own.filter(|(_, head)| name.is_none_or(|name| *name == *head.name)).map(|(at, _)| at.clone());
         for at in Vec::from_iter(named) {
-            all.dropped.extend(all.heads.remove(&at).map(|head| head.id));
+            if let Some(head) = all.heads.remove(&at) {
+                all.dropped.insert(head.id);
+            }
         }
         Ok(())
     }
 
-    fn tables_from(&mut self, (id, name): (&[u8], &str), visit: Visit<'_, TableHead>) -> Result<()> {
-        self.scope.actors.heads.range((id.to_vec(), Arc::from(name))..).all(|(_, head)| visit(head.clone()));
+    fn tables_from(&mut self, id: &[u8], name: &str, visit: Visit<'_, TableHead>) -> Result<()> {
+        let heads = self.scope.actors.heads.range((id.to_vec(), Arc::from(name))..);
+        visit_rows(heads.map(|(_, head)| head.clone()), visit);
         Ok(())
     }
 
-    fn set_table_row(&mut self, (table, _): (TableId, &str), key: &Bytes, value: Option<&Bytes>) -> Result<()> {
+    fn set_table_row(&mut self, table: TableId, _name: &str, key: &Bytes, value: Option<&Bytes>) -> Result<()> {
         set(self.scope.actors.rows.entry(table).or_default(), key.clone(), value)
     }
 
     fn scan(&mut self, table: TableId, range: &Range, visit: Visit<'_, (Bytes, Bytes)>) -> Result<()> {
         let rows = self.scope.actors.rows[&table].range(range.from.clone()..range.to.clone());
-        let mut rows = rows.map(|(key, value)| (key.clone(), value.clone()));
-        _ = if range.is_reversed { rows.rev().all(visit) } else { rows.all(visit) };
+        let rows = rows.map(|(key, value)| (key.clone(), value.clone()));
+        if range.is_reversed {
+            visit_rows(rows.rev(), visit);
+        } else {
+            visit_rows(rows, visit);
+        }
         Ok(())
     }
 
@@ -98,8 +105,15 @@ impl RowTables for Transaction<'_> {
         let has_found = !dropped.is_empty();
         dropped.retain(|id| {
             let table = rows.entry(*id).or_default();
-            room -= std::iter::from_fn(|| table.pop_first()).take(room).count();
-            !table.is_empty() || rows.remove(id).is_none()
+            while room > 0 && !table.is_empty() {
+                table.pop_first();
+                room -= 1;
+            }
+            let has_rows = !table.is_empty();
+            if !has_rows {
+                rows.remove(id);
+            }
+            has_rows
         });
         Ok(has_found)
     }
@@ -114,8 +128,9 @@ impl KeyTables for Transaction<'_> {
         set(&mut self.scope.actors.keys, (id_of(&row.to), row.key.0.clone()), Some(row))
     }
 
-    fn request_keys(&mut self, (id, key): (&[u8], &[u8]), visit: Visit<'_, KeyRow>) -> Result<()> {
-        self.scope.actors.keys.range((id.to_vec(), successor(key))..).all(|(_, row)| visit(row.clone()));
+    fn request_keys(&mut self, id: &[u8], key: &[u8], visit: Visit<'_, KeyRow>) -> Result<()> {
+        let keys = self.scope.actors.keys.range((id.to_vec(), successor(key))..);
+        visit_rows(keys.map(|(_, row)| row.clone()), visit);
         Ok(())
     }
 
@@ -126,17 +141,22 @@ impl KeyTables for Transaction<'_> {
     fn remove_expired_keys(&mut self, before: u64, count_max: usize, spares_repeated: bool) -> Result<usize> {
         let MemoryRows { keys, outside, .. } = &mut self.scope.actors;
         let mut repeated = BTreeSet::new();
-        for message in outside.values().filter(|_| spares_repeated) {
-            let Some(key) = &message.key else { continue };
-            let place = (id_of(&message.to), RequestKey::of_message(key).0);
-            if keys.get(&place).is_some_and(|row| message.sent <= Some(row.expires)) {
-                repeated.insert(place);
+        if spares_repeated {
+            for message in outside.values() {
+                let Some(key) = &message.key else { continue };
+                let place = (id_of(&message.to), RequestKey::of_message(key).0);
+                if keys.get(&place).is_some_and(|row| message.sent <= Some(row.expires)) {
+                    repeated.insert(place);
+                }
             }
         }
+
         let mut count = 0;
         keys.retain(|place, row| {
             let goes = row.expires < before && count < count_max && !repeated.contains(place);
-            count += usize::from(goes);
+            if goes {
+                count += 1;
+            }
             !goes
         });
         Ok(count)
@@ -161,7 +181,8 @@ impl OutsideTables for Transaction<'_> {
     }
 
     fn outside_rows(&mut self, after: u64, visit: Visit<'_, (u64, OutsideRow)>) -> Result<()> {
-        self.scope.actors.outside.range(after + 1..).all(|(number, row)| visit((*number, row.clone())));
+        let rows = self.scope.actors.outside.range(after + 1..);
+        visit_rows(rows.map(|(number, row)| (*number, row.clone())), visit);
         Ok(())
     }
 

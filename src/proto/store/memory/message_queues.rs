@@ -56,12 +56,16 @@ impl MessageTables for Transaction<'_> {
     fn set_message(&mut self, id: MessageId, row: Option<&MessageRow>) -> Result<()> {
         let all = &mut self.scope.messages;
         if let Some(old) = all.rows.remove(&id) {
-            alarm_of(&old).and_then(|alarm| all.alarms.remove(&alarm));
+            if let Some(alarm) = alarm_of(&old) {
+                all.alarms.remove(&alarm);
+            }
             all.by_due.remove(&(old.due, id));
             all.queues.remove(&(old.to, old.next_at, id));
         }
         if let Some(row) = row {
-            all.alarms.extend(alarm_of(row).map(|alarm| (alarm, id)));
+            if let Some(alarm) = alarm_of(row) {
+                all.alarms.insert(alarm, id);
+            }
             all.by_due.insert((row.due, id));
             all.queues.insert((row.to.clone(), row.next_at, id));
             all.rows.insert(id, row.clone());
@@ -77,8 +81,11 @@ impl MessageTables for Transaction<'_> {
 
     fn queue(&mut self, key: &ChildKey, from: u64, visit: Visit<'_, MessageRow>) -> Result<()> {
         let all = &self.scope.messages;
-        let mut from = all.queues.range((key.clone(), from, MessageId::new(0, 0, 0))..);
-        from.all(|(to, _, id)| to == key && visit(all.rows[id].clone()));
+        for (to, _, id) in all.queues.range((key.clone(), from, MessageId::MIN)..) {
+            if to != key || !visit(all.rows[id].clone()) {
+                break;
+            }
+        }
         Ok(())
     }
 
@@ -89,7 +96,8 @@ impl MessageTables for Transaction<'_> {
         visit: Visit<'_, (QueuePosition, bool)>,
     ) -> Result<()> {
         let all = &self.scope.messages;
-        for (to, next_at, id) in all.queues.range((key.clone(), from.0, from.1)..) {
+        let (from_time, from_id) = from;
+        for (to, next_at, id) in all.queues.range((key.clone(), from_time, from_id)..) {
             if to != key || !visit(((*next_at, *id), all.rows[id].content.alarm.is_some())) {
                 break;
             }
@@ -111,7 +119,9 @@ impl MessageTables for Transaction<'_> {
 
     fn count_due(&mut self, by: u64) -> Result<(u64, Option<u64>)> {
         let mut due = self.scope.messages.by_due.iter().map(|(due, _)| *due).take_while(|due| *due <= by);
-        Ok((due.clone().take(OVERDUE_MAX as usize).count() as u64, due.next()))
+        let count = due.clone().take(OVERDUE_MAX as usize).count() as u64;
+        let earliest = due.next();
+        Ok((count, earliest))
     }
 
     fn wake(&mut self, key: &ChildKey) -> Result<Option<Wake>> {
@@ -123,14 +133,21 @@ impl MessageTables for Transaction<'_> {
         if let Some(old) = all.wakes.get(key) {
             all.by_wake.remove(&(old.at, Some(key.id().clone())));
         }
-        all.by_wake.extend(wake.map(|wake| (wake.at, Some(key.id().clone()))));
+        if let Some(wake) = wake {
+            all.by_wake.insert((wake.at, Some(key.id().clone())));
+        }
         super::set(&mut all.wakes, key.clone(), wake)
     }
 
     fn wakes(&mut self, from: &WakePosition, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
         let all = &self.scope.messages;
         let keys = all.by_wake.range((Excluded(from), Unbounded)).filter_map(|(_, id)| id.clone().map(ChildKey::new));
-        keys.map(|key| (key.clone(), all.wakes[&key].clone())).all(visit);
+        for key in keys {
+            let wake = all.wakes[&key].clone();
+            if !visit((key, wake)) {
+                break;
+            }
+        }
         Ok(())
     }
 }

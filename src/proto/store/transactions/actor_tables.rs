@@ -36,12 +36,12 @@ pub trait RowTables {
     fn table(&mut self, of: &ChildKey, name: &str) -> Result<Option<TableId>>;
     /// Creates an empty table.
     fn create_table(&mut self, of: &ChildKey, kind: &Arc<str>, name: &Arc<str>) -> Result<TableId>;
-    /// W6: drops one table of an actor, or all. Their rows stay until they are swept.
+    /// Drops one table of an actor, or all (W6). Their rows stay until they are swept.
     fn drop_tables(&mut self, of: &ChildKey, name: Option<&str>) -> Result<()>;
     /// Visits the tables by the bytes of their actor's id and of their name, from this id and name on.
-    fn tables_from(&mut self, from: (&[u8], &str), visit: Visit<'_, TableHead>) -> Result<()>;
+    fn tables_from(&mut self, id: &[u8], name: &str, visit: Visit<'_, TableHead>) -> Result<()>;
     /// Inserts, replaces or deletes a row of the table with this id and name.
-    fn set_table_row(&mut self, table: (TableId, &str), key: &Bytes, value: Option<&Bytes>) -> Result<()>;
+    fn set_table_row(&mut self, table: TableId, name: &str, key: &Bytes, value: Option<&Bytes>) -> Result<()>;
     /// Visits the rows in a range.
     fn scan(&mut self, table: TableId, range: &Range, visit: Visit<'_, (Bytes, Bytes)>) -> Result<()>;
     /// Removes up to this many rows of dropped tables, and such tables that are empty. Returns whether it has found a dropped table.
@@ -49,9 +49,10 @@ pub trait RowTables {
 }
 
 impl<T: Tables> Transaction<'_, T> {
-    /// W1, O4: carries out the part of a commit that is new and has passed the fence.
+    /// Carries out the part of a commit that is new and has passed the fence (W1, O4).
     pub(super) fn change_rows(&mut self, Commit { save, exchange, .. }: &Commit) -> Result<()> {
-        let (Some(changes), of) = (&exchange.changes.rows, &save.key) else { return Ok(()) };
+        let Some(changes) = &exchange.changes.rows else { return Ok(()) };
+        let of = &save.key;
         if changes.drops_all {
             self.tables.drop_tables(of, None)?;
         }
@@ -62,17 +63,18 @@ impl<T: Tables> Transaction<'_, T> {
             if table.rows.is_empty() {
                 continue;
             }
-            let id =
-                self.tables.table(of, name)?.map_or_else(|| self.tables.create_table(of, &changes.kind, name), Ok)?;
-            table
-                .rows
-                .iter()
-                .try_for_each(|(key, value)| self.tables.set_table_row((id, name), key, value.as_ref()))?;
+            let id = match self.tables.table(of, name)? {
+                Some(id) => id,
+                None => self.tables.create_table(of, &changes.kind, name)?,
+            };
+            for (key, value) in &table.rows {
+                self.tables.set_table_row(id, name, key, value.as_ref())?;
+            }
         }
         self.change_keys(of, changes)
     }
 
-    /// W6: drops the tables of a child whose state is deleted.
+    /// Drops the tables of a child whose state is deleted (W6).
     pub(super) fn drop_with_state(&mut self, of: &ChildKey) -> Result<()> {
         // The next child with this id would otherwise inherit the rows.
         if self.rules.lacks(Rule::DeletesDropTables) { Ok(()) } else { self.tables.drop_tables(of, None) }
@@ -80,17 +82,21 @@ impl<T: Tables> Transaction<'_, T> {
 
     pub(super) fn read_rows(&mut self, reads: &[RowRead]) -> Result<Answer> {
         let mut bytes = 0;
-        let read = |read: &RowRead| self.is_current(read)?.then(|| self.query(read, &mut bytes)).transpose();
-        reads.iter().map(read).collect::<Result<_>>().map(Answer::Found)
+        let mut results = Vec::new();
+        for read in reads {
+            let found = if self.is_current(read)? { Some(self.query(read, &mut bytes)?) } else { None };
+            results.push(found);
+        }
+        Ok(Answer::Found(results))
     }
 
-    /// W4: whether the run has the token, and the store has all that it has confirmed to the run.
+    /// Whether the run has the token, and the store has all that it has confirmed to the run (W4).
     fn is_current(&mut self, RowRead { key, token, confirmed, .. }: &RowRead) -> Result<bool> {
+        let Some(slot) = self.tables.slot(key)? else { return Ok(false) };
         // Otherwise a replaced run would mix its state with newer rows, or a run after a restore with older ones.
-        Ok(self.tables.slot(key)?.is_some_and(|slot| {
-            (slot.token == *token || self.rules.lacks(Rule::ReadsAreFenced))
-                && (slot.number >= *confirmed || self.rules.lacks(Rule::ReadsNoticeRestores))
-        }))
+        let has_token = slot.token == *token || self.rules.lacks(Rule::ReadsAreFenced);
+        let is_intact = slot.number >= *confirmed || self.rules.lacks(Rule::ReadsNoticeRestores);
+        Ok(has_token && is_intact)
     }
 
     /// `total` is the size of the values in the answer so far.
@@ -103,13 +109,14 @@ impl<T: Tables> Transaction<'_, T> {
             }
             Query::Rows { table, range, count_max } => (self.tables.table(of, table)?, range, *count_max),
         };
+
         let mut rows = Vec::new();
         let mut bytes = 0;
         match table {
             Some(_) if *total >= ANSWER_BYTES_TARGET => return Ok(Found::Rows { rows, has_more: true }),
-            Some(table) if range.from < range.to => self.tables.scan(table, range, &mut |row| {
-                bytes += row.1.len();
-                rows.push(row);
+            Some(table) if range.from < range.to => self.tables.scan(table, range, &mut |(key, value)| {
+                bytes += value.len();
+                rows.push((key, value));
                 rows.len() < count_max && bytes < PAGE_BYTES_TARGET
             })?,
             _ => {}
@@ -118,13 +125,15 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Found::page(rows, count_max))
     }
 
-    /// W6, O5: one bounded step.
+    /// Removes a bounded number of expired keys, and of rows of dropped tables (W6, O5).
     pub(super) fn sweep(&mut self) -> Result<Answer> {
         let keys = self.remove_expired_keys()?;
-        let has_more = self.tables.remove_dropped(SWEPT_MAX)? || keys == SWEPT_MAX;
-        let mut is_needed = has_more;
-        is_needed |= first(|visit| self.tables.tables_from((&[], ""), visit))?.is_some();
-        is_needed |= first(|visit| self.tables.request_keys((&[], &[]), visit))?.is_some();
+        let has_found_dropped = self.tables.remove_dropped(SWEPT_MAX)?;
+        let has_more = has_found_dropped || keys == SWEPT_MAX;
+
+        let has_tables = first(|visit| self.tables.tables_from(&[], "", visit))?.is_some();
+        let has_keys = first(|visit| self.tables.request_keys(&[], &[], visit))?.is_some();
+        let is_needed = has_more || has_tables || has_keys;
         Ok(Answer::Swept(Swept { has_more, is_needed }))
     }
 }
@@ -133,19 +142,27 @@ impl<T: Tables> Transaction<'_, T> {
 impl<T: Tables> Transaction<'_, T> {
     pub(super) fn list_rows(
         &mut self,
-        (of, after): (Option<&ChildKey>, Option<&RowPosition>),
+        of: Option<&ChildKey>,
+        after: Option<&RowPosition>,
         count_max: usize,
     ) -> Result<Answer> {
         let lowest = of.map_or(&[][..], |of| of.id().as_bytes());
-        let (id, name) = after.map_or((lowest, ""), |it| (it.of.id().as_bytes(), &it.table));
-        let mut from = (id.to_vec(), name.to_owned());
+        let (id, name) = after.map_or((lowest, ""), |after| (after.of.id().as_bytes(), &after.table));
+
+        let mut from_id = id.to_vec();
+        let mut from_name = name.to_owned();
         let mut rows = Vec::new();
         let mut bytes = 0;
         while rows.len() < count_max && bytes < ANSWER_BYTES_TARGET {
-            let next = first(|visit| self.tables.tables_from((&from.0, &from.1), visit))?;
+            let next = first(|visit| self.tables.tables_from(&from_id, &from_name, visit))?;
             let Some(head) = next.filter(|head| of.is_none_or(|of| *of == head.of)) else { break };
             let mut range = Range::all();
-            after.filter(|it| it.of == head.of && it.table == head.name).inspect(|it| range.continue_after(&it.key));
+            if let Some(after) = after
+                && after.of == head.of
+                && after.table == head.name
+            {
+                range.continue_after(&after.key);
+            }
             range.from = range.from.min(range.to.clone());
             self.tables.scan(head.id, &range, &mut |(key, value)| {
                 bytes += value.len();
@@ -153,8 +170,9 @@ impl<T: Tables> Transaction<'_, T> {
                 rows.push(ListedRow { position, kind: head.kind.clone(), value });
                 rows.len() < count_max && bytes < ANSWER_BYTES_TARGET
             })?;
+            from_id = head.of.id().as_bytes().to_vec();
             // No name has a NUL.
-            from = (head.of.id().as_bytes().to_vec(), format!("{}\u{1}", head.name));
+            from_name = format!("{}\u{1}", head.name);
         }
         Ok(Answer::Rows(rows))
     }

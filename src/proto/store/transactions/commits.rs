@@ -16,14 +16,14 @@ use crate::proto::store::{Answer, Saved};
 use crate::proto::{Rule, Rules};
 use crate::spec::Spec;
 
-/// A6: the delay before a message is tried again.
+/// The delay before a message is tried again (A6).
 const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(3_600) };
-/// A11: the delay before a child is woken again.
+/// The delay before a child is woken again (A11).
 const WAKE: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(30) };
 
-/// A17: a message that is due within this time is left to the node of its receiver.
+/// A message that is due within this time is left to the node of its receiver (A17).
 const SOON: Duration = Duration::from_millis(500);
-/// A17: a wake time is left alone if it is at least this long after the time of such a message.
+/// A wake time is left alone if it is at least this long after the time of such a message (A17).
 const SLACK: Duration = Duration::from_millis(250);
 
 /// Is given rows until it returns `false`.
@@ -32,7 +32,7 @@ pub type Visit<'a, T> = &'a mut dyn FnMut(T) -> bool;
 /// The tables for the messages of one scope, within one transaction.
 #[allow(clippy::missing_errors_doc, reason = "every method fails only if the database does")]
 pub trait MessageTables {
-    /// A9: returns the time of the transaction.
+    /// Returns the time of the transaction (A9).
     fn now(&mut self) -> u64;
     /// Returns a message.
     fn message(&mut self, id: MessageId) -> Result<Option<MessageRow>>;
@@ -69,7 +69,7 @@ struct Selection {
 }
 
 impl Selection {
-    /// A7: adds a message if it fits, and returns whether it has.
+    /// Adds a message if it fits, and returns whether it has (A7).
     fn offer(&mut self, row: MessageRow, rules: Rules) -> bool {
         // An attempt without a result may have ended its run, so that message must not take others down with it again.
         let is_alone = |row: &MessageRow| row.fetched.is_some() && !rules.lacks(Rule::InterruptedAreFetchedAlone);
@@ -87,12 +87,18 @@ impl Selection {
 impl<T: Tables> Transaction<'_, T> {
     /// Makes all changes before any fetch, so a message can be sent and fetched in one transaction.
     pub(super) fn commit_all(&mut self, commits: &[Commit]) -> Result<Answer> {
-        let applied = commits.iter().map(|commit| self.apply(commit)).collect::<Result<Vec<_>>>()?;
+        let mut applied = Vec::new();
+        for commit in commits {
+            applied.push(self.apply(commit)?);
+        }
+
         let mut results = Vec::new();
         for (commit, &(saved, is_new)) in commits.iter().zip(&applied) {
             let touches_own = saved == Saved::Done && commit.touches_own();
-            results.push(if touches_own { self.finish(commit, is_new)? } else { saved.into() });
+            let result = if touches_own { self.finish(commit, is_new)? } else { saved.into() };
+            results.push(result);
         }
+
         // This comes last, because a receiver may have fetched the message in this transaction.
         for (at, commit) in commits.iter().enumerate() {
             if applied[at] == (Saved::Done, true) {
@@ -125,10 +131,11 @@ impl<T: Tables> Transaction<'_, T> {
     }
 
     /// Returns the verdict on a commit, and whether it is new.
-    fn apply(&mut self, commit @ Commit { save, exchange, .. }: &Commit) -> Result<(Saved, bool)> {
+    fn apply(&mut self, commit: &Commit) -> Result<(Saved, bool)> {
+        let Commit { save, exchange, .. } = commit;
         // A lower number means that a restore has undone a confirmed commit, whose effects are still in the run's state.
         let is_intact = |slot: &Slot| slot.number >= commit.confirmed;
-        let slot = self.slot_for(save)?.filter(|it| is_intact(it) || self.rules.lacks(Rule::CommitsNoticeRestores));
+        let slot = self.slot_for(save)?.filter(|slot| is_intact(slot) || self.rules.lacks(Rule::CommitsNoticeRestores));
         let Some(slot) = slot else {
             if self.rules.lacks(Rule::MessagesAreFenced) {
                 self.change_messages(commit)?;
@@ -141,13 +148,17 @@ impl<T: Tables> Transaction<'_, T> {
         if self.tables.is_busy(&save.key) {
             return Ok((Saved::Busy, false));
         }
+
         let is_new = slot.number < save.number;
         // A message can be missing after a restore or an operator's delete, and its effect must then not be saved.
-        for id in exchange.changes.done.iter().filter(|_| is_new) {
-            if self.tables.message(*id)?.is_none() && !self.rules.lacks(Rule::AcksNeedTheirMessage) {
-                return Ok((Saved::Superseded, false));
+        if is_new {
+            for id in &exchange.changes.done {
+                if self.tables.message(*id)?.is_none() && !self.rules.lacks(Rule::AcksNeedTheirMessage) {
+                    return Ok((Saved::Superseded, false));
+                }
             }
         }
+
         self.tables.set_slot(&save.key, Slot { number: save.number, ..slot })?;
         if !exchange.keeps_state {
             self.write_state(save)?;
@@ -162,14 +173,20 @@ impl<T: Tables> Transaction<'_, T> {
         Ok((Saved::Done, is_new))
     }
 
-    fn change_messages(&mut self, commit @ Commit { save, exchange, .. }: &Commit) -> Result<()> {
+    fn change_messages(&mut self, commit: &Commit) -> Result<()> {
+        let Commit { save, exchange, .. } = commit;
         let now = self.tables.now();
-        exchange.changes.done.iter().try_for_each(|id| self.tables.set_message(*id, None))?;
-        exchange.changes.cancels.iter().try_for_each(|name| self.cancel(&save.key, Some(name)).map(drop))?;
+        for id in &exchange.changes.done {
+            self.tables.set_message(*id, None)?;
+        }
+        for name in &exchange.changes.cancels {
+            self.cancel(&save.key, Some(name))?;
+        }
         // An alarm that remained would start the deleted child again.
         if commit.deletes() {
             self.cancel(&save.key, None)?;
         }
+
         for (id, error) in &exchange.failures {
             let Some(row) = self.tables.message(*id)? else { continue };
             // No fetch has counted the attempt of a carried message.
@@ -179,18 +196,28 @@ impl<T: Tables> Transaction<'_, T> {
             let failed = MessageRow { next_at, attempts, error: Some(error.clone()), fetched: None, ..row };
             self.tables.set_message(*id, Some(&failed))?;
         }
+
         // These messages never reached the handler. If their fetch counted, two moves would put them into backoff and reorder them.
-        for id in exchange.returns.iter().filter(|_| !self.rules.lacks(Rule::StopsGiveBack)) {
-            let row = self.tables.message(*id)?.filter(|row| row.fetched.is_some_and(|(token, _)| token == save.token));
-            row.map(|row| self.tables.set_message(*id, Some(&given_back(row)))).transpose()?;
+        if !self.rules.lacks(Rule::StopsGiveBack) {
+            for id in &exchange.returns {
+                let Some(row) = self.tables.message(*id)? else { continue };
+                if row.fetched.is_some_and(|(token, _)| token == save.token) {
+                    self.tables.set_message(*id, Some(&given_back(row)))?;
+                }
+            }
         }
+
         for (id, Outgoing { to, spec, due, content, .. }) in commit.sends() {
             let to = to.clone();
             let content = content.clone();
             let due = due.unwrap_or(now);
             let row = MessageRow { id, to, content, due, next_at: due, attempts: 0, error: None, fetched: None };
             // `finish` sets the wake row of the sender.
-            if row.to == save.key { self.tables.set_message(id, Some(&row)) } else { self.put(&row, spec.as_ref()) }?;
+            if row.to == save.key {
+                self.tables.set_message(id, Some(&row))?;
+            } else {
+                self.put(&row, spec.as_ref())?;
+            }
         }
         Ok(())
     }
@@ -201,12 +228,19 @@ impl<T: Tables> Transaction<'_, T> {
             return Ok(false);
         }
         let ids = self.tables.alarms(key, name)?;
-        ids.iter().try_for_each(|id| self.tables.set_message(*id, None)).map(|()| !ids.is_empty())
+        for id in &ids {
+            self.tables.set_message(*id, None)?;
+        }
+        Ok(!ids.is_empty())
     }
 
     /// Removes the alarms of a child whose state is deleted outside a commit.
     pub(super) fn cancel_alarms(&mut self, key: &ChildKey) -> Result<()> {
-        if self.cancel(key, None)? { self.reset_wake(key) } else { Ok(()) }
+        let had_alarms = self.cancel(key, None)?;
+        if had_alarms {
+            self.reset_wake(key)?;
+        }
+        Ok(())
     }
 
     /// Writes a message, and lowers the wake time of its receiver. A sender's spec replaces no other, because it may be wrong.
@@ -214,17 +248,24 @@ impl<T: Tables> Transaction<'_, T> {
         self.tables.set_message(row.id, Some(row))?;
         let wake = self.tables.wake(&row.to)?.unwrap_or(Wake { at: row.next_at, polls: 0, spec: None });
         let at = if self.rules.lacks(Rule::SendsLowerWakes) { wake.at } else { wake.at.min(row.next_at) };
-        self.tables.set_wake(&row.to, Some(&Wake { at, spec: wake.spec.or_else(|| spec.cloned()), ..wake }))
+        let spec = wake.spec.or_else(|| spec.cloned());
+        self.tables.set_wake(&row.to, Some(&Wake { at, polls: wake.polls, spec }))
     }
 
-    fn finish(&mut self, commit @ Commit { save, exchange, .. }: &Commit, is_new: bool) -> Result<Committed> {
+    fn finish(&mut self, commit: &Commit, is_new: bool) -> Result<Committed> {
+        let Commit { save, exchange, .. } = commit;
         let key = &save.key;
         let mark = (save.token, save.number);
         let now = self.tables.now();
-        // A16: whatever puts a message behind the cursor lowers the wake time, and only a poll raises that again.
+        // Whatever puts a message behind the cursor lowers the wake time, and only a poll raises that again (A16).
         let wake = self.tables.wake(key)?;
-        let shown = wake.as_ref().map_or(now, |wake| if wake.polls > 0 { 0 } else { wake.at.min(now) });
+        let shown = match &wake {
+            Some(wake) if wake.polls > 0 => 0,
+            Some(wake) => wake.at.min(now),
+            None => now,
+        };
         let cursor = commit.cursor().min(shown);
+
         let mut committed = Committed::from(Saved::Done);
         let mut messages = Vec::new();
         let mut has_more = None;
@@ -243,12 +284,15 @@ impl<T: Tables> Transaction<'_, T> {
             }
             // The answer to the first fetch was lost. Fetching anew would count another attempt and reorder the messages.
             Some(_) => self.tables.queue(key, 0, &mut |row| {
-                messages.extend((row.fetched == Some(mark)).then_some(row));
+                if row.fetched == Some(mark) {
+                    messages.push(row);
+                }
                 true
             })?,
             None if is_new => committed = self.renew_wake(commit, cursor)?,
             None => {}
         }
+
         messages.sort_by_key(|row| (row.due, row.id));
         let has_more = has_more.or(committed.fetched.has_more).or(Some(true));
         Ok(Committed { fetched: Fetched { messages, has_more, ..committed.fetched }, ..committed })
@@ -286,14 +330,15 @@ impl<T: Tables> Transaction<'_, T> {
         self.tables.queue(key, cursor, &mut |row| {
             if row.next_at > now && !(row.attempts == 0 && rules.lacks(Rule::OnlyDueAreFetched)) {
                 return false;
-            } else if held.contains(&row.id) && !rules.lacks(Rule::HeldAreNotFetched) {
+            }
+            if held.contains(&row.id) && !rules.lacks(Rule::HeldAreNotFetched) {
                 return true;
             }
             selection.offer(row, rules)
         })
     }
 
-    /// A18: selects the next due alarms, or the next other messages. Returns where the next such search may begin.
+    /// Selects the next due alarms, or the next other messages (A18). Returns where the next such search may begin.
     fn select_ahead(
         &mut self,
         key: &ChildKey,
@@ -318,20 +363,23 @@ impl<T: Tables> Transaction<'_, T> {
             }
             limit.is_none() && found.len() < FETCH_MAX
         })?;
+
         for (_, id) in &found {
             let Some(row) = self.tables.message(*id)? else { continue };
             if !selection.offer(row, self.rules) {
                 break;
             }
         }
+
         // The backlog that it has passed is still due.
         selection.has_more = !selection.rows.is_empty();
         // A later message may get the same time and a lower id.
         let latest = (now, MessageId::MIN);
-        Ok(found.first().copied().or(limit).map_or(latest, |position| position.min(latest)))
+        let reached = found.first().copied().or(limit).unwrap_or(latest);
+        Ok(reached.min(latest))
     }
 
-    /// A6: counts an attempt for each of these messages.
+    /// Counts an attempt for each of these messages (A6).
     fn mark_fetched(&mut self, mut rows: Vec<MessageRow>, mark: (u64, u64)) -> Result<Vec<MessageRow>> {
         let now = self.tables.now();
         for row in &mut rows {
@@ -346,10 +394,10 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(rows)
     }
 
-    /// A8, A17: sets the wake time of a child that commits. The result says in `has_more` whether a message is due.
+    /// Sets the wake time of a child that commits (A8, A17). The result says in `has_more` whether a message is due.
     ///
-    /// A run goes on fetching by itself, and its node makes a wake call for what is due soon. The time then matters only if the run ends, so it is
-    /// moved seldom: in PostgreSQL each move leaves a dead row, which later commits pass while a snapshot is open.
+    /// A run goes on fetching by itself, and its node makes a wake call for what is due soon. The time then matters only if the run ends,
+    /// so it is moved seldom: in PostgreSQL each move leaves a dead row, which later commits pass while a snapshot is open.
     fn renew_wake(&mut self, Commit { save, spec, exchange, .. }: &Commit, cursor: u64) -> Result<Committed> {
         let key = &save.key;
         let now = self.tables.now();
@@ -357,6 +405,7 @@ impl<T: Tables> Transaction<'_, T> {
         let old = self.tables.wake(key)?;
         let soon = now + micros(SOON);
         let latest = now + micros(WAKE.min);
+
         // The cursor is only a hint, so it never decides that nothing is to be done soon.
         let first = match self.first_from(key, cursor)? {
             Some(first) if first <= soon => Some(first),
@@ -365,10 +414,15 @@ impl<T: Tables> Transaction<'_, T> {
         let has_due = first.is_some_and(|at| at <= now);
         let next = if has_due { self.first_from(key, now + 1)? } else { first };
         let wake_call_at = next.filter(|at| *at <= soon);
-        let is_covered = wake_call_at.is_some() || has_due && !(is_fetch && self.rules.lacks(Rule::WakesCoverFetched));
+
+        let covers_due = has_due && !(is_fetch && self.rules.lacks(Rule::WakesCoverFetched));
+        let is_covered = wake_call_at.is_some() || covers_due;
         let earliest = if has_due && !is_fetch { 0 } else { wake_call_at.unwrap_or(now) + micros(SLACK) };
         let kept = old.as_ref().map(|old| old.at).filter(|at| (earliest..=latest).contains(at));
-        let at = is_covered.then(|| kept.unwrap_or(latest)).into_iter().chain(next.filter(|at| *at > soon)).min();
+        let covering = is_covered.then_some(kept.unwrap_or(latest));
+        let later = next.filter(|at| *at > soon);
+        let at = covering.into_iter().chain(later).min();
+
         let spec = spec.clone().or_else(|| old.as_ref()?.spec.clone());
         let new = at.map(|at| Wake { at, polls: 0, spec });
         if new != old {
@@ -378,14 +432,18 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Committed { fetched, wake_at: at, wake_call_at, ..Saved::Done.into() })
     }
 
-    /// A8: sets the wake time of a child from its messages, after someone else has removed some.
+    /// Sets the wake time of a child from its messages, after someone else has removed some (A8).
     fn reset_wake(&mut self, key: &ChildKey) -> Result<()> {
         let now = self.tables.now();
         let old = self.tables.wake(key)?;
         let has_due = self.first_from(key, 0)?.is_some_and(|at| at <= now);
-        let again = has_due.then(|| old.as_ref().map_or(u64::MAX, |old| old.at).min(now + micros(WAKE.min)));
-        let at = again.into_iter().chain(self.first_from(key, now + 1)?).min();
-        self.tables.set_wake(key, at.map(|at| Wake { at, polls: 0, spec: old.and_then(|old| old.spec) }).as_ref())
+        let old_at = old.as_ref().map_or(u64::MAX, |old| old.at);
+        let again = has_due.then(|| old_at.min(now + micros(WAKE.min)));
+        let next = self.first_from(key, now + 1)?;
+
+        let at = again.into_iter().chain(next).min();
+        let new = at.map(|at| Wake { at, polls: 0, spec: old.and_then(|old| old.spec) });
+        self.tables.set_wake(key, new.as_ref())
     }
 
     fn first_from(&mut self, key: &ChildKey, from: u64) -> Result<Option<u64>> {
@@ -393,16 +451,18 @@ impl<T: Tables> Transaction<'_, T> {
     }
 }
 
-/// A15: undoes a fetch. A message that an earlier attempt has left without a result is still fetched alone.
+/// Undoes a fetch (A15). A message that an earlier attempt has left without a result is still fetched alone.
 fn given_back(row: MessageRow) -> MessageRow {
     let attempts = row.attempts.saturating_sub(1);
-    let fetched = row.fetched.filter(|_| attempts > 0 && row.error.is_none());
+    let was_interrupted = attempts > 0 && row.error.is_none();
+    let fetched = if was_interrupted { row.fetched } else { None };
     MessageRow { next_at: row.due, attempts, fetched, ..row }
 }
 
 /// Never before the due time, even if the clock was set back.
 fn retry_at(now: u64, row: &MessageRow) -> u64 {
-    row.due.max(now + micros(RETRY.nth(row.attempts.saturating_sub(1))))
+    let backoff = RETRY.nth(row.attempts.saturating_sub(1));
+    row.due.max(now + micros(backoff))
 }
 
 // Polls and operators.
@@ -412,7 +472,6 @@ impl<T: Tables> Transaction<'_, T> {
         let mut wakes = Vec::new();
         let mut bytes = 0;
         let mut passed = 0;
-        let mut next = None;
         let mut scanned = if count_max == 0 { Scanned::UpTo(scan.from.clone()) } else { Scanned::All };
         self.tables.wakes(&scan.from, &mut |(key, wake)| {
             if wake.at > now || scanned != Scanned::All {
@@ -429,17 +488,25 @@ impl<T: Tables> Transaction<'_, T> {
             }
             true
         })?;
+
         // The row is only postponed, because the answer to this poll or the wake call may be lost.
         for (key, wake) in &mut wakes {
-            (wake.at, wake.polls) = (now + micros(WAKE.nth(wake.polls)), wake.polls.saturating_add(1));
-            self.tables.set_wake(key, Some(&*wake).filter(|_| !self.rules.lacks(Rule::ClaimsOnlyPostpone)))?;
+            wake.at = now + micros(WAKE.nth(wake.polls));
+            wake.polls = wake.polls.saturating_add(1);
+            let postponed = if self.rules.lacks(Rule::ClaimsOnlyPostpone) { None } else { Some(&*wake) };
+            self.tables.set_wake(key, postponed)?;
         }
+
+        let mut next = None;
         self.tables.wakes(&(now + 1, None), &mut |(_, wake)| {
             next = Some(wake.at);
             false
         })?;
-        let overdue = counts_overdue.then(|| self.tables.count_due(now.saturating_sub(micros(OVERDUE_AFTER))));
-        let overdue = overdue.transpose()?.map(|(count, oldest)| (count, oldest.unwrap_or(now)));
+        let mut overdue = None;
+        if counts_overdue {
+            let (count, oldest) = self.tables.count_due(now.saturating_sub(micros(OVERDUE_AFTER)))?;
+            overdue = Some((count, oldest.unwrap_or(now)));
+        }
         Ok(Polled { now, wakes, scanned, next, overdue, outside: None, unmoved: None })
     }
 
@@ -451,8 +518,12 @@ impl<T: Tables> Transaction<'_, T> {
         for to in &query.to {
             rows.extend(self.page_of_messages(Some(to), query)?);
         }
-        let listed = |row: MessageRow| self.tables.wake(&row.to).map(|wake| (row, wake.and_then(|it| it.spec)));
-        let messages = rows.into_iter().map(listed).collect::<Result<_>>()?;
+
+        let mut messages = Vec::new();
+        for row in rows {
+            let spec = self.tables.wake(&row.to)?.and_then(|wake| wake.spec);
+            messages.push((row, spec));
+        }
         Ok(Answer::Messages { now: self.tables.now(), messages })
     }
 
@@ -468,31 +539,50 @@ impl<T: Tables> Transaction<'_, T> {
     }
 
     pub(super) fn edit_messages(&mut self, edit: &Edit) -> Result<Answer> {
-        let edited: Result<Vec<bool>> = match edit {
-            Edit::Retry(ids) => ids.iter().map(|id| self.retry_message(*id)).collect(),
-            Edit::Delete(ids) => ids.iter().map(|id| self.delete_message(*id)).collect(),
-            Edit::Put(rows) => rows.iter().map(|(row, spec)| self.import_message(row, spec.as_ref())).collect(),
-        };
-        Ok(Answer::Edited(edited?.into_iter().filter(|is_edited| *is_edited).count()))
+        let mut edited = Vec::new();
+        match edit {
+            Edit::Retry(ids) => {
+                for id in ids {
+                    edited.push(self.retry_message(*id)?);
+                }
+            }
+            Edit::Delete(ids) => {
+                for id in ids {
+                    edited.push(self.delete_message(*id)?);
+                }
+            }
+            Edit::Put(rows) => {
+                for (row, spec) in rows {
+                    edited.push(self.import_message(row, spec.as_ref())?);
+                }
+            }
+        }
+        Ok(Answer::Edited(edited.into_iter().filter(|is_edited| *is_edited).count()))
     }
 
     fn retry_message(&mut self, id: MessageId) -> Result<bool> {
         let now = self.tables.now();
         let Some(row) = self.tables.message(id)?.filter(|row| row.due <= now) else { return Ok(false) };
-        self.put(&MessageRow { next_at: row.due, ..row }, None).map(|()| true)
+        self.put(&MessageRow { next_at: row.due, ..row }, None)?;
+        Ok(true)
     }
 
     fn delete_message(&mut self, id: MessageId) -> Result<bool> {
         let Some(row) = self.tables.message(id)? else { return Ok(false) };
         self.tables.set_message(id, None)?;
-        self.reset_wake(&row.to).map(|()| true)
+        self.reset_wake(&row.to)?;
+        Ok(true)
     }
 
     fn import_message(&mut self, row: &MessageRow, spec: Option<&Arc<Spec>>) -> Result<bool> {
-        let same_name = row.content.alarm.as_ref().map(|name| self.tables.alarms(&row.to, Some(name))).transpose()?;
-        if self.tables.message(row.id)?.is_some() || same_name.is_some_and(|ids| !ids.is_empty()) {
+        let is_name_taken = match &row.content.alarm {
+            Some(name) => !self.tables.alarms(&row.to, Some(name))?.is_empty(),
+            None => false,
+        };
+        if self.tables.message(row.id)?.is_some() || is_name_taken {
             return Ok(false);
         }
-        self.put(&MessageRow { fetched: None, ..row.clone() }, spec).map(|()| true)
+        self.put(&MessageRow { fetched: None, ..row.clone() }, spec)?;
+        Ok(true)
     }
 }

@@ -17,7 +17,7 @@ pub trait KeyTables {
     /// Inserts or replaces a key.
     fn set_request_key(&mut self, row: &KeyRow) -> Result<()>;
     /// Visits the keys by the bytes of their receiver's id and their own, after this id and key.
-    fn request_keys(&mut self, after: (&[u8], &[u8]), visit: Visit<'_, KeyRow>) -> Result<()>;
+    fn request_keys(&mut self, id: &[u8], key: &[u8], visit: Visit<'_, KeyRow>) -> Result<()>;
     /// Removes a key.
     fn remove_request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<()>;
     /// Removes up to this many keys that expire before a time. Returns their number.
@@ -27,7 +27,7 @@ pub trait KeyTables {
 }
 
 impl<T: Tables> Transaction<'_, T> {
-    /// O4, O8: carries out what a commit does to the keys of its actor.
+    /// Carries out what a commit does to the keys of its actor (O4, O8).
     pub(super) fn change_keys(&mut self, of: &ChildKey, changes: &RowChanges) -> Result<()> {
         if let Some(deletion) = &changes.key_deletion {
             self.delete_unneeded_keys(of, deletion.own.as_ref())?;
@@ -42,19 +42,24 @@ impl<T: Tables> Transaction<'_, T> {
     pub(super) fn delete_named_keys(&mut self, of: &ChildKey, keys: &[RequestKey]) -> Result<Answer> {
         let mut count = 0;
         for key in keys {
-            count += usize::from(self.tables.request_key(of, key)?.is_some());
+            if self.tables.request_key(of, key)?.is_some() {
+                count += 1;
+            }
             self.tables.remove_request_key(of, key)?;
         }
         Ok(Answer::Edited(count))
     }
 
-    /// O8: deletes the keys of an actor that guard no retry. `own` is the link of a message that the transaction has acknowledged.
+    /// Deletes the keys of an actor that guard no retry (O8). `own` is the link of a message that the transaction has acknowledged.
     pub(super) fn delete_unneeded_keys(&mut self, of: &ChildKey, own: Option<&KeyLink>) -> Result<()> {
         let mut links = OrdSet::from_iter(own.cloned());
         self.tables.queue(of, 0, &mut |message| {
-            links.extend(KeyLink::of(message.id, &message.content.name));
+            if let Some(link) = KeyLink::of(message.id, &message.content.name) {
+                links.insert(link);
+            }
             true
         })?;
+
         // Without its key, a message that the next actor with this id will handle could be stored a second time.
         let guards_retry = |row: &KeyRow| {
             let is_linked = || KeyLink::leading_to(row).iter().any(|link| links.contains(link));
@@ -62,7 +67,7 @@ impl<T: Tables> Transaction<'_, T> {
         };
         let spares = !self.rules.lacks(Rule::DeletesSpareRetries);
         let mut chosen = Vec::new();
-        self.tables.request_keys((of.id().as_bytes(), &[]), &mut |row| {
+        self.tables.request_keys(of.id().as_bytes(), &[], &mut |row| {
             if row.to != *of {
                 return false;
             }
@@ -71,13 +76,14 @@ impl<T: Tables> Transaction<'_, T> {
             }
             true
         })?;
+
         for key in &chosen {
             self.tables.remove_request_key(of, key)?;
         }
         Ok(())
     }
 
-    /// O5: one bounded step. Returns how many keys it has removed.
+    /// Removes a bounded number of expired keys, and returns how many (O5).
     pub(super) fn remove_expired_keys(&mut self) -> Result<usize> {
         let horizon = self.tables.now().saturating_sub(micros(EXPIRY_MARGIN));
         // A repeat that was sent in time has to be recognised, however long it waits to be moved (O3).
@@ -86,10 +92,10 @@ impl<T: Tables> Transaction<'_, T> {
     }
 
     pub(super) fn list_keys(&mut self, after: Option<&(ChildKey, RequestKey)>) -> Result<Answer> {
-        let after = after.map_or((&[][..], &[][..]), |(to, key)| (to.id().as_bytes(), &key.0));
+        let (id, key) = after.map_or((&[][..], &[][..]), |(to, key)| (to.id().as_bytes(), &key.0));
         let mut rows = Vec::new();
         let mut bytes = 0;
-        self.tables.request_keys(after, &mut |row| {
+        self.tables.request_keys(id, key, &mut |row| {
             bytes += row.call.reply.len();
             rows.push(row);
             rows.len() < LISTED_MAX && bytes < ANSWER_BYTES_TARGET

@@ -43,9 +43,9 @@ impl<T: Tables> Transaction<'_, T> {
     pub(super) fn accept(&mut self, kinds: &[AcceptedKind]) -> Result<Answer> {
         self.tables.set_accepted("", "", None)?;
         for AcceptedKind { spec, requests } in kinds {
-            requests
-                .iter()
-                .try_for_each(|request| self.tables.set_accepted(spec.kind.as_str(), request, Some(spec)))?;
+            for request in requests {
+                self.tables.set_accepted(spec.kind.as_str(), request, Some(spec))?;
+            }
         }
         Ok(Answer::Done)
     }
@@ -59,24 +59,32 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(if is_waiting { OutsideStatus::Waiting } else { OutsideStatus::Empty })
     }
 
-    /// O1: it only appends.
+    /// Only appends the messages. A later move drops the repeats and stores the others for delivery (O1).
     pub(super) fn send(&mut self, rows: &[OutsideRow], admission: &Admission) -> Result<Answer> {
         let now = self.tables.now();
         let is_open = *admission == Admission::Any || self.tables.accepted("", "")?.is_some();
-        let send = |row: &OutsideRow| {
-            let spec = match admission {
-                _ if !is_open => return Ok(Sent::NotOptedIn),
-                Admission::Known(kind) => self.tables.accepted(kind, &row.name)?,
-                _ => Some(row.spec.clone()),
-            };
-            let (Some(spec), sent) = (spec, row.sent.unwrap_or(now)) else { return Ok(Sent::Unknown) };
-            // The key may have been swept after the deadline, so a late copy would no longer be recognised as a repetition.
-            if row.deadline.is_some_and(|deadline| deadline < sent) && !self.rules.lacks(Rule::LateSendsAreRefused) {
-                return Ok(Sent::Late);
-            }
-            self.tables.append_outside(&OutsideRow { spec, sent: Some(sent), ..row.clone() }).map(|()| Sent::Done)
+        let mut results = Vec::new();
+        for row in rows {
+            let sent = if is_open { self.send_one(row, admission, now)? } else { Sent::NotOptedIn };
+            results.push(sent);
+        }
+        Ok(Answer::Sent { now, results })
+    }
+
+    fn send_one(&mut self, row: &OutsideRow, admission: &Admission, now: u64) -> Result<Sent> {
+        let spec = match admission {
+            Admission::Known(kind) => self.tables.accepted(kind, &row.name)?,
+            _ => Some(row.spec.clone()),
         };
-        Ok(Answer::Sent { now, results: rows.iter().map(send).collect::<Result<_>>()? })
+        let Some(spec) = spec else { return Ok(Sent::Unknown) };
+
+        let sent = row.sent.unwrap_or(now);
+        // The key may have been swept after the deadline, so a late copy would no longer be recognised as a repetition.
+        if row.deadline.is_some_and(|deadline| deadline < sent) && !self.rules.lacks(Rule::LateSendsAreRefused) {
+            return Ok(Sent::Late);
+        }
+        self.tables.append_outside(&OutsideRow { spec, sent: Some(sent), ..row.clone() })?;
+        Ok(Sent::Done)
     }
 
     /// Returns a page of the messages after this number.
@@ -84,7 +92,7 @@ impl<T: Tables> Transaction<'_, T> {
         page(1, |visit| self.tables.outside_rows(after, visit))
     }
 
-    /// O9: returns the messages that the next move takes, by their number.
+    /// Returns the messages that the next move takes, by their number (O9).
     fn choose_outside(&mut self) -> Result<Vec<(u64, OutsideRow)>> {
         // The oldest messages alone could all be of one kind, and every other kind would wait for its backlog.
         if self.rules.lacks(Rule::KindsAreMovedApart) {
@@ -99,7 +107,7 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(chosen)
     }
 
-    /// O2: it sees every message that is committed, even if later numbers were moved before.
+    /// A move sees every message that is committed, even if later numbers were moved before (O2).
     pub(super) fn move_outside(&mut self, retention: u64) -> Result<Answer> {
         let now = self.tables.now();
         let mut added_keys = OrdSet::new();
@@ -108,8 +116,11 @@ impl<T: Tables> Transaction<'_, T> {
             self.tables.remove_outside(number)?;
             let sent = row.sent.unwrap_or(now);
             let expires = row.deadline.unwrap_or(sent.saturating_add(retention)).min(TIME_MAX);
+
             // A sender repeats a message whose outcome is in doubt, and only the key keeps it from being delivered twice.
-            if let Some(key) = row.key.as_ref().filter(|_| !self.rules.lacks(Rule::KeysStopRepeats)) {
+            if let Some(key) = &row.key
+                && !self.rules.lacks(Rule::KeysStopRepeats)
+            {
                 let call = RecordedCall { digest: row.digest, reply: Bytes::copy_from_slice(row.name.as_bytes()) };
                 let new = KeyRow { to: row.to.clone(), key: RequestKey::of_message(key), call, expires };
                 if let Some(first) = self.first_with_key(&new, sent, &added_keys)? {
@@ -122,6 +133,7 @@ impl<T: Tables> Transaction<'_, T> {
                 self.tables.set_request_key(&new)?;
                 added_keys.insert((new.to, new.key));
             }
+
             let id = MessageId::new(now, number, KeyLink::tag(row.digest, expires));
             let OutsideRow { to, spec, name, body, due, .. } = row;
             let due = due.unwrap_or(now);

@@ -23,7 +23,8 @@ const VERSION_TAG: u8 = 0xa0;
 /// Returns the hash for channel binding (RFC 5929, section 4.1), or `None` if the signature algorithm does not name one.
 pub(super) fn end_point_hash(certificate: &[u8]) -> Option<Vec<u8>> {
     let (fields, _) = split(certificate)?;
-    let (algorithm, _) = split(split(fields)?.1)?;
+    let (_, after_signed) = split(fields)?;
+    let (algorithm, _) = split(after_signed)?;
     let (identifier, _) = split(algorithm)?;
     let hash = match (identifier.strip_prefix(RSA), identifier.strip_prefix(ECDSA)) {
         // SHA-256 also stands in for MD5 and SHA-1.
@@ -37,12 +38,16 @@ pub(super) fn end_point_hash(certificate: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns the encoded SubjectPublicKeyInfo.
 pub(super) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
-    let (mut fields, _) = split(split(certificate)?.0)?;
+    let (parts, _) = split(certificate)?;
+    let (mut fields, _) = split(parts)?;
     // The serial number, the signature algorithm, the issuer, the validity and the subject come before it.
-    for _ in 0..5 + usize::from(fields.first() == Some(&VERSION_TAG)) {
-        fields = split(fields)?.1;
+    let skipped = if fields.first() == Some(&VERSION_TAG) { 6 } else { 5 };
+    for _ in 0..skipped {
+        let (_, rest) = split(fields)?;
+        fields = rest;
     }
-    fields.get(..fields.len() - split(fields)?.1.len())
+    let (_, after_key) = split(fields)?;
+    fields.get(..fields.len() - after_key.len())
 }
 
 /// A certificate of version 1. It has no extensions, so it names its host only in the common name. Fields are the contents of their DER
@@ -64,7 +69,8 @@ impl<'a> Version1<'a> {
         let (parts, _) = split(certificate)?;
         let [fields, algorithm, signature] = elements(parts)?;
         let [_, signed_algorithm, issuer, validity, subject, key] = elements(fields)?;
-        let signed = &parts[..parts.len() - split(parts)?.1.len()];
+        let (_, after_signed) = split(parts)?;
+        let signed = &parts[..parts.len() - after_signed.len()];
         let signature = signature.strip_prefix(&[0])?;
         let is_version_1 = fields.first() != Some(&VERSION_TAG) && algorithm == signed_algorithm;
         is_version_1.then_some(Version1 { signed, algorithm, signature, issuer, validity, subject, key })
@@ -88,16 +94,21 @@ impl<'a> Version1<'a> {
                 && root.name_constraints.is_none()
                 && algorithms
                     .clone()
-                    .any(|it| verifies(*it, &root.subject_public_key_info, self.signed, self.signature))
+                    .any(|algorithm| verifies(*algorithm, &root.subject_public_key_info, self.signed, self.signature))
         };
         if !roots.iter().any(is_issuer) {
             return Err(CertificateError::UnknownIssuer);
         }
+
         let times = elements(self.validity).and_then(|[from, until]| Some((time(from)?, time(until)?)));
-        match (times.ok_or(CertificateError::BadEncoding)?, Duration::from_secs(now.as_secs())) {
-            ((from, _), now) if now < from => Err(CertificateError::NotValidYet),
-            ((_, until), now) if now > until => Err(CertificateError::Expired),
-            _ => Ok(()),
+        let (from, until) = times.ok_or(CertificateError::BadEncoding)?;
+        let now = Duration::from_secs(now.as_secs());
+        if now < from {
+            Err(CertificateError::NotValidYet)
+        } else if now > until {
+            Err(CertificateError::Expired)
+        } else {
+            Ok(())
         }
     }
 
@@ -116,7 +127,8 @@ impl<'a> Version1<'a> {
         let mut names = self.subject;
         loop {
             let (set, rest) = split(names)?;
-            if let [COMMON_NAME, name] = elements(split(set)?.0)? {
+            let (attribute, _) = split(set)?;
+            if let [COMMON_NAME, name] = elements(attribute)? {
                 return Some(name);
             }
             names = rest;

@@ -18,7 +18,8 @@ const CHECKSUM: usize = 11;
 const SEEN: usize = 12;
 
 pub(super) async fn read(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)]) -> Result<Answer> {
-    compare(caller, held, false).await.map(|(top, differences)| Answer::Compared { top, differences })
+    let (top, differences) = compare(caller, held, false).await?;
+    Ok(Answer::Compared { top, differences })
 }
 
 pub(super) async fn inspect(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)]) -> Result<Answer> {
@@ -27,7 +28,8 @@ pub(super) async fn inspect(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)
         let rows =
             caller.call("inspect_children", &[&ids(held.iter().map(|(key, _)| key)), &writers, &serials]).await?;
         let kinds = array::<Option<&[u8]>>(rows.first().ok_or_else(malformed)?, KINDS, held.len())?;
-        let kinds = held.iter().zip(kinds).map(|((key, _), kind)| kind.map(|it| columns::kind(key, it)).transpose());
+        let kinds =
+            held.iter().zip(kinds).map(|((key, _), kind)| kind.map(|kind| columns::kind(key, kind)).transpose());
         Ok((compared(&rows)?, kinds.collect::<Result<_>>()?))
     };
     let without_kinds = async { Ok((compare(caller, held, false).await?, vec![None; held.len()])) };
@@ -55,7 +57,8 @@ fn compared(rows: &[tokio_postgres::Row]) -> Result<(u64, Vec<Difference>)> {
 pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, changes: &[Change]) -> Result<Answer> {
     let removed = || changes.iter().flat_map(|change| change.removed.iter().map(|dot| (&change.key, *dot)));
     let removed_ids = ids(removed().map(|(key, _)| key));
-    let removed = dots(removed().map(|(_, dot)| Some(dot)));
+    let (removed_writers, removed_serials) = dots(removed().map(|(_, dot)| Some(dot)));
+
     let column = |of: &dyn Fn(&Change, &Record<Desired>) -> Option<u64>| -> Vec<Option<i64>> {
         changes.iter().map(|change| of(change, change.record.as_ref()?).map(u64::cast_signed)).collect()
     };
@@ -64,13 +67,15 @@ pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, c
     let runners = column(&|change, _| change.runs_here.then_some(instance.get()));
     let hashes = column(&|change, record| Some(record_hash(change.key.hash(), record.dot)));
     let ids = ids(changes.iter().map(|change| &change.key));
-    let dot = dots(changes.iter().map(held));
-    let over = dots(changes.iter().map(|change| change.record.as_ref()?.over));
-    let spec = |change: &Change| change.record.as_ref().map(|it| columns::spec_column(&it.value.spec)).transpose();
+    let (writers, serials) = dots(changes.iter().map(held));
+    let (over_writers, over_serials) = dots(changes.iter().map(|change| change.record.as_ref()?.over));
+    let spec =
+        |change: &Change| change.record.as_ref().map(|record| columns::spec_column(&record.value.spec)).transpose();
     let specs = changes.iter().map(spec).collect::<Result<Vec<_>>>()?;
-    let removals: [&dyn Parameter; 4] = [&ordered(top), &removed_ids, &removed.0, &removed.1];
+
+    let removals: [&dyn Parameter; 4] = [&ordered(top), &removed_ids, &removed_writers, &removed_serials];
     let rows: [&dyn Parameter; 10] =
-        [&ids, &dot.0, &dot.1, &births, &over.0, &over.1, &runs, &runners, &hashes, &specs];
+        [&ids, &writers, &serials, &births, &over_writers, &over_serials, &runs, &runners, &hashes, &specs];
     let arguments = [&removals[..], &rows].concat();
     let plain = caller.call_one("write_children", &arguments);
     // The two functions differ only for a change that both removes and stores.
@@ -84,6 +89,7 @@ pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, c
     } else {
         plain.await?
     };
+
     let at = |position: i64| changes.get(usize::try_from(position).ok()?.checked_sub(1)?);
     let differing: Option<Vec<&Change>> = get::<Vec<i64>>(&result, 1)?.into_iter().map(at).collect();
     match &differing.ok_or_else(malformed)?[..] {
@@ -96,14 +102,19 @@ pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, c
 async fn read_differences(caller: &Caller<'_>, instance: InstanceId, changes: &[&Change]) -> Result<Answer> {
     let asked: Vec<_> = changes.iter().map(|change| (change.key.clone(), held(change))).collect();
     let (top, rows) = compare(caller, &asked, true).await?;
-    if !rows.iter().map(|it| &it.key).eq(changes.iter().map(|change| &change.key)) {
+    if !rows.iter().map(|difference| &difference.key).eq(changes.iter().map(|change| &change.key)) {
         return Err(malformed());
     }
-    let differs = |(Difference { row, .. }, change): &(Difference, &&Change)| {
+
+    let mut differences = Vec::new();
+    for (difference, change) in rows.into_iter().zip(changes) {
+        let row = &difference.row;
         let is_refused = change.runs_here && row.as_ref().is_some_and(|row| row.runner != Some(instance));
-        row.as_ref().map(|row| row.record.dot) != held(change) || is_refused
-    };
-    Ok(Answer::Compared { top, differences: rows.into_iter().zip(changes).filter(differs).map(|(it, _)| it).collect() })
+        if row.as_ref().map(|row| row.record.dot) != held(change) || is_refused {
+            differences.push(difference);
+        }
+    }
+    Ok(Answer::Compared { top, differences })
 }
 
 pub(super) async fn snapshot(caller: &Caller<'_>, unless: Option<u64>) -> Result<Answer> {
@@ -124,6 +135,7 @@ pub(super) async fn read_all(caller: &Caller<'_>, unless: Option<u64>) -> Result
     if unless == Some(checksum) {
         return Ok((Answer::Snapshot(Snapshot { top, seen, rows: None }), false));
     }
+
     let mut decoder = RowDecoder::default();
     let mut rows = Vec::with_capacity(children.len());
     for columns in children {
@@ -148,9 +160,11 @@ fn child(decoder: &mut RowDecoder, columns: &tokio_postgres::Row) -> Result<(Chi
     let key = columns::key(get(columns, 0)?)?;
     let Some(writer) = get(columns, 1)? else { return Ok((key, None)) };
     let child = ChildColumns {
-        dot: (writer, get(columns, 2)?),
+        writer,
+        serial: get(columns, 2)?,
         birth: get(columns, 3)?,
-        over: (get(columns, 4)?, get(columns, 5)?),
+        over_writer: get(columns, 4)?,
+        over_serial: get(columns, 5)?,
         run: get(columns, 6)?,
         runner: get(columns, 7)?,
         spec: get(columns, 9)?,

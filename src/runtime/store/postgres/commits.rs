@@ -7,9 +7,10 @@ use tokio_postgres::Row;
 
 use super::carried::Carrying;
 use super::install::Addition;
-use super::message_queries::{AFTER_MESSAGE, call_newest, contents, message, message_ids, specs};
+use super::message_queries::{AFTER_MESSAGE, ContentColumns, call_newest, message, message_ids, specs};
 use super::row_queries;
 use super::statement::{BUSY, Caller, Parameter, SUPERSEDED, array, get, ids, malformed, numbered};
+use super::states::kind_column;
 use crate::proto::store::messages::{
     Commit, Committed, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX, MessageRow, QueuePosition,
 };
@@ -24,9 +25,10 @@ const REPEATED: i64 = 2;
 pub(super) async fn commit(caller: &Caller<'_>, commits: &[Commit]) -> Result<Answer> {
     let columns = SaveColumns::of(commits);
     let with_messages = Box::pin(commit_with_messages(caller, commits, &columns));
-    if commits.iter().any(|it| it.touches_own() || !it.exchange.changes.sends.is_empty()) {
+    if commits.iter().any(|commit| commit.touches_own() || !commit.exchange.changes.sends.is_empty()) {
         return with_messages.await;
     }
+
     let without = async {
         let rows = row_queries::commit_with(caller, "commit_saves", &columns.arguments(), commits, None).await?;
         let row = rows.first().ok_or_else(malformed)?;
@@ -46,7 +48,9 @@ async fn commit_with_messages(caller: &Caller<'_>, commits: &[Commit], columns: 
     let first = sent.rows.first().ok_or_else(malformed)?;
     let now = columns::time(get(first, AFTER_MESSAGE)?);
     let mut results = read_results(caller, commits, &sent).await?;
-    if let Some(carrying) = carrying.filter(|_| sent.has_carried) {
+    if sent.has_carried
+        && let Some(carrying) = carrying
+    {
         carrying.read(first, now, &mut results)?;
     }
     Ok(Answer::Committed { now, results })
@@ -111,40 +115,58 @@ async fn read_results(caller: &Caller<'_>, commits: &[Commit], sent: &Sent) -> R
         |column| get::<Option<Vec<Option<i64>>>>(first, AFTER_MESSAGE + column).map(Option::unwrap_or_default);
     let times = numbers(2)?;
     let with_more = numbers(4)?;
-    let unread = numbers(5)?;
+    let unread_counts = numbers(5)?;
     let newer = |column| if AFTER_MESSAGE + column < first.len() { numbers(column) } else { Ok(Vec::new()) };
     let wake_calls = newer(6)?;
     let cursors = newer(7)?;
     let time = |all: &[Option<i64>], at: usize| all.get(at).copied().flatten().map(columns::time);
     let cursor = |at| time(&cursors, at).unwrap_or(0);
     let has_due = get::<Option<Vec<bool>>>(first, AFTER_MESSAGE + 3)?.unwrap_or_default();
-    let unread = commits.iter().enumerate().filter_map(|(at, commit)| match verdicts[at] {
-        REPEATED => commit.exchange.fetch.as_ref().map(|_| (commit, FETCH_MAX as i64, 0)),
-        _ => {
-            Some((commit, unread.get(at)?.filter(|count| *count > 0)?, lookaheads.found_from(at).unwrap_or(cursor(at))))
+
+    let mut unread = Vec::new();
+    for (at, commit) in commits.iter().enumerate() {
+        if verdicts[at] == REPEATED {
+            if commit.exchange.fetch.is_some() {
+                unread.push(UnreadFetch { commit, count_max: FETCH_MAX as i64, cursor: 0 });
+            }
+        } else if let Some(&Some(count)) = unread_counts.get(at)
+            && count > 0
+        {
+            let cursor = lookaheads.found_from(at).unwrap_or(cursor(at));
+            unread.push(UnreadFetch { commit, count_max: count, cursor });
         }
-    });
-    let unread = Vec::from_iter(unread);
+    }
+
     let mut fetched = BTreeMap::<_, Vec<MessageRow>>::new();
     for row in read_fetched(caller, unread).await?.iter().chain(inline) {
         let row = message(row)?;
         fetched.entry(row.to.clone()).or_default().push(row);
     }
-    let result = |(at, commit): (usize, &Commit)| {
+
+    let mut results = Vec::new();
+    for (at, commit) in commits.iter().enumerate() {
         let has_more = match verdicts[at] {
             NEW if commit.exchange.fetch.is_some() => with_more.contains(&Some(at as i64 + 1)),
             NEW => has_due.get(at) == Some(&true),
             REPEATED => true,
-            other => return saved(other).map(Committed::from),
+            other => {
+                results.push(saved(other)?.into());
+                continue;
+            }
         };
         let mut messages = fetched.remove(&commit.save.key).unwrap_or_default();
         messages.sort_by_key(|row| (row.due, row.id));
         let has_more = commit.touches_own().then_some(has_more);
         let fetched =
             Fetched { messages, has_more, cursor: cursor(at), lookahead_from: lookaheads.position(at), number: 0 };
-        Ok(Committed { fetched, wake_at: time(&times, at), wake_call_at: time(&wake_calls, at), ..Saved::Done.into() })
-    };
-    commits.iter().enumerate().map(result).collect()
+        results.push(Committed {
+            fetched,
+            wake_at: time(&times, at),
+            wake_call_at: time(&wake_calls, at),
+            ..Saved::Done.into()
+        });
+    }
+    Ok(results)
 }
 
 /// The arguments with which every function for commits begins.
@@ -160,15 +182,15 @@ struct SaveColumns<'a> {
 
 impl<'a> SaveColumns<'a> {
     fn of(commits: &'a [Commit]) -> Self {
-        let saves = || commits.iter().map(|it| &it.save);
+        let saves = || commits.iter().map(|commit| &commit.save);
         SaveColumns {
-            ids: ids(saves().map(|it| &it.key)),
-            tokens: saves().map(|it| ordered(it.token)).collect(),
-            numbers: saves().map(|it| ordered(it.number)).collect(),
-            confirmed: commits.iter().map(|it| ordered(it.confirmed)).collect(),
-            keeps: commits.iter().map(|it| it.exchange.keeps_state).collect(),
-            states: saves().map(|it| it.state.as_deref()).collect(),
-            kinds: saves().map(|it| Some(it.state.as_ref().and(it.kind.as_ref())?.as_str().as_bytes())).collect(),
+            ids: ids(saves().map(|save| &save.key)),
+            tokens: saves().map(|save| ordered(save.token)).collect(),
+            numbers: saves().map(|save| ordered(save.number)).collect(),
+            confirmed: commits.iter().map(|commit| ordered(commit.confirmed)).collect(),
+            keeps: commits.iter().map(|commit| commit.exchange.keeps_state).collect(),
+            states: saves().map(|save| save.state.as_deref()).collect(),
+            kinds: saves().map(kind_column).collect(),
         }
     }
 
@@ -183,31 +205,32 @@ async fn send(
     saves: &SaveColumns<'_>,
     carrying: Option<&Carrying<'_>>,
 ) -> Result<Sent> {
-    let each = || commits.iter();
     let own = &saves.ids;
-    let own_specs = specs(commits.iter().map(|it| &it.spec))?;
-    let (touches, fetches): (Vec<_>, Vec<_>) =
-        each().map(|it| (it.touches_own(), it.exchange.fetch.is_some())).collect();
-    let held = message_ids(each().flat_map(|it| &it.exchange.fetch).flatten());
+    let own_specs = specs(commits.iter().map(|commit| &commit.spec))?;
+    let touches = Vec::from_iter(commits.iter().map(Commit::touches_own));
+    let fetches = Vec::from_iter(commits.iter().map(|commit| commit.exchange.fetch.is_some()));
+    let held = message_ids(commits.iter().flat_map(|commit| &commit.exchange.fetch).flatten());
 
-    let (done_of, done) = numbered(commits, |it| message_ids(&it.exchange.changes.done));
-    let (cancel_of, cancel_names) = numbered(commits, |it| {
-        it.exchange.changes.cancels.iter().map(|name| Some(name.as_bytes())).chain(it.deletes().then_some(None))
+    let (done_of, done) = numbered(commits, |commit| message_ids(&commit.exchange.changes.done));
+    let (cancel_of, cancel_names) = numbered(commits, |commit| {
+        let named = commit.exchange.changes.cancels.iter().map(|name| Some(name.as_bytes()));
+        // A cancellation without a name is for all alarms.
+        named.chain(commit.deletes().then_some(None))
     });
     let cancel_targets = Vec::from_iter(cancel_of.iter().map(|at| own[*at as usize - 1]));
-    let (failed_of, failures) = numbered(commits, |it| &it.exchange.failures);
+    let (failed_of, failures) = numbered(commits, |commit| &commit.exchange.failures);
     let (failed, errors): (Vec<_>, Vec<_>) = failures.iter().map(|(id, error)| (&id.0[..], error.as_bytes())).unzip();
 
     let (sent_of, sends) = numbered(commits, Commit::sends);
     let sent = message_ids(sends.iter().map(|(id, _)| id));
-    let each = || sends.iter().map(|(_, send)| *send);
-    let targets = ids(each().map(|it| &it.to));
-    let dues = Vec::from_iter(each().map(|it| it.due.map(ordered)));
-    let (alarms, names, bodies) = contents(each().map(|it| &it.content));
-    let specs = specs(each().map(|it| &it.spec))?;
+    let outgoing = || sends.iter().map(|(_, send)| *send);
+    let targets = ids(outgoing().map(|send| &send.to));
+    let dues = Vec::from_iter(outgoing().map(|send| send.due.map(ordered)));
+    let ContentColumns { alarms, names, bodies } = ContentColumns::of(outgoing().map(|send| &send.content));
+    let specs = specs(outgoing().map(|send| &send.spec))?;
 
-    let cursors = Vec::from_iter(commits.iter().map(|it| ordered(it.cursor())));
-    let (returned_of, returned) = numbered(commits, |it| message_ids(&it.exchange.returns));
+    let cursors = Vec::from_iter(commits.iter().map(|commit| ordered(commit.cursor())));
+    let (returned_of, returned) = numbered(commits, |commit| message_ids(&commit.exchange.returns));
 
     let arguments: [&[&dyn Parameter]; 5] = [
         &saves.arguments(),
@@ -217,13 +240,14 @@ async fn send(
         &[&cursors, &returned_of, &returned],
     ];
     let all = arguments.concat();
+
     let looks_ahead = commits.iter().any(|commit| commit.exchange.lookahead.is_some());
     // These are boxed, because the stack of an unoptimised build has no room for their copies.
     let ordinary = Box::pin(async {
         let rows = if row_queries::has_any(commits) {
             row_queries::commit_with(caller, "commit_from", &all, commits, None).await?
         } else {
-            call_newest(caller, ("commit_from", &all), ("commit_messages", all.len() - arguments[4].len())).await?
+            call_newest(caller, "commit_from", &all, "commit_messages", all.len() - arguments[4].len()).await?
         };
         Ok(Sent { rows, has_looked_ahead: false, has_carried: false })
     });
@@ -237,6 +261,7 @@ async fn send(
     if carrying.is_none() {
         return without_carrying.await;
     }
+
     // It has no fallback of its own, or the lack of this addition would be taken for that of an earlier one.
     let with_carrying = Box::pin(async {
         if looks_ahead {
@@ -257,8 +282,9 @@ async fn send_looking_ahead(
 ) -> Result<Sent> {
     let lookaheads = || commits.iter().map(|commit| commit.exchange.lookahead.as_ref());
     let for_alarms = Vec::from_iter(lookaheads().map(|lookahead| Some(lookahead?.for_alarms)));
-    let times = Vec::from_iter(lookaheads().map(|lookahead| Some(ordered(lookahead?.from.0))));
-    let ids = Vec::from_iter(lookaheads().map(|lookahead| Some(&lookahead?.from.1.0[..])));
+    let positions = || lookaheads().map(|lookahead| Some(&lookahead?.from));
+    let times = Vec::from_iter(positions().map(|from| from.map(|(time, _)| ordered(*time))));
+    let ids = Vec::from_iter(positions().map(|from| from.map(|(_, id)| &id.0[..])));
     let passed_max = LOOKAHEAD_MAX as i64;
     let more: [&dyn Parameter; 4] = [&for_alarms, &times, &ids, &passed_max];
     let all = [arguments, &more].concat();
@@ -266,16 +292,22 @@ async fn send_looking_ahead(
     Ok(Sent { rows, has_looked_ahead: true, has_carried: carrying.is_some() })
 }
 
+/// A fetch whose messages were not in the answer to its commit.
+struct UnreadFetch<'a> {
+    commit: &'a Commit,
+    count_max: i64,
+    cursor: u64,
+}
+
 /// Reads the messages of fetches that are repeated or large, up to a count and from a cursor for each.
-async fn read_fetched(caller: &Caller<'_>, fetches: Vec<(&Commit, i64, u64)>) -> Result<Vec<Row>> {
+async fn read_fetched(caller: &Caller<'_>, fetches: Vec<UnreadFetch<'_>>) -> Result<Vec<Row>> {
     if fetches.is_empty() {
         return Ok(Vec::new());
     }
-    let columns = |(it, count, cursor): &(&Commit, _, _)| {
-        (ordered(it.save.token), ordered(it.save.number), *count, ordered(*cursor))
-    };
-    let (tokens, numbers, counts, cursors): (Vec<_>, Vec<_>, Vec<i64>, Vec<_>) = fetches.iter().map(columns).collect();
-    let targets = ids(fetches.iter().map(|(it, ..)| &it.save.key));
-    call_newest(caller, ("read_fetched_from", &[&targets, &tokens, &numbers, &counts, &cursors]), ("read_fetched", 4))
-        .await
+    let targets = ids(fetches.iter().map(|fetch| &fetch.commit.save.key));
+    let tokens = Vec::from_iter(fetches.iter().map(|fetch| ordered(fetch.commit.save.token)));
+    let numbers = Vec::from_iter(fetches.iter().map(|fetch| ordered(fetch.commit.save.number)));
+    let counts = Vec::from_iter(fetches.iter().map(|fetch| fetch.count_max));
+    let cursors = Vec::from_iter(fetches.iter().map(|fetch| ordered(fetch.cursor)));
+    call_newest(caller, "read_fetched_from", &[&targets, &tokens, &numbers, &counts, &cursors], "read_fetched", 4).await
 }

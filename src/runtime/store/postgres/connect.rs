@@ -91,8 +91,14 @@ struct Login {
 
 impl Connector {
     pub(super) fn new(settings: Settings, password: Option<Password>, opening: Opening) -> Connector {
-        let (primary, is_falling_back, hides_warnings) = Default::default();
-        Connector(Arc::new(Shared { settings, password, opening, primary, is_falling_back, hides_warnings }))
+        Connector(Arc::new(Shared {
+            settings,
+            password,
+            opening,
+            primary: AtomicUsize::new(0),
+            is_falling_back: AtomicBool::new(false),
+            hides_warnings: AtomicBool::new(false),
+        }))
     }
 
     pub(super) fn schema(&self) -> &str {
@@ -116,25 +122,28 @@ impl Connector {
             let password = password.fetch(settings.connect_timeout).await;
             config.password(password.map_err(|reason| StoreError::Password(printable(&reason)))?);
         }
+
         let login = Arc::new(Login { shared: self.0.clone(), config, tls: Arc::new(tls), progress, plan });
         let first = self.0.primary.load(Ordering::Relaxed);
         let count = settings.hosts.len();
         let hosts = (0..count).map(|offset| (first + offset) % count).collect();
         let result = first_success(HostRace(login.clone()), hosts).await;
         let (at, connection) = result.map_err(|_| login.progress.error(SILENCE))?;
+
         self.0.primary.store(at, Ordering::Relaxed);
         self.log_weaknesses(&connection).await;
         Ok(connection)
     }
 
     async fn log_weaknesses(&self, connection: &Connection) {
-        let is_new = |was: &AtomicBool, is: bool| !was.swap(is, Ordering::Relaxed) && is;
-        let is_falling_back = is_new(&self.0.is_falling_back, connection.handshake_error.is_some());
-        let error = connection.handshake_error.clone().filter(|_| is_falling_back);
-        let hides_warnings = is_new(&self.0.hides_warnings, connection.hides_warnings);
+        let was_falling_back = self.0.is_falling_back.swap(connection.handshake_error.is_some(), Ordering::Relaxed);
+        let was_hiding_warnings = self.0.hides_warnings.swap(connection.hides_warnings, Ordering::Relaxed);
+        let error = if was_falling_back { None } else { connection.handshake_error.clone() };
+        let hides_warnings = connection.hides_warnings && !was_hiding_warnings;
         if error.is_none() && !hides_warnings {
             return;
         }
+
         let log = move || {
             if let Some(error) = error {
                 line!(
@@ -199,7 +208,7 @@ impl Race for AddressRace {
     fn attempt(&self, addr: SocketAddr) -> impl Future<Output = Result<Connection>> + Send + 'static {
         let login = self.login.clone();
         let at = self.at;
-        let target = (at, Some(addr));
+        let target = Target { host: at, addr: Some(addr) };
         login.progress.note_attempt(login.host(at), target);
         repeat_while_silent(login.plan.repeat_after, move |traffic| {
             let login = login.clone();
@@ -238,7 +247,7 @@ impl Login {
 
     async fn connect_to(self: Arc<Self>, at: usize) -> Result<Connection> {
         let host = self.host(at);
-        let target = (at, None);
+        let target = Target { host: at, addr: None };
         self.progress.note_attempt(host, target);
         if host.name.starts_with('/') && host.addr.is_none() {
             let result = self.over_unix_socket(at).await;
@@ -254,7 +263,7 @@ impl Login {
         let host = self.host(at);
         let socket = tokio::net::UnixStream::connect(format!("{}/.s.PGSQL.{}", host.name, host.port)).await;
         let traffic = Arc::new(Traffic::new(Arc::default()));
-        self.log_in(socket.map_err(unreachable)?, traffic, (at, None), Encryption::Disable).await
+        self.log_in(socket.map_err(unreachable)?, traffic, Target { host: at, addr: None }, Encryption::Disable).await
     }
 
     #[cfg(not(unix))]
@@ -267,7 +276,7 @@ impl Login {
         let attempt = async |encryption| {
             let socket = TcpStream::connect(addr).await.map_err(unreachable)?;
             set_options(&socket);
-            self.log_in(socket, traffic.clone(), (at, Some(addr)), encryption).await
+            self.log_in(socket, traffic.clone(), Target { host: at, addr: Some(addr) }, encryption).await
         };
         let (first, second) = match self.shared.settings.ssl_mode {
             SslMode::Disable => (Encryption::Disable, None),
@@ -275,11 +284,13 @@ impl Login {
             SslMode::Prefer => (Encryption::Prefer, Some(Encryption::Disable)),
             SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => (Encryption::Require, None),
         };
+
         match (attempt(first).await, second) {
             (Err(error), Some(second)) if depends_on_encryption(&error) => match attempt(second).await {
                 Ok(mut connection) => {
-                    connection.handshake_error =
-                        matches!(error, StoreError::Tls(_)).then_some(error).filter(|_| second == Encryption::Disable);
+                    if second == Encryption::Disable && matches!(error, StoreError::Tls(_)) {
+                        connection.handshake_error = Some(error);
+                    }
                     Ok(connection)
                 }
                 Err(other) => Err(if depends_on_encryption(&other) { error } else { other }),
@@ -303,7 +314,7 @@ impl Login {
             config.ssl_negotiation(SslNegotiation::Postgres);
         }
         self.progress.note_socket(target, &traffic);
-        let host = self.host(target.0);
+        let host = self.host(target.host);
         let handshake = Handshake { config: self.tls.clone(), host: host.name.clone(), traffic: traffic.clone() };
         let socket = Metered::new(socket, traffic.clone());
         let (client, io) = config.ssl_mode(encryption).connect_raw(socket, handshake).await.map_err(classify)?;

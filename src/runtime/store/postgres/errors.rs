@@ -16,7 +16,10 @@ pub(super) fn classify(error: Error) -> StoreError {
     if let Some(error) = error.as_db_error() {
         return classify_reply(error);
     }
-    let text = printable(&error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}")));
+    let text = match error.source() {
+        Some(source) => printable(&format!("{error}: {source}")),
+        None => printable(&error.to_string()),
+    };
     let cause = error.source().and_then(|source| source.downcast_ref::<std::io::Error>());
     let is_from_rustls = cause.and_then(|cause| cause.get_ref()).is_some_and(|cause| cause.is::<rustls::Error>());
     // tokio-postgres has no accessor for the kind of an error.
@@ -74,5 +77,6 @@ fn classify_reply(error: &DbError) -> StoreError {
 
 /// Bounds a message from the network, and keeps it on one line.
 pub(super) fn printable(text: &str) -> Arc<str> {
-    text.chars().take(500).map(|it| if it.is_control() { ' ' } else { it }).collect::<String>().into()
+    let shown = text.chars().take(500).map(|character| if character.is_control() { ' ' } else { character });
+    shown.collect::<String>().into()
 }

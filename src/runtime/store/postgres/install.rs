@@ -48,10 +48,21 @@ pub(super) enum Addition {
     Carrying = 7,
 }
 
+/// An addition without which a call can't work.
+#[derive(Clone, Copy)]
+pub(super) struct Requirement {
+    pub(super) addition: Addition,
+    /// The text of the error if it is missing, which says how to add it.
+    pub(super) refusal: &'static str,
+}
+
 impl Schema {
     /// Returns the id of the table `store`, or `None` if the schema has to be [checked](Self::check_again) before it is used.
     pub(super) fn store_table(&self) -> Option<TableId> {
-        Some(self.store_table.load(Ordering::Relaxed)).filter(|id| *id != UNCHECKED)
+        match self.store_table.load(Ordering::Relaxed) {
+            UNCHECKED => None,
+            id => Some(id),
+        }
     }
 
     pub(super) fn forget_store_table(&self) {
@@ -60,8 +71,11 @@ impl Schema {
 
     /// Checks that the schema still has this store, and is complete. Returns the id of the table `store`.
     pub(super) async fn check_again(&self, client: &Client) -> Result<TableId> {
-        let found = read_complete(client, &self.name).await;
-        let result = found.and_then(|found| found.filter(|found| found.id == self.id).ok_or(StoreError::Replaced));
+        let result = match read_complete(client, &self.name).await {
+            Ok(Some(found)) if found.id == self.id => Ok(found),
+            Ok(_) => Err(StoreError::Replaced),
+            Err(error) => Err(error),
+        };
         let store_table = result.as_ref().map_or(UNCHECKED, |found| found.store_table);
         let former = self.store_table.swap(store_table, Ordering::Relaxed);
         let found = result?;
@@ -174,6 +188,7 @@ pub(super) async fn install(client: &Client, name: &str, opening: Opening) -> Re
     };
     found.catalog.report_open_send(name);
     let installed = found.into_schema(name);
+
     match open_additions(client, name, opening).await {
         Ok(()) => {}
         Err(error) if is_transient(&error) => return Err(error),
@@ -293,12 +308,15 @@ async fn open_additions(client: &Client, name: &str, opening: Opening) -> Result
             return Err(added.err().unwrap_or(StoreError::Replaced));
         }
     }
+
     let may_use = "SELECT (SELECT bool_and(has_table_privilege(format('%I.state_kinds', $1), r)) \
                    FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) r) AND bool_and(has_function_privilege(p.oid, 'EXECUTE')) \
                    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace \
                    WHERE n.nspname = $1 AND p.proname = ANY ($2)";
     let rows = select(client, may_use, &[(&name, Type::TEXT), (&&ADDED_FUNCTIONS[..], Type::TEXT_ARRAY)]).await;
-    match rows.map_err(classify)?.first().map(|row| get(row, 0)).transpose()?.flatten() {
+    let rows = rows.map_err(classify)?;
+    let row = rows.first().ok_or(StoreError::Replaced)?;
+    match get(row, 0)? {
         Some(true) => Ok(()),
         Some(false) => Err(StoreError::Permission("for the table state_kinds or its functions".into())),
         None => Err(StoreError::Replaced),
@@ -311,14 +329,16 @@ async fn has_addition(client: &Client, name: &str, number: u32) -> Result<bool> 
         return Ok(false);
     }
     let sql = format!("SELECT FROM \"{name}\".schema_additions WHERE last_addition >= {number}");
-    Ok(!select(client, &sql, &[]).await.map_err(classify)?.is_empty())
+    let rows = select(client, &sql, &[]).await.map_err(classify)?;
+    Ok(!rows.is_empty())
 }
 
 /// Asking before a table is read keeps errors out of the server's log.
 pub(super) async fn has_table(client: &Client, name: &str, table: &str) -> Result<bool> {
     let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
                   WHERE n.nspname = $1 AND c.relname = $2";
-    Ok(!select(client, exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await.map_err(classify)?.is_empty())
+    let rows = select(client, exists, &[(&name, Type::TEXT), (&table, Type::TEXT)]).await.map_err(classify)?;
+    Ok(!rows.is_empty())
 }
 
 /// Whether any scope may have rows, keys or messages from outside. It needs no rights on their tables: one that is unused has no pages.
@@ -326,7 +346,8 @@ pub(super) async fn may_have_actor_data(client: &Client, name: &str) -> Result<b
     let used = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
                 WHERE n.nspname = $1 AND c.relname IN ('actor_tables', 'request_keys', 'outside_messages') \
                 AND pg_catalog.pg_relation_size(c.oid) > 0";
-    Ok(!select(client, used, &[(&name, Type::TEXT)]).await.map_err(classify)?.is_empty())
+    let rows = select(client, used, &[(&name, Type::TEXT)]).await.map_err(classify)?;
+    Ok(!rows.is_empty())
 }
 
 /// Returns the id and the version from the table `store`.

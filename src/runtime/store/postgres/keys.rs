@@ -1,6 +1,6 @@
 //! Deleting idempotency keys. Its SQL is in `sql/actors/key-deletes.sql`.
 
-use super::install::Addition;
+use super::install::{Addition, Requirement};
 use super::statement::{Caller, get, malformed, numbered};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::Answer;
@@ -9,8 +9,8 @@ use crate::proto::store::request_keys::{KeyLink, RequestKey};
 use crate::proto::store::transactions::Result;
 
 /// The addition that deletes need, and the text of the refusal without it.
-pub(super) const NEEDED: (Addition, &str) =
-    (Addition::Backlogs, "to create the functions that delete idempotency keys");
+pub(super) const NEEDED: Requirement =
+    Requirement { addition: Addition::Backlogs, refusal: "to create the functions that delete idempotency keys" };
 
 /// The arguments of `delete_keys_of_commits` that `write_rows` does not have.
 pub(super) struct Deletions<'a> {

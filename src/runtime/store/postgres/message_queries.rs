@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio_postgres::Row;
 
-use super::install::Addition;
+use super::install::{Addition, Requirement};
 use super::move_cursors::MoveCursor;
 use super::statement::{Caller, Parameter, array, get, ids, malformed};
 use crate::error::StoreError;
@@ -22,16 +22,20 @@ use crate::spec::{ChildId, Spec};
 /// The first column after those of a message.
 pub(super) const AFTER_MESSAGE: usize = 12;
 
+const NEEDED: Requirement = Requirement { addition: Addition::Messages, refusal: TABLES_MISSING };
+
 /// Calls a function for messages. If only those are missing, the error says how to add them.
 pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
-    caller.needing((Addition::Messages, TABLES_MISSING), caller.call(function, arguments)).await
+    caller.needing(NEEDED, caller.call(function, arguments)).await
 }
 
-/// Calls a function of the third addition, or else the older one, which takes the first of the arguments.
+/// Calls a function of the third addition, or else the older one, which takes the first `older_count` of the arguments.
 pub(super) async fn call_newest(
     caller: &Caller<'_>,
-    (newer, arguments): (&str, &[&dyn Parameter]),
-    (older, count): (&str, usize),
+    newer: &str,
+    arguments: &[&dyn Parameter],
+    older: &str,
+    older_count: usize,
 ) -> Result<Vec<Row>> {
     // Without the tables, both may have failed before an administrator added all at once.
     if !caller.schema.has(Addition::Messages)
@@ -41,7 +45,7 @@ pub(super) async fn call_newest(
         return Ok(rows);
     }
     let with = caller.call(newer, arguments);
-    let without = call(caller, older, &arguments[..count]);
+    let without = call(caller, older, &arguments[..older_count]);
     caller.by_addition(Addition::Cursors, with, without).await
 }
 
@@ -51,10 +55,20 @@ pub(super) fn message(row: &Row) -> Result<MessageRow> {
 }
 
 /// The columns for the names of the alarms, the names of the requests, and the requests.
-type Contents<'a> = (Vec<Option<&'a [u8]>>, Vec<&'a [u8]>, Vec<&'a [u8]>);
+pub(super) struct ContentColumns<'a> {
+    pub(super) alarms: Vec<Option<&'a [u8]>>,
+    pub(super) names: Vec<&'a [u8]>,
+    pub(super) bodies: Vec<&'a [u8]>,
+}
 
-pub(super) fn contents<'a>(all: impl Iterator<Item = &'a Content>) -> Contents<'a> {
-    all.map(|it| (it.alarm.as_deref().map(str::as_bytes), it.name.as_bytes(), &it.body[..])).collect()
+impl<'a> ContentColumns<'a> {
+    pub(super) fn of(contents: impl Iterator<Item = &'a Content> + Clone) -> Self {
+        ContentColumns {
+            alarms: contents.clone().map(|content| content.alarm.as_deref().map(str::as_bytes)).collect(),
+            names: contents.clone().map(|content| content.name.as_bytes()).collect(),
+            bodies: contents.map(|content| &content.body[..]).collect(),
+        }
+    }
 }
 
 pub(super) fn specs<'a>(all: impl Iterator<Item = &'a Option<Arc<Spec>>>) -> Result<Vec<Option<Vec<u8>>>> {
@@ -115,7 +129,7 @@ async fn claim_without_cursor(
             result => return result,
         }
     }
-    call_newest(caller, ("claim_wakes_from", arguments), ("claim_wakes", 4)).await
+    call_newest(caller, "claim_wakes_from", arguments, "claim_wakes", 4).await
 }
 
 pub(super) async fn poll(
@@ -125,13 +139,18 @@ pub(super) async fn poll(
     reports_outside: bool,
     scan: &Scan,
 ) -> Result<Answer> {
-    let [after, overdue_max] = [micros(OVERDUE_AFTER), if counts_overdue { OVERDUE_MAX } else { 0 }].map(ordered);
-    let [count_max, bytes_target, scanned_max] = [count_max, FETCH_BYTES_TARGET, SCANNED_MAX].map(|it| it as i64);
-    let at = ordered(scan.from.0);
-    let id = scan.from.1.as_ref().map_or(&[][..], ChildId::as_bytes);
+    let after = ordered(micros(OVERDUE_AFTER));
+    let overdue_max = if counts_overdue { ordered(OVERDUE_MAX) } else { 0 };
+    let count_max = count_max as i64;
+    let bytes_target = FETCH_BYTES_TARGET as i64;
+    let scanned_max = SCANNED_MAX as i64;
+    let (from_time, from_id) = &scan.from;
+    let at = ordered(*from_time);
+    let id = from_id.as_ref().map_or(&[][..], ChildId::as_bytes);
     let groups = Vec::from_iter(scan.groups.iter().map(group_column));
     let arguments: [&dyn Parameter; 9] =
         [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max];
+
     let cursor = caller.schema.move_cursors.get(caller.scope);
     let head = reports_outside.then_some(cursor.head);
     let without_cursor = claim_without_cursor(caller, &arguments, reports_outside);
@@ -141,6 +160,7 @@ pub(super) async fn poll(
     } else {
         without_cursor.await?
     };
+
     let row = rows.first().ok_or_else(malformed)?;
     let (unmoved, lowest) = unmoved(row)?.unzip();
     let mut outside = outside_status(row, &cursor)?;
@@ -148,17 +168,23 @@ pub(super) async fn poll(
         caller.schema.move_cursors.set(caller.scope, MoveCursor::default());
         outside = OutsideStatus::Waiting;
     }
+
     let targets = get::<Vec<&[u8]>>(row, 4)?;
     let mut decoder = RowDecoder::default();
     let times = array(row, 5, targets.len())?;
     let polls = array(row, 6, targets.len())?;
-    let wake = |(n, spec): (usize, Option<&[u8]>)| {
+    let now = columns::time(get(row, 0)?);
+    let specs = array::<Option<&[u8]>>(row, 7, targets.len())?;
+    let mut wakes = Vec::new();
+    for (n, spec) in specs.into_iter().enumerate() {
         let spec = spec.and_then(|spec| decoder.spec(spec));
-        Ok((columns::key(targets[n])?, Wake { at: columns::time(times[n]), polls: columns::tries(polls[n]), spec }))
-    };
+        let wake = Wake { at: columns::time(times[n]), polls: columns::tries(polls[n]), spec };
+        wakes.push((columns::key(targets[n])?, wake));
+    }
+
     Ok(Answer::Polled(Polled {
-        now: columns::time(get(row, 0)?),
-        wakes: array(row, 7, targets.len())?.into_iter().enumerate().map(wake).collect::<Result<_>>()?,
+        now,
+        wakes,
         scanned: scanned(caller, row)?,
         next: get::<Option<i64>>(row, 1)?.map(columns::time),
         overdue: counts_overdue.then_some((columns::counter(get(row, 2)?, "a count")?, columns::time(get(row, 3)?))),
@@ -175,7 +201,7 @@ pub(super) async fn list(caller: &Caller<'_>, query: &MessageQuery) -> Result<An
     let bytes_target = query.bytes_target() as i64;
     let arguments: [&dyn Parameter; 5] = [&targets, &due, &id, &count_max, &bytes_target];
     let call = caller.call_for_each("list_messages", &arguments);
-    let rows = caller.needing((Addition::Messages, TABLES_MISSING), call).await?;
+    let rows = caller.needing(NEEDED, call).await?;
 
     let now = columns::time(get(rows.first().ok_or_else(malformed)?, AFTER_MESSAGE)?);
     let mut decoder = RowDecoder::default();
@@ -207,10 +233,12 @@ pub(super) async fn edit(caller: &Caller<'_>, edit: &Edit) -> Result<Answer> {
 async fn put(caller: &Caller<'_>, all: &[Listed]) -> Result<Vec<Row>> {
     let rows = || all.iter().map(|(row, _)| row);
     let specs = specs(all.iter().map(|(_, spec)| spec))?;
-    let (ids, targets) = (message_ids(rows().map(|row| &row.id)), ids(rows().map(|row| &row.to)));
-    let (alarms, names, bodies) = contents(rows().map(|row| &row.content));
-    let (dues, times, attempts): (Vec<_>, Vec<_>, Vec<_>) =
-        rows().map(|row| (ordered(row.due), ordered(row.next_at), i64::from(row.attempts))).collect();
+    let targets = ids(rows().map(|row| &row.to));
+    let ids = message_ids(rows().map(|row| &row.id));
+    let ContentColumns { alarms, names, bodies } = ContentColumns::of(rows().map(|row| &row.content));
+    let dues = Vec::from_iter(rows().map(|row| ordered(row.due)));
+    let times = Vec::from_iter(rows().map(|row| ordered(row.next_at)));
+    let attempts = Vec::from_iter(rows().map(|row| i64::from(row.attempts)));
     let errors = Vec::from_iter(rows().map(|row| row.error.as_deref().map(str::as_bytes)));
     call(caller, "put_messages", &[&ids, &targets, &alarms, &names, &bodies, &dues, &times, &attempts, &errors, &specs])
         .await

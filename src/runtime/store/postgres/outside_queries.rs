@@ -30,22 +30,25 @@ pub(super) async fn accept(caller: &Caller<'_>, accepted: &[AcceptedKind]) -> Re
             specs.push(Some(columns::spec_column(spec)?));
         }
     }
-    call(caller, "accept_requests", &[&kinds, &requests, &specs]).await.map(|_| Answer::Done)
+    call(caller, "accept_requests", &[&kinds, &requests, &specs]).await?;
+    Ok(Answer::Done)
 }
 
 pub(super) async fn send(caller: &Caller<'_>, rows: &[OutsideRow], admission: &Admission) -> Result<Answer> {
     let kind = if let Admission::Known(kind) = admission { kind.as_bytes() } else { &[] };
-    let targets = ids(rows.iter().map(|it| &it.to));
-    let specs = specs(rows.iter().map(|it| &it.spec))?;
-    let (names, bodies, keys, digests): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = rows
-        .iter()
-        .map(|it| (it.name.as_bytes(), &it.body[..], it.key.as_deref(), it.digest.0.cast_signed()))
-        .collect();
-    let (dues, deadlines, sent): (Vec<_>, Vec<_>, Vec<_>) =
-        rows.iter().map(|it| (it.due.map(ordered), it.deadline.map(ordered), it.sent.map(ordered))).collect();
+    let targets = ids(rows.iter().map(|row| &row.to));
+    let specs = specs(rows.iter().map(|row| &row.spec))?;
+    let names = Vec::from_iter(rows.iter().map(|row| row.name.as_bytes()));
+    let bodies = Vec::from_iter(rows.iter().map(|row| &row.body[..]));
+    let keys = Vec::from_iter(rows.iter().map(|row| row.key.as_deref()));
+    let digests = Vec::from_iter(rows.iter().map(|row| row.digest.0.cast_signed()));
+    let dues = Vec::from_iter(rows.iter().map(|row| row.due.map(ordered)));
+    let deadlines = Vec::from_iter(rows.iter().map(|row| row.deadline.map(ordered)));
+    let sent = Vec::from_iter(rows.iter().map(|row| row.sent.map(ordered)));
     let needs_opt_in = *admission != Admission::Any;
     let arguments: [&dyn Parameter; 11] =
         [&needs_opt_in, &kind, &targets, &specs, &names, &bodies, &dues, &keys, &digests, &deadlines, &sent];
+
     let row = call_one(caller, "append_outside", &arguments).await?;
     let results = array(&row, 1, rows.len())?.into_iter().map(|verdict: i64| match verdict {
         1 => Ok(Sent::Done),
@@ -89,11 +92,13 @@ pub(super) async fn move_all(caller: &Caller<'_>, retention: u64) -> Result<Answ
         Ok(row)
     };
     let row = caller.by_addition(Addition::Backlogs, move_by_kind(caller, &limits), oldest_first).await?;
+
     let repeats = get::<Option<i64>>(&row, 0)?;
     let mut decoder = RowDecoder::default();
     let messages = items(&row, 1)?.zip(items::<Option<&[u8]>>(&row, 2)?).zip(items(&row, 3)?);
-    let messages = messages
-        .map(|((to, spec), due)| Ok((columns::key(to)?, spec.and_then(|it| decoder.spec(it)), columns::time(due))));
+    let messages = messages.map(|((to, spec), due)| {
+        Ok((columns::key(to)?, spec.and_then(|bytes| decoder.spec(bytes)), columns::time(due)))
+    });
     let conflicts =
         items(&row, 4)?.zip(items(&row, 5)?).map(|(to, key)| Ok((columns::key(to)?, Bytes::copy_from_slice(key))));
     Ok(Answer::Moved(Moved {

@@ -79,14 +79,11 @@ enum Need {
 impl Pool {
     pub(super) fn new(connector: Connector) -> Pool {
         let now = Instant::now();
-        let queues = Queues::new(now);
-        let connections = Connections::new(now);
-        let logins = Logins::new(connector, now);
         Pool {
             schema: None,
-            queues,
-            connections,
-            logins,
+            queues: Queues::new(now),
+            connections: Connections::new(now),
+            logins: Logins::new(connector, now),
             stall: Stall::new(now),
             tasks: JoinSet::new(),
             inspect_at: now,
@@ -98,7 +95,9 @@ impl Pool {
         let (connection, schema) = self.logins.once().await?;
         self.connections.move_to(connection.server);
         self.connections.put_back(connection);
-        Ok(self.schema.insert(schema).id.cast_unsigned())
+        let id = schema.id.cast_unsigned();
+        self.schema = Some(schema);
+        Ok(id)
     }
 
     /// Returns when the queue is closed, and each job has its result.
@@ -112,24 +111,33 @@ impl Pool {
             tokio::select! {
                 Some(ended) = self.tasks.join_next_with_id() => self.handle_end(ended),
                 job = jobs.recv(), if is_open => {
-                    is_open = job.is_some();
-                    job.into_iter().chain(std::iter::from_fn(|| jobs.try_recv().ok())).for_each(|job| self.accept(job));
+                    match job {
+                        Some(job) => self.accept(job),
+                        None => is_open = false,
+                    }
+                    while let Ok(job) = jobs.try_recv() {
+                        self.accept(job);
+                    }
                 }
                 () = &mut timer, if is_timing => is_timing = false,
             }
+
             let now = Instant::now();
             if now >= tick_at {
                 self.watch_jobs(now);
                 tick_at = now + PROGRESS_INTERVAL;
             }
             self.dispatch(now);
+
             let wake_at = self.queues.lingers_until(now).map_or(tick_at, |until| until.min(tick_at));
-            let is_needed = || self.has_jobs() || self.connections.has_suspects();
-            if if is_timing { wake_at < timer.deadline() } else { is_needed() } {
+            let sets_timer =
+                if is_timing { wake_at < timer.deadline() } else { self.has_jobs() || self.connections.has_suspects() };
+            if sets_timer {
                 timer.as_mut().reset(wake_at);
                 is_timing = true;
             }
         }
+
         self.tasks.shutdown().await;
         self.connections.close().await;
     }
@@ -162,9 +170,14 @@ impl Pool {
     /// When the jobs that wait in each class last had progress ahead of them.
     fn queue_progress(&self, now: Instant) -> [Instant; 3] {
         queues::CLASSES.map(|class| {
-            let is_logging_in = self.logins.is_answered(self.schema.as_ref().map(|_| class.lane()));
+            let is_logging_in = self.logins.is_answered(self.login_lane(class.lane()));
             if is_logging_in { now } else { self.connections.moved_at(class) }
         })
+    }
+
+    /// Returns whose logins a lane waits for. Until the schema is installed, all lanes share one login, and this returns `None`.
+    fn login_lane(&self, lane: Lane) -> Option<Lane> {
+        if self.schema.is_some() { Some(lane) } else { None }
     }
 
     fn dispatch(&mut self, now: Instant) {
@@ -179,6 +192,7 @@ impl Pool {
         if is_stalled {
             self.ping_in_stall(now);
         }
+
         let sessions = self.dispatch_lane(Lane::Sessions, now);
         let is_starved = sessions == Need::Room || self.next_need(Lane::Data, now) == Need::Room;
         let wants_inspector = self.inspect(is_starved, sessions == Need::Room, now);
@@ -188,11 +202,15 @@ impl Pool {
                 self.log_in(lane, now);
             }
         }
+
         let may_log_in = self.logins.count() == 0 && self.logins.is_due(now) && !self.connections.expects_one(now);
         if may_log_in && is_stalled && self.wants_search(now) {
             self.search(now);
-        } else if may_log_in && wants_inspector && self.connections.make_room_for_inspector(now) {
-            self.start_login(Reason::Inspection, None, now);
+        } else if may_log_in && wants_inspector {
+            let has_room = self.connections.make_room_for_inspector(now);
+            if has_room {
+                self.start_login(Reason::Inspection, None, now);
+            }
         }
     }
 
@@ -203,10 +221,12 @@ impl Pool {
 
     fn next_need(&self, lane: Lane, now: Instant) -> Need {
         let groups = self.queues.ready(lane, self.connections.busy(), now);
-        match groups.iter().any(|group| self.connections.has_room(*group, now)) {
-            true => Need::Connection,
-            false if groups.is_empty() => Need::Nothing,
-            false => Need::Room,
+        if groups.is_empty() {
+            Need::Nothing
+        } else if groups.iter().any(|group| self.connections.has_room(*group, now)) {
+            Need::Connection
+        } else {
+            Need::Room
         }
     }
 
@@ -219,6 +239,7 @@ impl Pool {
             let keeps_one = lane == Lane::Data && self.sessions_need_one(now);
             let Some(schema) = self.schema.clone() else { return Need::Connection };
             let Some(connection) = self.connections.take_idle(keeps_one) else { return Need::Connection };
+
             let progress = self.queue_progress(now)[group.class() as usize];
             let mut waiters = self.queues.take(group, self.connections.busy());
             waiters.retain_mut(|waiter| waiter.is_in_time(progress, now));
@@ -226,6 +247,7 @@ impl Pool {
                 self.connections.put_back(connection);
                 continue;
             }
+
             let requests = waiters.iter().map(|waiter| waiter.request.clone()).collect();
             let task = self.tasks.spawn(execution::run(connection.clone(), schema, requests));
             self.connections.note_busy(connection, task, Purpose::Jobs(group), waiters, now);
@@ -239,7 +261,7 @@ impl Pool {
     }
 
     fn log_in(&mut self, lane: Lane, now: Instant) {
-        let is_under_way = self.logins.is_under_way(self.schema.as_ref().map(|_| lane));
+        let is_under_way = self.logins.is_under_way(self.login_lane(lane));
         if is_under_way || self.connections.expects_one(now) || !self.connections.may_log_in(self.logins.count()) {
             return;
         }
@@ -266,6 +288,7 @@ impl Pool {
         if suspects.is_empty() {
             return false;
         }
+
         let keeps_one = !is_for_sessions
             && self.sessions_need_one(now)
             && self.connections.is_far()
@@ -311,7 +334,8 @@ impl Pool {
         if !self.is_on_current_server(&busy) {
             return;
         }
-        if self.connections.apply(&findings, busy.began) {
+        let is_backend_ending = self.connections.apply(&findings, busy.began);
+        if is_backend_ending {
             self.inspect_at = now + PROGRESS_INTERVAL / 2;
         }
         self.stall.note_check(lacks_standby, now);
@@ -322,11 +346,13 @@ impl Pool {
         let Some(reason) = self.logins.note_end(task, result.as_ref().err(), now) else { return };
         match result {
             Ok((connection, schema)) => {
-                if self.connections.move_to(connection.server) {
+                let has_moved = self.connections.move_to(connection.server);
+                if has_moved {
                     self.leave_server(&schema, &connection, now);
                 }
                 if reason == Reason::Search && self.connections.has_idle() {
-                    return close_soon(connection);
+                    close_soon(connection);
+                    return;
                 }
                 self.connections.put_back(connection);
                 // A search repeats for as long as a stall lasts, so it must not count as progress.
@@ -335,6 +361,7 @@ impl Pool {
                     Reason::Jobs(_) | Reason::Inspection => self.connections.note_login(None, now),
                     Reason::Search => {}
                 }
+
                 let asks_for_id = |waiter: &Waiter, _| matches!(waiter.request.operation, Operation::Identify);
                 self.queues.finish_where(&Ok(Answer::Identity(schema.id.cast_unsigned())), asks_for_id);
                 self.schema = Some(schema);
@@ -354,6 +381,7 @@ impl Pool {
         if busy.is_in(Lane::Sessions) {
             self.queues.linger_after(now - busy.began, now);
         }
+
         // Other answers prove nothing: a read, or a save of a locked row, succeeds on a server that can't commit.
         let is_commit = |answer: &Answer| matches!(answer, Answer::Opened { .. } | Answer::Renewed(_));
         if self.is_on_current_server(&busy) && result.iter().flatten().any(is_commit) {
@@ -361,8 +389,13 @@ impl Pool {
         } else if busy.is_in(Lane::Sessions) && result.is_err() {
             self.stall.note_failure();
         }
+
         match result {
-            Ok(answers) => busy.waiters.iter_mut().zip(answers).for_each(|(waiter, answer)| waiter.finish(Ok(answer))),
+            Ok(answers) => {
+                for (waiter, answer) in busy.waiters.iter_mut().zip(answers) {
+                    waiter.finish(Ok(answer));
+                }
+            }
             Err(error) => {
                 for mut waiter in busy.waiters.into_iter().rev() {
                     // The server was demoted and has done nothing. Another host may be the primary now.

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use tokio_postgres::Row;
 
 use super::carried::Carrying;
-use super::install::{Addition, may_have_actor_data};
+use super::install::{Addition, Requirement, may_have_actor_data};
 use super::keys::{self, Deletions};
-use super::statement::{BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, get, ids, malformed, numbered};
+use super::statement::{BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, get, ids, malformed};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Commit, micros};
@@ -19,7 +19,7 @@ use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
 use crate::runtime::store::columns::{self, ordered};
 use crate::runtime::store::stored_rows::ROWS_MISSING;
 
-const NEEDED: (Addition, &str) = (Addition::Rows, ROWS_MISSING);
+const NEEDED: Requirement = Requirement { addition: Addition::Rows, refusal: ROWS_MISSING };
 
 /// Calls a function of the fourth addition.
 pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
@@ -53,6 +53,88 @@ fn changes(commit: &Commit) -> Option<&RowChanges> {
     commit.exchange.changes.rows.as_deref()
 }
 
+/// The arguments of `write_rows` for a batch. Commits and tables are referred to by their position, from 1.
+#[derive(Default)]
+struct RowColumns<'a> {
+    // The tables to drop. `None` stands for all tables of the actor.
+    drop_of: Vec<i64>,
+    drop_names: Vec<Option<&'a str>>,
+    // The tables that have rows to write.
+    table_of: Vec<i64>,
+    names: Vec<&'a str>,
+    kinds: Vec<String>,
+    actors: Vec<String>,
+    // Those rows.
+    row_tables: Vec<i64>,
+    keys: Vec<&'a [u8]>,
+    json_keys: Vec<String>,
+    values: Vec<Option<&'a str>>,
+    // The calls to record.
+    call_of: Vec<i64>,
+    call_keys: Vec<&'a [u8]>,
+    digests: Vec<i64>,
+    replies: Vec<&'a [u8]>,
+    retentions: Vec<i64>,
+}
+
+impl<'a> RowColumns<'a> {
+    fn of(commits: &'a [Commit]) -> Result<Self> {
+        let mut rows = RowColumns::default();
+        for (position, commit) in (1..).zip(commits) {
+            let Some(changes) = changes(commit) else { continue };
+            rows.add_drops(position, changes);
+            rows.add_writes(position, &commit.save.key, changes)?;
+            rows.add_calls(position, changes);
+        }
+        Ok(rows)
+    }
+
+    fn add_drops(&mut self, commit: i64, changes: &'a RowChanges) {
+        for (name, table) in &changes.tables {
+            if table.clears {
+                self.drop_of.push(commit);
+                self.drop_names.push(Some(name));
+            }
+        }
+        if changes.drops_all {
+            self.drop_of.push(commit);
+            self.drop_names.push(None);
+        }
+    }
+
+    fn add_writes(&mut self, commit: i64, of: &ChildKey, changes: &'a RowChanges) -> Result<()> {
+        for (name, table) in &changes.tables {
+            if table.rows.is_empty() {
+                continue;
+            }
+            let (kind, actor) = columns::kind_and_actor(of, &changes.kind);
+            self.table_of.push(commit);
+            self.names.push(name);
+            self.kinds.push(kind);
+            self.actors.push(actor);
+
+            let table_position = self.names.len() as i64;
+            for (key, value) in &table.rows {
+                self.row_tables.push(table_position);
+                self.keys.push(key);
+                self.json_keys.push(columns::json_key(key)?);
+                self.values.push(value.as_deref().map(columns::json_value).transpose()?);
+            }
+        }
+        Ok(())
+    }
+
+    fn add_calls(&mut self, commit: i64, changes: &'a RowChanges) {
+        for (key, call) in &changes.calls {
+            self.call_of.push(commit);
+            self.call_keys.push(&key.0);
+            self.digests.push(call.digest.0.cast_signed());
+            self.replies.push(&call.reply);
+            self.retentions.push(ordered(changes.retention));
+        }
+    }
+}
+
 /// Calls a function for commits, and writes their rows in the same statement. With `carrying`, the last column is its result.
 pub(super) async fn commit_with(
     caller: &Caller<'_>,
@@ -66,50 +148,25 @@ pub(super) async fn commit_with(
         select.add_carrying(carrying);
         return select.run().await;
     }
+
     let labels = Vec::from([&caller.scope.cluster, &caller.scope.scope].map(|name| columns::shown(name.as_bytes())));
-    let (drop_of, drop_names) = numbered(commits, |it| {
-        let cleared = changes(it).into_iter().flat_map(|it| &it.tables).filter(|(_, table)| table.clears);
-        cleared.map(|(name, _)| Some(&**name)).chain(changes(it).filter(|it| it.drops_all).map(|_| None))
-    });
-    let (table_of, tables) = numbered(commits, |commit| {
-        let all = changes(commit).into_iter().flat_map(|it| it.tables.iter().map(move |table| (it, table)));
-        all.filter(|(_, (_, table))| !table.rows.is_empty()).map(move |(it, table)| (&commit.save.key, &it.kind, table))
-    });
-    let names = Vec::from_iter(tables.iter().map(|(_, _, (name, _))| &***name));
-    let (kinds, actors): (Vec<_>, Vec<_>) =
-        tables.iter().map(|(of, kind, _)| columns::kind_and_actor(of, kind)).unzip();
-    let mut row_tables = Vec::new();
-    let mut keys = Vec::new();
-    let mut json_keys = Vec::new();
-    let mut values = Vec::new();
-    for (at, (_, _, (_, table))) in (1i64..).zip(&tables) {
-        for (key, value) in &table.rows {
-            row_tables.push(at);
-            keys.push(&key[..]);
-            json_keys.push(columns::json_key(key)?);
-            values.push(value.as_deref().map(columns::json_value).transpose()?);
-        }
-    }
-    let (call_of, calls) = numbered(commits, |it| {
-        changes(it).into_iter().flat_map(|it| it.calls.iter().map(move |(key, call)| (key, call, it.retention)))
-    });
-    let (call_keys, digests, replies, retentions): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = calls
-        .into_iter()
-        .map(|(key, call, retention)| (&key.0[..], call.digest.0.cast_signed(), &call.reply[..], ordered(retention)))
-        .collect();
+    let rows = RowColumns::of(commits)?;
     let more: [&[&dyn Parameter]; 3] = [
-        &[&labels, &drop_of, &drop_names, &table_of, &names, &kinds, &actors],
-        &[&row_tables, &keys, &json_keys, &values],
-        &[&call_of, &call_keys, &digests, &replies, &retentions],
+        &[&labels, &rows.drop_of, &rows.drop_names, &rows.table_of, &rows.names, &rows.kinds, &rows.actors],
+        &[&rows.row_tables, &rows.keys, &rows.json_keys, &rows.values],
+        &[&rows.call_of, &rows.call_keys, &rows.digests, &rows.replies, &rows.retentions],
     ];
     select.add("write_rows", "_now,_verdicts,$3,$4,$5,$6,$7", &more.concat());
+
     let deletions = Deletions::of(commits);
     let mut needed = NEEDED;
     if !deletions.of.is_empty() {
-        let of_keys: [&dyn Parameter; 5] = [&deletions.of, &deletions.tags, &deletions.requests, &call_of, &call_keys];
+        let of_keys: [&dyn Parameter; 5] =
+            [&deletions.of, &deletions.tags, &deletions.requests, &rows.call_of, &rows.call_keys];
         select.add("delete_keys_of_commits", "_verdicts,$3,$4,$5", &of_keys);
         needed = keys::NEEDED;
     }
+
     select.add_carrying(carrying);
     caller.needing(needed, select.run()).await
 }
@@ -147,13 +204,13 @@ impl<'a> Select<'a> {
     }
 
     async fn run(&self) -> Result<Vec<Row>> {
-        self.caller.select(&self.columns, self.function, (self.arguments, &self.more)).await
+        self.caller.select(&self.columns, self.function, self.arguments, &self.more).await
     }
 }
 
 pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answer> {
     let (tokens, confirmed): (Vec<_>, Vec<_>) =
-        reads.iter().map(|it| (ordered(it.token), ordered(it.confirmed))).unzip();
+        reads.iter().map(|read| (ordered(read.token), ordered(read.confirmed))).unzip();
     let queries = reads.iter().map(|read| match &read.query {
         Query::Call(key) => (None, &key.0[..], &[][..], false, 0),
         Query::Rows { table, range, count_max } => {
@@ -161,10 +218,12 @@ pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answe
         }
     });
     let (tables, froms, tos, reversed, counts): (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<i64>) = queries.collect();
-    let ids = ids(reads.iter().map(|it| &it.key));
-    let [page, answer] = [PAGE_BYTES_TARGET, ANSWER_BYTES_TARGET].map(|it| it as i64);
+    let ids = ids(reads.iter().map(|read| &read.key));
+    let page = PAGE_BYTES_TARGET as i64;
+    let answer = ANSWER_BYTES_TARGET as i64;
     let arguments: [&dyn Parameter; 10] =
         [&ids, &tokens, &confirmed, &tables, &froms, &tos, &reversed, &counts, &page, &answer];
+
     let rows = call(caller, "read_rows", &arguments).await?;
     if rows.len() != reads.len() {
         return Err(malformed());
@@ -173,21 +232,27 @@ pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answe
 }
 
 fn found(query: &Query, row: &Row) -> Result<Option<Found>> {
-    Ok(Some(match (get(row, 0)?, query) {
+    let found = match (get(row, 0)?, query) {
         (SUPERSEDED, _) => return Ok(None),
         (BUSY, _) => Found::Rows { rows: Vec::new(), has_more: true },
         (_, Query::Call(_)) => {
-            Found::Call(get::<Option<i64>>(row, 3)?.zip(get(row, 4)?).map(|(digest, reply)| recorded(digest, reply)))
+            let digest = get::<Option<i64>>(row, 3)?;
+            let reply = get::<Option<&[u8]>>(row, 4)?;
+            match (digest, reply) {
+                (Some(digest), Some(reply)) => Found::Call(Some(recorded(digest, reply))),
+                _ => Found::Call(None),
+            }
         }
         (_, Query::Rows { count_max, .. }) => {
             let keys = get::<Option<Vec<&[u8]>>>(row, 1)?;
             let values = get::<Option<Vec<&str>>>(row, 2)?;
             let rows = keys.into_iter().flatten().zip(values.into_iter().flatten());
             let copied =
-                |(key, value): (&[u8], &str)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value.as_bytes()));
-            Found::page(rows.map(copied).collect(), *count_max)
+                rows.map(|(key, value)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value.as_bytes())));
+            Found::page(copied.collect(), *count_max)
         }
-    }))
+    };
+    Ok(Some(found))
 }
 
 fn recorded(digest: i64, reply: &[u8]) -> RecordedCall {
@@ -214,7 +279,8 @@ pub(super) async fn list(
     count_max: usize,
 ) -> Result<Answer> {
     let of = of.map_or(&[][..], |of| of.id().as_bytes());
-    let (id, table, key) = after.map_or((of, "", &[][..]), |it| (it.of.id().as_bytes(), &it.table, &it.key));
+    let (id, table, key) =
+        after.map_or((of, "", &[][..]), |after| (after.of.id().as_bytes(), &after.table, &after.key));
     let arguments: [&dyn Parameter; 6] = [&of, &id, &table, &key, &(count_max as i64), &(ANSWER_BYTES_TARGET as i64)];
     let listed = |row: &Row| {
         let of = columns::key(get(row, 0)?)?;
@@ -222,7 +288,8 @@ pub(super) async fn list(
         let position = RowPosition { of, table: get::<&str>(row, 2)?.into(), key };
         Ok(ListedRow { position, kind: get::<&str>(row, 1)?.into(), value: get::<String>(row, 4)?.into() })
     };
-    call_listing(caller, "list_rows", &arguments).await?.iter().map(listed).collect::<Result<_>>().map(Answer::Rows)
+    let rows = call_listing(caller, "list_rows", &arguments).await?;
+    rows.iter().map(listed).collect::<Result<_>>().map(Answer::Rows)
 }
 
 pub(super) async fn list_keys(caller: &Caller<'_>, after: Option<&(ChildKey, RequestKey)>) -> Result<Answer> {
@@ -234,11 +301,11 @@ pub(super) async fn list_keys(caller: &Caller<'_>, after: Option<&(ChildKey, Req
 }
 
 pub(super) async fn put_keys(caller: &Caller<'_>, rows: &[KeyRow]) -> Result<Answer> {
-    let (keys, digests, replies, expires): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = rows
-        .iter()
-        .map(|it| (&it.key.0[..], it.call.digest.0.cast_signed(), &it.call.reply[..], ordered(it.expires)))
-        .collect();
-    let row = call_one(caller, "put_keys", &[&ids(rows.iter().map(|it| &it.to)), &keys, &digests, &replies, &expires])
-        .await?;
+    let targets = ids(rows.iter().map(|row| &row.to));
+    let keys = Vec::from_iter(rows.iter().map(|row| &row.key.0[..]));
+    let digests = Vec::from_iter(rows.iter().map(|row| row.call.digest.0.cast_signed()));
+    let replies = Vec::from_iter(rows.iter().map(|row| &row.call.reply[..]));
+    let expires = Vec::from_iter(rows.iter().map(|row| ordered(row.expires)));
+    let row = call_one(caller, "put_keys", &[&targets, &keys, &digests, &replies, &expires]).await?;
     usize::try_from(get::<i64>(&row, 0)?).map(Answer::Edited).map_err(|_| malformed())
 }

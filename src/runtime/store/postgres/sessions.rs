@@ -21,18 +21,19 @@ pub(super) async fn open(caller: &Caller<'_>, session: &Session, floor: u64) -> 
 }
 
 pub(super) async fn close(caller: &Caller<'_>, id: u64) -> Result<Answer> {
-    caller.call("close_session", &[&ordered(id)]).await.map(|_| Answer::Done)
+    caller.call("close_session", &[&ordered(id)]).await?;
+    Ok(Answer::Done)
 }
 
 pub(super) async fn renew(caller: &Caller<'_>, renewal: &Renewal) -> Result<Answer> {
     let arguments = renewal_arguments(renewal);
-    let arguments = Vec::from_iter(arguments.iter().map(|it| &**it as &dyn Parameter));
+    let arguments = Vec::from_iter(arguments.iter().map(|argument| &**argument as &dyn Parameter));
     let columns = renewal_columns();
-    let plain = caller.select(&columns, "renew_session", (&arguments, &[]));
+    let plain = caller.select(&columns, "renew_session", &arguments, &[]);
     let rows = if renewal.acquire.is_empty() {
         plain.await?
     } else {
-        let acquiring = caller.select(&columns, "renew_and_acquire", (&arguments, &[]));
+        let acquiring = caller.select(&columns, "renew_and_acquire", &arguments, &[]);
         caller.by_addition(Addition::Kinds, acquiring, plain).await?
     };
     renewed(caller, rows.first().ok_or_else(malformed)?, renewal)
@@ -46,15 +47,16 @@ pub(super) fn renewal_columns() -> String {
 /// Returns the arguments of a renewal that follow the common ones.
 pub(super) fn renewal_arguments(renewal: &Renewal) -> Arguments<'_> {
     let Renewal { session, number, is_settled, floor, expire, release, acquire } = renewal;
-    let expired: (Vec<i64>, Vec<i64>) = expire.iter().map(|&(id, number)| (ordered(id), ordered(number))).unzip();
+    let (expired_ids, expired_numbers): (Vec<i64>, Vec<i64>) =
+        expire.iter().map(|&(id, number)| (ordered(id), ordered(number))).unzip();
     let (writers, serials) = dots(acquire.iter().map(|(_, version)| Some(*version)));
     vec![
         Box::new(ordered(*session)),
         Box::new(ordered(*number)),
         Box::new(*is_settled),
         Box::new(ordered(*floor)),
-        Box::new(expired.0),
-        Box::new(expired.1),
+        Box::new(expired_ids),
+        Box::new(expired_numbers),
         Box::new(ids(release.iter())),
         Box::new(ids(acquire.iter().map(|(key, _)| key))),
         Box::new(writers),
@@ -75,11 +77,11 @@ pub(super) fn renewed(caller: &Caller<'_>, row: &Row, renewal: &Renewal) -> Resu
         checksum: get::<i64>(row, 4)?.cast_unsigned(),
         sessions: sessions(row)?,
         released: array(row, 5, release.len())?,
-        grants: grants.map(grant).collect::<Result<_>>()?,
+        grants: grants.map(|(verdict, holder)| grant(verdict, holder)).collect::<Result<_>>()?,
     }))
 }
 
-fn grant((verdict, holder): (i64, i64)) -> Result<Grant> {
+fn grant(verdict: i64, holder: i64) -> Result<Grant> {
     match verdict {
         BUSY => Ok(Grant::Busy),
         OVER => Ok(Grant::Over),
@@ -93,10 +95,20 @@ fn sessions(result: &Row) -> Result<Vec<Session>> {
     let names: Vec<&[u8]> = get(result, 1)?;
     let numbers = array::<i64>(result, 0, names.len() * 5)?;
     let addrs = array::<&str>(result, 2, names.len())?;
-    let sessions = numbers.as_chunks().0.iter().zip(names).zip(addrs);
-    sessions
-        .map(|((&[id, number, lease_ms, instance, is_settled], name), addr)| {
-            SessionColumns { id, number, lease_ms, instance, name, addr, is_settled: is_settled != 0 }.decode()
-        })
-        .collect()
+    let (numbers, _) = numbers.as_chunks();
+
+    let mut sessions = Vec::new();
+    for (at, &[id, number, lease_ms, instance, is_settled]) in numbers.iter().enumerate() {
+        let columns = SessionColumns {
+            id,
+            number,
+            lease_ms,
+            instance,
+            name: names[at],
+            addr: addrs[at],
+            is_settled: is_settled != 0,
+        };
+        sessions.push(columns.decode()?);
+    }
+    Ok(sessions)
 }

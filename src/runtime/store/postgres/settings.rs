@@ -113,15 +113,18 @@ impl Settings {
         values.choice("gssencmode", &[("disable", ()), ("prefer", ())])?;
         let schema = values.get("schema").unwrap_or("haulout").to_owned();
         schema::check_name(&schema)?;
-        let seconds = values.get("connect_timeout").map(str::parse::<u16>).transpose();
-        let seconds = seconds.map_err(|_| invalid("connect_timeout must be a number of seconds"))?.filter(|it| *it > 0);
+        let connect_timeout = match values.get("connect_timeout").map(str::parse::<u16>) {
+            None | Some(Ok(0)) => CONNECT_TIMEOUT_DEFAULT,
+            Some(Ok(seconds)) => Duration::from_secs(seconds.into()),
+            Some(Err(_)) => return Err(invalid("connect_timeout must be a number of seconds")),
+        };
+
         let (ssl_mode, roots) = values.verification(variable("HOME"))?;
         let identity = match (values.get("sslcert"), values.get("sslkey")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
             (None, None) => None,
             _ => return Err(invalid("sslcert and sslkey must be set together")),
         };
-        let connect_timeout = seconds.map_or(CONNECT_TIMEOUT_DEFAULT, |it| Duration::from_secs(it.into()));
         let login = values.login(ssl_mode)?;
         let tls_versions = values.tls_versions()?;
         Ok(Settings { hosts: values.hosts()?, login, connect_timeout, ssl_mode, roots, tls_versions, identity, schema })
@@ -133,8 +136,15 @@ struct Values(BTreeMap<&'static str, String>);
 
 impl Values {
     fn read(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Values> {
-        let from_variable = |(name, var): (_, &str)| Some((name, (!var.is_empty()).then(|| variable(var))??));
-        let mut values: BTreeMap<_, _> = KNOWN.into_iter().filter_map(from_variable).collect();
+        let mut values = BTreeMap::new();
+        for (name, variable_name) in KNOWN {
+            if !variable_name.is_empty()
+                && let Some(value) = variable(variable_name)
+            {
+                values.insert(name, value);
+            }
+        }
+
         let (implied, named) = url::parse(text)?;
         let implied = implied.into_iter().map(|parameter| (0, parameter));
         for (position, (name, value)) in implied.chain((1..).zip(named)) {
@@ -153,7 +163,10 @@ impl Values {
             };
             let names = KNOWN.map(|(name, _)| name);
             match names.into_iter().find(|known| *known == name) {
-                Some(name) => values.extend((!value.is_empty()).then_some((name, value))),
+                Some(_) if value.is_empty() => {}
+                Some(name) => {
+                    values.insert(name, value);
+                }
                 None if IGNORED.split_whitespace().any(|ignored| ignored == name) => {}
                 None => {
                     let hint =
@@ -164,13 +177,15 @@ impl Values {
                 }
             }
         }
+
         // In `user= password=x` the user is `password=x`, and the server would quote it in its error.
         let is_misplaced = |value: &str| value.contains("password=") || value.contains("://");
-        match values.iter().find(|(name, value)| value.contains('\0') || (**name != "password" && is_misplaced(value)))
-        {
-            Some((name, _)) => Err(invalid(format!("{name} contains NUL, a URL or a password: check the separators"))),
-            None => Ok(Values(values)),
+        for (name, value) in &values {
+            if value.contains('\0') || (*name != "password" && is_misplaced(value)) {
+                return Err(invalid(format!("{name} contains NUL, a URL or a password: check the separators")));
+            }
         }
+        Ok(Values(values))
     }
 
     fn get(&self, name: &str) -> Option<&str> {
@@ -183,9 +198,11 @@ impl Values {
 
     fn choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>> {
         let Some(value) = self.get(name) else { return Ok(None) };
-        let names = || Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
-        let choice = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(value));
-        choice.map(|(_, choice)| Some(*choice)).ok_or_else(|| invalid(format!("{name} must be one of {}", names())))
+        if let Some((_, choice)) = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(value)) {
+            return Ok(Some(*choice));
+        }
+        let names = Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
+        Err(invalid(format!("{name} must be one of {names}")))
     }
 
     fn hosts(&self) -> Result<Vec<Host>> {
@@ -199,9 +216,12 @@ impl Values {
         {
             return Err(invalid("host, hostaddr and port must be lists of the same length, or there must be one port"));
         }
+
         let host = |at: usize| {
-            let [name, addr, port] = [names.get(at), addrs.get(at), ports.get(at).or(ports.first())]
-                .map(|value| value.copied().filter(|value| !value.is_empty()));
+            let name = names.get(at).copied().filter(|name| !name.is_empty());
+            let addr = addrs.get(at).copied().filter(|addr| !addr.is_empty());
+            let port = ports.get(at).or(ports.first()).filter(|port| !port.is_empty());
+
             let port = port.map_or(Some(5432), |port| port.parse().ok().filter(|port| *port > 0));
             let port = port.ok_or_else(|| invalid("port must be a number from 1 to 65535"))?;
             let name = name.or(addr).unwrap_or_else(|| default_host(port)).to_owned();
@@ -251,11 +271,20 @@ impl Values {
         use ChannelBinding::{Disable, Prefer, Require};
         let mut login = tokio_postgres::Config::new();
         // Without one, tokio-postgres asks the system for the user's name.
-        self.get("user").map(|user| login.user(user));
-        self.get("password").map(|password| login.password(password));
-        self.get("dbname").map(|name| login.dbname(name));
-        self.get("options").map(|options| login.options(options));
+        if let Some(user) = self.get("user") {
+            login.user(user);
+        }
+        if let Some(password) = self.get("password") {
+            login.password(password);
+        }
+        if let Some(name) = self.get("dbname") {
+            login.dbname(name);
+        }
+        if let Some(options) = self.get("options") {
+            login.options(options);
+        }
         login.application_name(self.get("application_name").unwrap_or("haulout"));
+
         let binding =
             self.choice("channel_binding", &[("disable", Disable), ("prefer", Prefer), ("require", Require)])?;
         login.channel_binding(binding.unwrap_or(Prefer));

@@ -33,17 +33,24 @@ struct Transaction {
 pub(super) async fn open_and_serve(connector: Connector, opened: Opened, jobs: Jobs) {
     let connection = match connector.connect(Arc::default(), Plan::default()).await {
         Ok(connection) => connection,
-        Err(error) => return drop(opened.send(Err(error))),
+        Err(error) => {
+            let _ = opened.send(Err(error));
+            return;
+        }
     };
     let begun = timeout(TIMEOUT, Transaction::begin(connection, connector.schema())).await;
     match begun.unwrap_or(Err(StoreError::Timeout)) {
-        Ok(None) if connector.opening() == Opening::Existing => _ = opened.send(Err(no_store(connector.schema()))),
+        Ok(None) if connector.opening() == Opening::Existing => {
+            let _ = opened.send(Err(no_store(connector.schema())));
+        }
         Ok(None) => serve_empty(opened, jobs).await,
         Ok(Some(transaction)) => {
             let _ = opened.send(Ok(transaction.schema.id.cast_unsigned()));
             serve(jobs, async move |scope, operation| transaction.read(scope, operation).await).await;
         }
-        Err(error) => _ = opened.send(Err(error)),
+        Err(error) => {
+            let _ = opened.send(Err(error));
+        }
     }
 }
 
@@ -89,6 +96,8 @@ impl Transaction {
         };
         // This keeps the snapshot through an error, and releases the locks on tables. It fails if the transaction has ended.
         let restored = caller.client.batch_execute("ROLLBACK TO reading").await.map_err(classify);
-        result.and_then(|answer| restored.map(|()| answer))
+        let answer = result?;
+        restored?;
+        Ok(answer)
     }
 }

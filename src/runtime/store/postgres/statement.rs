@@ -8,7 +8,7 @@ use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
 use super::connect::{ON_PRIMARY, micros};
 use super::errors::classify;
-use super::install::{Addition, Schema};
+use super::install::{Addition, Requirement, Schema};
 use super::restores::TableId;
 use crate::error::StoreError;
 use crate::proto::Dot;
@@ -96,7 +96,7 @@ impl Caller<'_> {
     }
 
     pub(super) async fn call(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
-        self.select("*", function, (arguments, &[])).await
+        self.select("*", function, arguments, &[]).await
     }
 
     /// Selects `columns` from the result of a function. They may refer to its arguments from `$1` on, and to `more` after those.
@@ -104,7 +104,8 @@ impl Caller<'_> {
         &self,
         columns: &str,
         function: &str,
-        (arguments, more): (&[&dyn Parameter], &[&dyn Parameter]),
+        arguments: &[&dyn Parameter],
+        more: &[&dyn Parameter],
     ) -> Result<Vec<Row>> {
         let store = self.store_argument("$1");
         let mut sql = format!("{ON_PRIMARY} SELECT {columns} FROM \"{}\".{function}({store}", self.schema.name);
@@ -142,15 +143,18 @@ impl Caller<'_> {
         self.read_committed(|| self.client.query_typed(sql, &all)).await
     }
 
-    /// Awaits a call that needs an addition. If only that is missing, the error is a refusal with this text, which says how to add it.
-    pub(super) async fn needing<T>(
-        &self,
-        (addition, missing): (Addition, &str),
-        call: impl Future<Output = Result<T>>,
-    ) -> Result<T> {
+    /// Awaits a call that needs an addition. If only that is missing, the error is the requirement's refusal.
+    pub(super) async fn needing<T>(&self, needed: Requirement, call: impl Future<Output = Result<T>>) -> Result<T> {
         match call.await {
-            Err(StoreError::Replaced) => self.call("enter", &[]).await.and(Err(StoreError::Permission(missing.into()))),
-            result => result.inspect(|_| self.schema.note_usable(addition)),
+            Ok(value) => {
+                self.schema.note_usable(needed.addition);
+                Ok(value)
+            }
+            Err(StoreError::Replaced) => {
+                self.call("enter", &[]).await?;
+                Err(StoreError::Permission(needed.refusal.into()))
+            }
+            Err(error) => Err(error),
         }
     }
 
@@ -173,7 +177,9 @@ impl Caller<'_> {
         }
         match with.await {
             Err(error @ (StoreError::Replaced | StoreError::Permission(_))) => {
-                without.await.inspect(|_| self.schema.forgo(addition, &error))
+                let value = without.await?;
+                self.schema.forgo(addition, &error);
+                Ok(value)
             }
             result => result,
         }
@@ -195,12 +201,17 @@ impl Caller<'_> {
             schema::VERSION,
             block.replace("{schema}", &format!("\"{}\"", self.schema.name)),
         );
+
         let messages = self.read_committed(|| self.client.simple_query(&sql)).await?;
         let verdicts = messages.iter().find_map(|message| match message {
             SimpleQueryMessage::Row(row) => row.try_get(0).ok()?,
             _ => None,
         });
-        verdicts.ok_or_else(malformed)?.split_whitespace().map(|it| it.parse().map_err(|_| malformed())).collect()
+        verdicts
+            .ok_or_else(malformed)?
+            .split_whitespace()
+            .map(|verdict| verdict.parse().map_err(|_| malformed()))
+            .collect()
     }
 
     /// Sends a statement so that it runs at READ COMMITTED. Above that, a large commit can lose every conflict with small ones.
@@ -222,14 +233,12 @@ impl Caller<'_> {
             } else {
                 send().await
             };
-            match result {
-                Err(error)
-                    if error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE) && repeats < self.repeats_max =>
-                {
-                    repeats += 1
-                }
-                result => return result.map_err(classify),
+            let is_conflict =
+                result.as_ref().is_err_and(|error| error.code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE));
+            if !is_conflict || repeats >= self.repeats_max {
+                return result.map_err(classify);
             }
+            repeats += 1;
         }
     }
 }
@@ -242,7 +251,9 @@ pub(super) fn server_start() -> String {
 /// Returns an expression for these bytes. Hexadecimal digits need no escaping.
 pub(super) fn literal(bytes: &[u8]) -> String {
     let mut sql = String::from("decode('");
-    bytes.iter().for_each(|byte| _ = write!(sql, "{byte:02x}"));
+    for byte in bytes {
+        _ = write!(sql, "{byte:02x}");
+    }
     sql + "', 'hex')"
 }
 
@@ -252,7 +263,8 @@ pub(super) fn get<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<T> 
 
 /// Reads an array that must have this length.
 pub(super) fn array<'a, T: FromSql<'a>>(row: &'a Row, column: usize, len: usize) -> Result<Vec<T>> {
-    Some(get::<Vec<T>>(row, column)?).filter(|array| array.len() == len).ok_or_else(malformed)
+    let array: Vec<T> = get(row, column)?;
+    if array.len() == len { Ok(array) } else { Err(malformed()) }
 }
 
 pub(super) fn malformed() -> StoreError {
@@ -273,5 +285,13 @@ pub(super) fn numbered<'a, I: IntoIterator>(
     commits: &'a [Commit],
     items: impl Fn(&'a Commit) -> I,
 ) -> (Vec<i64>, Vec<I::Item>) {
-    (1..).zip(commits).flat_map(|(at, commit)| items(commit).into_iter().map(move |item| (at, item))).unzip()
+    let mut positions = Vec::new();
+    let mut all = Vec::new();
+    for (position, commit) in (1..).zip(commits) {
+        for item in items(commit) {
+            positions.push(position);
+            all.push(item);
+        }
+    }
+    (positions, all)
 }

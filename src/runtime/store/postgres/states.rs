@@ -24,12 +24,13 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
     let verdicts = array(&result, 0, loads.len())?;
     let sizes = array::<Option<i32>>(&result, 1, loads.len())?;
     let states: Option<Vec<Option<&[u8]>>> = statement::get(&result, 2)?;
+
     let mut loaded = Vec::with_capacity(loads.len());
     let mut unread = Vec::new();
     let mut total = 0;
     for (at, (verdict, size)) in verdicts.into_iter().zip(sizes).enumerate() {
         let bytes = size.unwrap_or(0).unsigned_abs() as usize;
-        loaded.push(match verdict {
+        let outcome = match verdict {
             OVER => Loaded::Over,
             SUPERSEDED => Loaded::Superseded,
             LOCKED => Loaded::Locked,
@@ -38,12 +39,16 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
             _ if loads[at].leaves_out(bytes, total) => Loaded::Large(bytes),
             token => {
                 let state = states.as_ref().and_then(|states| *states.get(at)?);
-                unread.extend((size.is_some() && state.is_none()).then_some(at));
+                if size.is_some() && state.is_none() {
+                    unread.push(at);
+                }
                 total += bytes;
                 Loaded::State(columns::token(token)?, state_of(&loads[at].key, state)?)
             }
-        });
+        };
+        loaded.push(outcome);
     }
+
     if !unread.is_empty() {
         let slots = read(caller, &Vec::from_iter(unread.iter().map(|at| &loads[*at].key))).await?;
         for (at, (current, state)) in unread.into_iter().zip(slots) {
@@ -63,11 +68,11 @@ const RELEASING_EARLY: &str = "*, CASE WHEN (SELECT max(v) - count(*) FROM unnes
     > 1000 + extract(epoch FROM statement_timestamp() - '2020-01-01 00:00+00') * 1000000 \
     THEN set_config('synchronous_commit', 'off', true) END IS NOT NULL";
 
-/// S8: while loads queue for the counter, none holds it until its commit is durable. Its answer then comes from a repetition, which needs
+/// While loads queue for the counter, none holds it until its commit is durable (S8). Its answer then comes from a repetition, which needs
 /// no counter. That commits as usual and later, so it makes both durable, and it is refused if the first was lost.
 async fn take_tokens(caller: &Caller<'_>, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Row> {
     let mut bases = Vec::from_iter(loads.iter().map(|load| load.basis));
-    let first = call_load(caller, RELEASING_EARLY, (instance, floor), loads, &bases).await?;
+    let first = call_load(caller, RELEASING_EARLY, instance, floor, loads, &bases).await?;
     if !statement::get::<bool>(&first, 3)? {
         return Ok(first);
     }
@@ -76,13 +81,14 @@ async fn take_tokens(caller: &Caller<'_>, instance: InstanceId, floor: u64, load
             *basis = Basis::Token { token: columns::token(verdict)?, number: 0 };
         }
     }
-    call_load(caller, "*", (instance, floor), loads, &bases).await
+    call_load(caller, "*", instance, floor, loads, &bases).await
 }
 
 async fn call_load(
     caller: &Caller<'_>,
     selected: &str,
-    (instance, floor): (InstanceId, u64),
+    instance: InstanceId,
+    floor: u64,
     loads: &[Load],
     bases: &[Basis],
 ) -> Result<Row> {
@@ -95,29 +101,36 @@ async fn call_load(
     let (writers, serials) = dots(versions.into_iter());
     let instance = columns::instance_column(instance);
     let floor = ordered(floor);
-    let (lists, (other_lists, other_kinds)) = other_kinds(loads);
+    let KindLists { of_loads: lists, numbers: other_lists, kinds: other_kinds } = other_kinds(loads);
+
     let arguments: [&dyn Parameter; 11] =
         [&instance, &floor, &ids, &tokens, &numbers, &runs, &writers, &serials, &lists, &other_lists, &other_kinds];
-    let with_kinds = caller.select(selected, "load_states_with_kinds", (&arguments, &[]));
-    let without = caller.select(selected, "load_states", (&arguments[..8], &[]));
+    let with_kinds = caller.select(selected, "load_states_with_kinds", &arguments, &[]);
+    let without = caller.select(selected, "load_states", &arguments[..8], &[]);
     caller.by_addition(Addition::Kinds, with_kinds, without).await?.pop().ok_or_else(malformed)
 }
 
-/// Lists of kinds as two columns: the number of a list, and a kind in it.
-type KindLists<'a> = (Vec<i64>, Vec<&'a [u8]>);
+/// The lists of other kinds in a batch of loads. Loads of one kind share theirs.
+struct KindLists<'a> {
+    /// For each load, the number of its list.
+    of_loads: Vec<Option<i64>>,
+    /// The lists as two columns: the number of a list, and a kind in it.
+    numbers: Vec<i64>,
+    kinds: Vec<&'a [u8]>,
+}
 
-/// Returns for each load the number of its list of other kinds, and those lists. Loads of one kind share theirs.
-fn other_kinds(loads: &[Load]) -> (Vec<Option<i64>>, KindLists<'_>) {
-    let mut numbers = Vec::with_capacity(loads.len());
+fn other_kinds(loads: &[Load]) -> KindLists<'_> {
+    let mut of_loads = Vec::with_capacity(loads.len());
     let mut lists = Vec::<&[Kind]>::new();
     for kinds in loads.iter().map(|load| &*load.other_kinds) {
         if !kinds.is_empty() && !lists.contains(&kinds) {
             lists.push(kinds);
         }
-        numbers.push(lists.iter().position(|list| *list == kinds).map(|at| at as i64));
+        of_loads.push(lists.iter().position(|list| *list == kinds).map(|at| at as i64));
     }
     let pairs = (0..).zip(lists).flat_map(|(at, list)| list.iter().map(move |kind| (at, kind.as_str().as_bytes())));
-    (numbers, pairs.unzip())
+    let (numbers, kinds) = pairs.unzip();
+    KindLists { of_loads, numbers, kinds }
 }
 
 /// Returns the token and the state of each child, without taking a lock.
@@ -126,27 +139,39 @@ async fn read(caller: &Caller<'_>, keys: &[&ChildKey]) -> Result<Vec<(Option<u64
     if rows.len() != keys.len() {
         return Err(malformed());
     }
-    let slot = |(key, row): (&&ChildKey, &Row)| {
-        Ok((statement::get::<Option<i64>>(row, 0)?.map(i64::cast_unsigned), state_of(key, statement::get(row, 1)?)?))
-    };
-    keys.iter().zip(&rows).map(slot).collect()
+    let mut slots = Vec::new();
+    for (key, row) in keys.iter().zip(&rows) {
+        let token = statement::get::<Option<i64>>(row, 0)?.map(i64::cast_unsigned);
+        let state = state_of(key, statement::get(row, 1)?)?;
+        slots.push((token, state));
+    }
+    Ok(slots)
 }
 
 fn state_of(key: &ChildKey, column: Option<&[u8]>) -> Result<Option<Bytes>> {
     column.map(|state| columns::state(key, state)).transpose()
 }
 
+/// Returns the kind that a save records. A save without a state records none.
+pub(super) fn kind_column(save: &Save) -> Option<&[u8]> {
+    match &save.kind {
+        Some(kind) if save.state.is_some() => Some(kind.as_str().as_bytes()),
+        _ => None,
+    }
+}
+
 pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> {
-    let (tokens, numbers): (Vec<_>, Vec<_>) = saves.iter().map(|it| (ordered(it.token), ordered(it.number))).unzip();
+    let (tokens, numbers): (Vec<_>, Vec<_>) =
+        saves.iter().map(|save| (ordered(save.token), ordered(save.number))).unzip();
     let states: Vec<Option<&[u8]>> = saves.iter().map(|save| save.state.as_deref()).collect();
     let ids = ids(saves.iter().map(|save| &save.key));
+
     let arguments: [&dyn Parameter; 4] = [&ids, &tokens, &numbers, &states];
     let plain = caller.call_one("save_states", &arguments);
     let result = if saves.iter().all(|save| save.state.is_some() && save.kind.is_none()) {
         plain.await?
     } else {
-        let kinds = saves.iter().map(|save| save.state.as_ref().and(save.kind.as_ref()));
-        let kinds: Vec<Option<&[u8]>> = kinds.map(|kind| Some(kind?.as_str().as_bytes())).collect();
+        let kinds = Vec::from_iter(saves.iter().map(kind_column));
         let arguments = [&arguments[..], &[&kinds]].concat();
         let with_kinds =
             caller.by_addition(Addition::Kinds, caller.call_one("save_states_with_kinds", &arguments), plain);
@@ -157,6 +182,7 @@ pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> 
             with_kinds.await?
         }
     };
+
     let saved = array(&result, 0, saves.len())?.into_iter().map(|verdict: i64| match verdict {
         1 => Ok(Saved::Done),
         BUSY => Ok(Saved::Busy),
@@ -168,7 +194,8 @@ pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> 
 
 pub(super) async fn forget(caller: &Caller<'_>, slots: &[(ChildKey, u64)]) -> Result<Answer> {
     let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
-    caller.call("forget_slots", &[&ids(slots.iter().map(|(key, _)| key)), &tokens]).await.map(|_| Answer::Done)
+    caller.call("forget_slots", &[&ids(slots.iter().map(|(key, _)| key)), &tokens]).await?;
+    Ok(Answer::Done)
 }
 
 /// It needs no function of its own, so that it works with the schema of any release, and after the restore of an old backup.
@@ -181,19 +208,20 @@ pub(super) async fn read_slots(caller: &Caller<'_>, keys: &[ChildKey]) -> Result
         )
     };
     let selected = format!("{}, {}, {}", of_slots("token"), of_slots("number"), server_start());
-    let rows = caller.select(&selected, "enter", (&[], &[&ids(keys.iter())])).await?;
+    let rows = caller.select(&selected, "enter", &[], &[&ids(keys.iter())]).await?;
+
     let row = rows.first().ok_or_else(malformed)?;
     let tokens = array::<Option<i64>>(row, 0, keys.len())?;
     let numbers = array::<Option<i64>>(row, 1, keys.len())?;
     let mut slots = Vec::new();
     for (token, number) in tokens.into_iter().zip(numbers) {
-        slots.push(match token.zip(number) {
-            Some((token, number)) => Some(SlotPosition {
-                token: columns::token(token)?,
-                number: columns::counter(number, "the number of a slot")?,
-            }),
-            None => None,
-        });
+        let (Some(token), Some(number)) = (token, number) else {
+            slots.push(None);
+            continue;
+        };
+        let token = columns::token(token)?;
+        let number = columns::counter(number, "the number of a slot")?;
+        slots.push(Some(SlotPosition { token, number }));
     }
     Ok(Answer::Slots { generation: caller.generation(row, 2)?, slots })
 }
@@ -213,6 +241,7 @@ pub(super) async fn erase(
     let floor = ordered(floor);
     let ids = ids(slots.iter().map(|(key, _)| key));
     let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
+
     let arguments: &[&dyn Parameter] = &[&floor, &ids, &tokens];
     let function = |name| async move { statement::get(&caller.call_one(name, arguments).await?, 0) };
     let block = async {
@@ -229,6 +258,7 @@ pub(super) async fn erase(
     } else {
         caller.by_addition(Addition::Cursors, function("erase_unless_busy"), waiting).await?
     };
+
     if verdicts.len() != slots.len() {
         return Err(malformed());
     }
@@ -248,9 +278,11 @@ pub(super) async fn get(caller: &Caller<'_>, key: &ChildKey) -> Result<Answer> {
 pub(super) async fn list(caller: &Caller<'_>, after: Option<&ChildKey>) -> Result<Answer> {
     let after = after.map_or(&[][..], |key| key.id().as_bytes());
     let arguments: [&dyn Parameter; 3] = [&after, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)];
-    let state = |row: &Row| {
+    let mut states = Vec::new();
+    for row in &caller.call("list_states", &arguments).await? {
         let key = columns::key(statement::get(row, 0)?)?;
-        columns::state(&key, statement::get(row, 1)?).map(|state| (key, state))
-    };
-    caller.call("list_states", &arguments).await?.iter().map(state).collect::<Result<_>>().map(Answer::States)
+        let state = columns::state(&key, statement::get(row, 1)?)?;
+        states.push((key, state));
+    }
+    Ok(Answer::States(states))
 }

@@ -40,12 +40,14 @@ pub(super) fn configure(settings: &Settings) -> Result<ClientConfig, StoreError>
             "sslrootcert has no valid certificate: name a PEM file, or for system install ca-certificates",
         ));
     }
+
     let verifier = Verifier {
         roots: (settings.roots != Roots::None).then_some(roots),
         trusted,
         checks_name: settings.ssl_mode == SslMode::VerifyFull,
         algorithms: provider.signature_verification_algorithms,
     };
+
     let versions = [(2, &TLS12), (3, &TLS13)].into_iter().filter(|(minor, _)| settings.tls_versions.contains(minor));
     let versions = Vec::from_iter(versions.map(|(_, version)| version));
     let builder = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&versions);
@@ -100,9 +102,11 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         // A self-signed certificate is usually marked as an authority, which rustls does not accept from a server.
-        let roots = self.roots.as_ref().filter(|_| !self.trusted.contains(own));
+        let roots = if self.trusted.contains(own) { None } else { self.roots.as_ref() };
         if let Some(own) = Version1::parse(own) {
-            roots.map_or(Ok(()), |roots| own.check_issuer(&roots.roots, self.algorithms.all, now))?;
+            if let Some(roots) = roots {
+                own.check_issuer(&roots.roots, self.algorithms.all, now)?;
+            }
             if self.checks_name {
                 own.check_name(name)?;
             }
@@ -170,17 +174,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Hands
             let unnamed = |_| io::Error::other(rustls::Error::General("the host's name is not valid in TLS".into()));
             let name = ServerName::try_from(self.host).map_err(unnamed)?;
             self.traffic.note_encryption();
-            let stream = tokio_rustls::TlsConnector::from(self.config).connect(name, socket).await;
-            Ok(Encrypted(stream?, self.traffic))
+            let stream = tokio_rustls::TlsConnector::from(self.config).connect(name, socket).await?;
+            Ok(Encrypted { stream, traffic: self.traffic })
         })
     }
 }
 
-pub(super) struct Encrypted<S>(tokio_rustls::client::TlsStream<S>, Arc<Traffic>);
+pub(super) struct Encrypted<S> {
+    stream: tokio_rustls::client::TlsStream<S>,
+    traffic: Arc<Traffic>,
+}
 
 impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Encrypted<S> {
     fn channel_binding(&self) -> ChannelBinding {
-        let own = self.0.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let (_, session) = self.stream.get_ref();
+        let own = session.peer_certificates().and_then(<[_]>::first);
         let hash = own.and_then(|own| certificate::end_point_hash(own));
         hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
@@ -189,22 +197,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Encrypted<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Encrypted<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let poll = Pin::new(&mut self.0).poll_read(cx, buf);
-        self.1.note_decrypted(&buf.filled()[before..]);
+        let poll = Pin::new(&mut self.stream).poll_read(cx, buf);
+        self.traffic.note_decrypted(&buf.filled()[before..]);
         poll
     }
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Encrypted<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, buf)
+        Pin::new(&mut self.stream).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
+        Pin::new(&mut self.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
+        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

@@ -29,25 +29,33 @@ fn parse_url(url: &str) -> Result<(Parameters, Parameters)> {
     if database.contains('@') {
         return Err(invalid(format!("the URL has an @ in the name of the database: {HOW_TO_ENCODE}")));
     }
+
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
     let (hosts, ports): (Vec<_>, Vec<_>) = hosts.split(',').map(host_and_port).collect::<Result<_>>()?;
     let hosts = hosts.join(",");
     let ports = ports.join(",");
-    let implied = [("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
-    let pair = |(name, value): (&str, &str)| Ok((decode(name)?, decode(value)?));
+    let parts = [("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
+
+    let mut implied = Parameters::new();
+    for (name, value) in parts {
+        implied.push((name.to_owned(), decode(value)?));
+    }
+
     let no_value = || invalid(format!("a parameter of the URL has no value: {HOW_TO_ENCODE}"));
-    let named = query.split('&').filter(|it| !it.is_empty()).map(|it| pair(it.split_once('=').ok_or_else(no_value)?));
-    Ok((implied.into_iter().map(pair).collect::<Result<_>>()?, named.collect::<Result<_>>()?))
+    let mut named = Parameters::new();
+    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
+        let (name, value) = parameter.split_once('=').ok_or_else(no_value)?;
+        named.push((decode(name)?, decode(value)?));
+    }
+    Ok((implied, named))
 }
 
 fn host_and_port(text: &str) -> Result<(&str, &str)> {
     let Some(bracketed) = text.strip_prefix('[') else { return Ok(text.split_once(':').unwrap_or((text, ""))) };
-    match bracketed.split_once(']') {
-        Some((host, "")) => Some((host, "")),
-        Some((host, port)) => port.strip_prefix(':').map(|port| (host, port)),
-        None => None,
-    }
-    .ok_or_else(|| invalid("the URL has an invalid IPv6 address: write it like [::1]:5432"))
+    let malformed = || invalid("the URL has an invalid IPv6 address: write it like [::1]:5432");
+    let (host, rest) = bracketed.split_once(']').ok_or_else(malformed)?;
+    let port = if rest.is_empty() { "" } else { rest.strip_prefix(':').ok_or_else(malformed)? };
+    Ok((host, port))
 }
 
 fn decode(text: &str) -> Result<String> {
@@ -55,8 +63,14 @@ fn decode(text: &str) -> Result<String> {
     let mut bytes = text.bytes();
     let mut decoded = Vec::new();
     while let Some(byte) = bytes.next() {
-        let mut digit = || bytes.next().and_then(|it| char::from(it).to_digit(16)).ok_or_else(malformed);
-        decoded.push(if byte == b'%' { (digit()? * 16 + digit()?) as u8 } else { byte });
+        if byte != b'%' {
+            decoded.push(byte);
+            continue;
+        }
+        let mut digit = || bytes.next().and_then(|byte| char::from(byte).to_digit(16)).ok_or_else(malformed);
+        let high = digit()?;
+        let low = digit()?;
+        decoded.push((high * 16 + low) as u8);
     }
     String::from_utf8(decoded).map_err(|_| malformed())
 }
@@ -72,7 +86,11 @@ fn parse_pairs(mut text: &str) -> Result<Parameters> {
         let mut value = String::new();
         loop {
             match (chars.next(), rest.starts_with('\'')) {
-                (Some('\\'), _) => value.extend(chars.next()),
+                (Some('\\'), _) => {
+                    if let Some(escaped) = chars.next() {
+                        value.push(escaped);
+                    }
+                }
                 (None, true) => return Err(malformed()),
                 (None, false) | (Some('\''), true) => break,
                 (Some(space), false) if space.is_whitespace() => break,

@@ -128,7 +128,8 @@ impl Database {
         let database = Database::open_existing(location)?;
         database.connection.execute_batch("BEGIN").map_err(classify)?;
         // The first read fixes the snapshot.
-        checked_id(&database.connection).map(|_| database)
+        checked_id(&database.connection)?;
+        Ok(database)
     }
 
     /// Carries out a read in the transaction of [`Database::open_snapshot`].
@@ -161,7 +162,9 @@ impl Database {
     /// Whether another connection has committed since the last call.
     pub(super) fn has_new_commits(&mut self) -> bool {
         let version = self.connection.pragma_query_value(None, "data_version", |row| row.get(0));
-        version.is_ok_and(|version| self.data_version.replace(version).is_some_and(|last| last != version))
+        let Ok(version) = version else { return false };
+        let last = self.data_version.replace(version);
+        last.is_some_and(|last| last != version)
     }
 
     /// Carries out an operation. [`StoreError::Timeout`] means that another process has the lock, and that it has to be repeated.
@@ -191,15 +194,16 @@ impl Database {
                 | Operation::Accept(_)
                 | Operation::Send { admission: Admission::Any, .. }
         );
-        let (answer, is_miscounted) = self.transaction(scope, (behavior, creates_scope), |tables| {
+        let (answer, is_miscounted) = self.transaction(scope, behavior, creates_scope, |tables| {
             let answer = transactions::execute(tables, Rules::default(), operation)?;
             let Answer::Snapshot(Snapshot { rows: Some(rows), .. }) = &answer else { return Ok((answer, false)) };
             let is_miscounted = columns::checksum(rows) != tables.header()?.checksum;
             Ok((answer, is_miscounted))
         })?;
+
         // An operator has deleted a row. If the repair fails, the next snapshot tries again.
         if is_miscounted {
-            let _ = self.transaction(scope, (TransactionBehavior::Immediate, false), |tables| {
+            let _ = self.transaction(scope, TransactionBehavior::Immediate, false, |tables| {
                 let header = Header { checksum: columns::checksum(&tables.rows()?), ..tables.header()? };
                 tables.set_header(header)
             });
@@ -210,7 +214,8 @@ impl Database {
     fn transaction<T>(
         &mut self,
         scope: &ScopeName,
-        (behavior, creates_scope): (TransactionBehavior, bool),
+        behavior: TransactionBehavior,
+        creates_scope: bool,
         body: impl FnOnce(&mut ScopeTables<'_>) -> Result<T>,
     ) -> Result<T> {
         if self.file.as_ref().is_some_and(|(path, id)| file_id(path) != Some(*id)) {
@@ -220,7 +225,8 @@ impl Database {
         if checked_id(&transaction)? != self.id {
             return Err(StoreError::Replaced);
         }
-        let result = body(&mut ScopeTables::find(&transaction, scope, creates_scope)?)?;
+        let mut tables = ScopeTables::find(&transaction, scope, creates_scope)?;
+        let result = body(&mut tables)?;
         transaction.commit().map_err(classify)?;
         Ok(result)
     }
@@ -254,7 +260,8 @@ fn checked_id(connection: &Connection) -> Result<i64> {
     let mut statement = connection.prepare_cached("SELECT id, version FROM haulout_store").map_err(classify)?;
     let row = statement.query_row([], |row| Ok((row.get(0)?, row.get(1)?))).optional().map_err(classify)?;
     let (id, version) = row.ok_or(StoreError::Replaced)?;
-    columns::check_version(version).map(|()| id)
+    columns::check_version(version)?;
+    Ok(id)
 }
 
 /// Returns the version of the schema, or 0 if there are no tables. Some tables without the others are an error.

@@ -41,8 +41,10 @@ pub(super) fn check_file(path: &Path) -> Result<()> {
             )
         );
     }
+
     // SQLite follows symbolic links before it names the other two files.
-    let (Ok(path), Ok(mounts)) = (path.canonicalize(), std::fs::read("/proc/self/mountinfo")) else { return Ok(()) };
+    let Ok(path) = path.canonicalize() else { return Ok(()) };
+    let Ok(mounts) = std::fs::read("/proc/self/mountinfo") else { return Ok(()) };
     if !is_mounted_alone(&mounts, &path) {
         return Ok(());
     }
@@ -63,7 +65,7 @@ pub(super) fn check_file(path: &Path) -> Result<()> {
 }
 
 fn has_percent_escape(path: &str) -> bool {
-    path.as_bytes().windows(3).any(|it| it[0] == b'%' && it[1..].iter().all(u8::is_ascii_hexdigit))
+    path.as_bytes().windows(3).any(|window| window[0] == b'%' && window[1..].iter().all(u8::is_ascii_hexdigit))
 }
 
 /// See <https://sqlite.org/wal.html#walresetbug>. The fix of 3.51.3 was backported to 3.44.6 and 3.50.7.
@@ -80,7 +82,7 @@ fn is_mounted_alone(mountinfo: &[u8], path: &Path) -> bool {
             _ => vec![*byte],
         };
         let field: Vec<u8> = beside(path, suffix).as_os_str().as_encoded_bytes().iter().flat_map(escape).collect();
-        mountinfo.split(|it| *it == b'\n').any(|line| line.split(|it| *it == b' ').nth(4) == Some(&field))
+        mountinfo.split(|byte| *byte == b'\n').any(|line| line.split(|byte| *byte == b' ').nth(4) == Some(&field))
     };
     is_mounted("") && !(is_mounted("-wal") && is_mounted("-shm"))
 }

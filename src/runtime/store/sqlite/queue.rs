@@ -41,7 +41,8 @@ impl Queue {
         self.waiting.is_empty()
     }
 
-    pub(super) fn push(&mut self, (job, submitted): Queued) {
+    pub(super) fn push(&mut self, queued: Queued) {
+        let (job, submitted) = queued;
         self.waiting.push_back(Waiting { deadline: submitted + job.timeout, job, reported: submitted });
     }
 
@@ -62,27 +63,34 @@ impl Queue {
                 }
             }
         }
-        if self.waiting.iter().any(|it| it.deadline <= now) {
-            let expired: VecDeque<Waiting>;
-            (expired, self.waiting) = self.waiting.drain(..).partition(|it| it.deadline <= now);
-            for it in expired {
-                (it.job.done)(Err(StoreError::Timeout));
+
+        if self.waiting.iter().any(|waiting| waiting.deadline <= now) {
+            let (expired, in_time) = self.waiting.drain(..).partition(|waiting| waiting.deadline <= now);
+            self.waiting = in_time;
+            for waiting in expired {
+                (waiting.job.done)(Err(StoreError::Timeout));
             }
-            self.is_blocked &= self.waiting.iter().any(|it| !is_read(&it.job.operation));
+            self.is_blocked &= self.waiting.iter().any(|waiting| !is_read(&waiting.job.operation));
         }
     }
 
     /// Returns the next job with its position: the oldest of a session, or else the oldest. Reads overtake a blocked write.
     pub(super) fn choose(&self) -> Option<(usize, &Job)> {
-        let jobs = || self.waiting.iter().map(|it| &it.job).enumerate();
-        let read = self.is_turn_of_reads.then(|| jobs().find(|(_, job)| is_read(&job.operation))).flatten();
-        read.or_else(|| jobs().find(|(_, job)| job.operation.is_for_session()))
-            .or_else(|| jobs().find(|(_, job)| !self.is_blocked || !is_read(&job.operation)))
+        let jobs = || self.waiting.iter().map(|waiting| &waiting.job).enumerate();
+        if self.is_turn_of_reads
+            && let Some(read) = jobs().find(|(_, job)| is_read(&job.operation))
+        {
+            return Some(read);
+        }
+        if let Some(of_session) = jobs().find(|(_, job)| job.operation.is_for_session()) {
+            return Some(of_session);
+        }
+        jobs().find(|(_, job)| !self.is_blocked || !is_read(&job.operation))
     }
 
     /// Notes that the job at this position has found a lock taken. It keeps its place.
     pub(super) fn block(&mut self, at: usize) {
-        self.is_turn_of_reads = self.waiting.get(at).is_some_and(|it| !is_read(&it.job.operation));
+        self.is_turn_of_reads = self.waiting.get(at).is_some_and(|waiting| !is_read(&waiting.job.operation));
         self.is_blocked |= self.is_turn_of_reads;
     }
 
@@ -147,58 +155,58 @@ mod tests {
     #[test]
     fn a_job_behind_others_that_complete_reports_progress_and_never_times_out() {
         for operation in [Operation::Probe, Operation::Scopes] {
-            let mut it = Fixture::new();
+            let mut fixture = Fixture::new();
             for _ in 0..40 {
-                it.push("early", operation.clone());
+                fixture.push("early", operation.clone());
             }
-            it.push("last", Operation::Probe);
+            fixture.push("last", Operation::Probe);
             for _ in 0..41 {
-                it.step(false);
+                fixture.step(false);
             }
-            assert_eq!(it.lines("Ok(Done)").len(), 41);
-            assert_eq!(it.lines("last progress").len(), 20);
+            assert_eq!(fixture.lines("Ok(Done)").len(), 41);
+            assert_eq!(fixture.lines("last progress").len(), 20);
         }
     }
 
     #[test]
     fn reads_that_overtake_a_blocked_write_do_not_keep_it_alive() {
-        let mut it = Fixture::new();
-        it.push("write", Operation::Probe);
+        let mut fixture = Fixture::new();
+        fixture.push("write", Operation::Probe);
         for _ in 0..20 {
-            it.push("read", Operation::Identify);
+            fixture.push("read", Operation::Identify);
         }
         for _ in 0..30 {
-            it.step(true);
+            fixture.step(true);
         }
-        assert_eq!(it.lines("write"), ["write Err(Timeout)"]);
-        assert_eq!(it.lines("read Ok(Done)").len(), 20);
+        assert_eq!(fixture.lines("write"), ["write Err(Timeout)"]);
+        assert_eq!(fixture.lines("read Ok(Done)").len(), 20);
     }
 
     #[test]
     fn a_blocked_job_lives_as_long_as_another_process_commits() {
-        let mut it = Fixture::new();
-        it.push("write", Operation::Probe);
+        let mut fixture = Fixture::new();
+        fixture.push("write", Operation::Probe);
         for _ in 0..20 {
-            it.queue.note_commit();
-            it.step(true);
+            fixture.queue.note_commit();
+            fixture.step(true);
         }
-        assert_eq!(it.lines("write"), ["write progress"; 10]);
+        assert_eq!(fixture.lines("write"), ["write progress"; 10]);
         for _ in 0..6 {
-            it.step(true);
+            fixture.step(true);
         }
-        assert_eq!(it.lines("write")[10..], ["write Err(Timeout)"]);
+        assert_eq!(fixture.lines("write")[10..], ["write Err(Timeout)"]);
     }
 
     #[test]
     fn renewals_overtake_other_jobs_and_keep_their_own_order() {
-        let mut it = Fixture::new();
-        it.push("probe", Operation::Probe);
-        it.push("first", Operation::Renew(renewal(1, 1)));
-        it.step(true);
-        it.push("second", Operation::Renew(renewal(1, 2)));
+        let mut fixture = Fixture::new();
+        fixture.push("probe", Operation::Probe);
+        fixture.push("first", Operation::Renew(renewal(1, 1)));
+        fixture.step(true);
+        fixture.push("second", Operation::Renew(renewal(1, 2)));
         for is_locked in [true, false, false, false] {
-            it.step(is_locked);
+            fixture.step(is_locked);
         }
-        assert_eq!(it.lines("Ok"), ["first Ok(Done)", "second Ok(Done)", "probe Ok(Done)"]);
+        assert_eq!(fixture.lines("Ok"), ["first Ok(Done)", "second Ok(Done)", "probe Ok(Done)"]);
     }
 }

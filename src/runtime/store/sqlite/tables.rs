@@ -44,7 +44,9 @@ impl<'a> ScopeTables<'a> {
     }
 
     fn execute(&self, sql: &str, params: impl Params) -> Result<()> {
-        self.connection.prepare_cached(sql).and_then(|mut it| it.execute(params)).map(drop).map_err(classify)
+        let mut statement = self.connection.prepare_cached(sql).map_err(classify)?;
+        statement.execute(params).map_err(classify)?;
+        Ok(())
     }
 
     /// Decodes rows until there are no more, or until `decode` returns `None`.
@@ -63,6 +65,23 @@ impl<'a> ScopeTables<'a> {
             all.push(value);
         }
         Ok(all)
+    }
+
+    /// Passes rows to `visit` until there are no more, or until it returns `false`.
+    fn visit_rows(
+        &self,
+        sql: &str,
+        params: impl Params,
+        mut visit: impl FnMut(&rusqlite::Row<'_>) -> Result<bool>,
+    ) -> Result<()> {
+        let mut statement = self.connection.prepare_cached(sql).map_err(classify)?;
+        let mut rows = statement.query(params).map_err(classify)?;
+        while let Some(row) = rows.next().map_err(classify)? {
+            if !visit(row)? {
+                break;
+            }
+        }
+        Ok(())
     }
 
     fn one<T>(
@@ -117,9 +136,11 @@ fn unless_missing<T: Default>(result: Result<T>) -> Result<T> {
 /// Decodes all columns of `haulout_children`.
 fn child(decoder: &mut RowDecoder, key: &ChildKey, row: &rusqlite::Row<'_>) -> Result<Row> {
     let columns = ChildColumns {
-        dot: (get(row, 2)?, get(row, 3)?),
+        writer: get(row, 2)?,
+        serial: get(row, 3)?,
         birth: get(row, 4)?,
-        over: (get(row, 5)?, get(row, 6)?),
+        over_writer: get(row, 5)?,
+        over_serial: get(row, 6)?,
         run: get(row, 7)?,
         runner: get(row, 8)?,
         spec: bytes(row, 9)?,
@@ -157,11 +178,12 @@ impl Tables for ScopeTables<'_> {
         };
         let (scope, id) = self.of(key);
         let birth = record.birth.cast_signed();
-        let dot = columns::dot_columns(Some(record.dot));
-        let over = columns::dot_columns(record.over);
+        let (writer, serial) = columns::dot_columns(Some(record.dot));
+        let (over_writer, over_serial) = columns::dot_columns(record.over);
         let runner = runner.map(columns::instance_column);
         let spec = columns::spec_column(&record.value.spec)?;
-        let values = params![scope, id, dot.0, dot.1, birth, over.0, over.1, record.value.run, runner, spec];
+        let values =
+            params![scope, id, writer, serial, birth, over_writer, over_serial, record.value.run, runner, spec];
         self.execute("INSERT OR REPLACE INTO haulout_children VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values)
     }
 
@@ -196,7 +218,8 @@ impl Tables for ScopeTables<'_> {
 
     fn seen(&mut self) -> Result<Seen> {
         let sql = "SELECT writer, low, high FROM haulout_seen WHERE scope = ?";
-        columns::seen(self.all(sql, [self.scope], |row| Ok(Some([get(row, 0)?, get(row, 1)?, get(row, 2)?])))?)
+        let ranges = self.all(sql, [self.scope], |row| Ok(Some([get(row, 0)?, get(row, 1)?, get(row, 2)?])))?;
+        columns::seen(ranges)
     }
 
     fn sessions(&mut self) -> Result<Vec<Session>> {

@@ -48,7 +48,8 @@ fn next_position(query: &MessageQuery, page: &[PendingMessage]) -> Option<Positi
 fn add_rows(tasks: &mut StoredTasks, page: &[PendingMessage]) {
     for row in page.iter().map(PendingMessage::row) {
         if let Some((part, name)) = Part::of(row.due, &row.content) {
-            tasks.entry(name.into()).or_default().0[part as usize] = Some(row.clone());
+            let StoredTask(parts) = tasks.entry(name.into()).or_default();
+            parts[part as usize] = Some(row.clone());
         }
     }
 }
@@ -80,6 +81,7 @@ impl HeadScan {
         }
         let query = MessageQuery { to: Vec::new(), after: self.after, count_max: self.count_max };
         let page = messages.list(query.clone()).await?;
+
         let is_in_range = |id: MessageId| id.deferred_second().is_none_or(|second| second <= self.last_second);
         let in_range = page.iter().filter(|message| is_in_range(message.id()));
         let heads = in_range.filter_map(|message| StoredHead::of(message.row())).collect();
@@ -148,7 +150,9 @@ impl PendingMessages {
             };
             query.after = next_position(&query, &page);
             for message in &page {
-                tasks.extend(StoredHead::of(message.row()).map(|stored| stored.describe(message.listed_at())));
+                if let Some(stored) = StoredHead::of(message.row()) {
+                    tasks.push(stored.describe(message.listed_at()));
+                }
             }
         }
         Ok(tasks)
@@ -177,6 +181,7 @@ impl PendingMessages {
                 page.push(message);
             }
         }
+
         let tasks_of = |actor| {
             let page = &pages[actor];
             if next_position(&query, page).is_some() {

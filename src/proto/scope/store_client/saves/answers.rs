@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::verification::{self, Slots};
-use super::{Action, Findings, Pending, Saves};
+use super::{Action, DoneCommit, Findings, Pending, Saves};
 use crate::error::{LoadError, SaveError, StoreError};
 use crate::proto::context::Context;
 use crate::proto::scope::store_client::health::Class;
@@ -42,15 +42,17 @@ impl Saves {
         if self.verification.channel.awaits(ticket) {
             return self.handle_verified(cx, table, result);
         }
+
         let mut findings = Findings::default();
         let mut lanes = self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes);
         let Some(lane) = lanes.find(|lane| lane.channel.awaits(ticket)) else { return findings };
         let batch = std::mem::take(&mut lane.batch);
         let forgetting = std::mem::take(&mut lane.forgetting);
-        // The time of a transfer does not count as a failure, even if the request then fails.
         let class = lane.class.take();
+        // The time of a transfer does not count as a failure, even if the request then fails.
         let sent = lane.channel.in_flight().map_or(cx.now(), |request| request.progressed);
         let verifying = std::mem::take(&mut lane.verifying);
+
         let result = result.and_then(|answer| {
             let is_valid =
                 if verifying.is_empty() { fits(&batch, &answer) } else { verification::fits(&verifying, &answer) };
@@ -58,20 +60,27 @@ impl Saves {
         });
         let Some((began, answer)) = lane.channel.finish(cx, result) else {
             let error = lane.channel.error(cx.now());
-            forgetting.into_iter().for_each(|(key, token)| _ = self.unused.entry(key).or_insert(token));
+            for (key, token) in forgetting {
+                self.unused.entry(key).or_insert(token);
+            }
             // The store may have committed the batch although the request failed, so its saves are in doubt from now on.
             for pending in batch.into_iter().rev() {
                 let stuck_since = pending.stuck_since.or(Some(sent));
                 self.queue_of(&pending).push_front(Pending { is_in_doubt: true, stuck_since, ..pending });
             }
             // A damaged row would fail on every node.
-            if let Some(class) = class.filter(|_| !matches!(error, StoreError::Corrupt(_))) {
+            if let Some(class) = class
+                && !matches!(error, StoreError::Corrupt(_))
+            {
                 self.health.note_failure(cx.now(), class, sent, &error);
             }
-            // The content of one save may be the cause, although the store could not tell. Repeated for ever, it would keep failing those that share its requests.
+            // The content of one save may be the cause, although the store could not tell. Repeated for ever, it would keep failing those
+            // that share its requests.
             let is_refusal = has_lease && matches!(error, StoreError::Corrupt(_) | StoreError::Database(_));
-            return self.expire(cx, &error, if is_refusal { Trouble::Refusal } else { Trouble::Outage });
+            let trouble = if is_refusal { Trouble::Refusal } else { Trouble::Outage };
+            return self.expire(cx, &error, trouble);
         };
+
         if let Some(class) = class {
             self.health.note_answer(cx.now(), class, self.tried());
         }
@@ -79,6 +88,7 @@ impl Saves {
         if verifying.is_empty() && self.verification.may_predate_change(began) {
             late.extend(batch.iter().map(|pending| (pending.key.clone(), pending.run)));
         }
+
         match answer {
             Answer::Slots { generation, slots } => {
                 self.compare(cx, table, verifying, &Slots { sent: began, generation, slots }, &mut findings);
@@ -87,13 +97,13 @@ impl Saves {
                 }
             }
             Answer::Loaded(all) => {
-                for (it, loaded) in batch.into_iter().zip(all) {
-                    self.loaded(cx, table, (it, sent), loaded, &mut findings);
+                for (pending, loaded) in batch.into_iter().zip(all) {
+                    self.loaded(cx, table, pending, sent, loaded, &mut findings);
                 }
             }
             Answer::Saved(all) => {
-                for (it, saved) in batch.into_iter().zip(all) {
-                    self.saved(cx, (it, sent), saved.into(), &mut findings);
+                for (pending, saved) in batch.into_iter().zip(all) {
+                    self.saved(cx, pending, sent, saved.into(), &mut findings);
                 }
             }
             Answer::Committed { now, results } => {
@@ -106,6 +116,7 @@ impl Saves {
             _ if class == Some(Class::Probe) => self.health.note_saved(cx.now()),
             _ => {}
         }
+
         for (key, run) in late {
             self.verify_late(&key, run);
         }
@@ -123,7 +134,8 @@ impl Saves {
         let now = cx.now();
         self.fail_where(cx, |saves, pending| {
             let blocked = saves.health.blocked_since(pending.class());
-            let since = blocked.map(|(since, _)| since.max(pending.asked)).into_iter().chain(pending.stuck_since).min();
+            let blocked_since = blocked.map(|(since, _)| since.max(pending.asked));
+            let since = blocked_since.into_iter().chain(pending.stuck_since).min();
             let error = blocked.map_or(error, |(_, error)| error);
             saves.is_overdue(now, pending, since, trouble).then(|| error.clone())
         })
@@ -131,8 +143,8 @@ impl Saves {
 
     /// Fails all loads and saves that are not in flight, because this node must not use its store.
     pub(crate) fn refuse_all(&mut self, cx: &mut Context, error: &StoreError) -> Findings {
-        for (_, it) in std::mem::take(&mut self.delayed) {
-            self.queue_of(&it).push_back(it);
+        for (_, pending) in std::mem::take(&mut self.delayed) {
+            self.queue_of(&pending).push_back(pending);
         }
         self.fail_where(cx, |_, _| Some(error.clone()))
     }
@@ -153,8 +165,9 @@ impl Saves {
         if stuck_since.is_none_or(|since| now.since(since) < self.timeout) {
             return false;
         }
-        let saving = self.users.get(&pending.run).filter(|user| user.is_saving);
-        !saving.is_some_and(|user| user.is_patient || user.outlasts_outages && trouble == Trouble::Outage)
+        let Some(user) = self.users.get(&pending.run) else { return true };
+        let keeps_trying = user.is_patient || (user.outlasts_outages && trouble == Trouble::Outage);
+        !(user.is_saving && keeps_trying)
     }
 
     fn fail(&mut self, cx: &mut Context, pending: &Pending, error: StoreError, findings: &mut Findings) {
@@ -170,23 +183,25 @@ impl Saves {
     fn end_save(
         &mut self,
         cx: &mut Context,
-        it: &Pending,
+        pending: &Pending,
         result: Result<Fetched, SaveError>,
         findings: &mut Findings,
     ) {
-        if let Some(user) = self.users.get_mut(&it.run) {
+        if let Some(user) = self.users.get_mut(&pending.run) {
             user.is_saving = false;
-            findings.saves_ended.push((it.run, (!it.action.is_bookkeeping()).then_some(result.is_ok())));
+            let is_committed = if pending.action.is_bookkeeping() { None } else { Some(result.is_ok()) };
+            findings.saves_ended.push((pending.run, is_committed));
         }
-        cx.output(it.action.answer(it.run, result));
+        cx.output(pending.action.answer(pending.run, result));
     }
 
     /// Repeats a load or save that the store could not carry out yet.
-    fn delay(&mut self, cx: &mut Context, (mut pending, sent): (Pending, Time), findings: &mut Findings) {
+    fn delay(&mut self, cx: &mut Context, mut pending: Pending, sent: Time, findings: &mut Findings) {
         let stuck_since = *pending.stuck_since.get_or_insert(sent);
-        match self.is_overdue(cx.now(), &pending, Some(stuck_since), Trouble::Outage) {
-            true => self.fail(cx, &pending, StoreError::Timeout, findings),
-            false => self.repeat_at(cx.now() + BUSY_RETRY, pending),
+        if self.is_overdue(cx.now(), &pending, Some(stuck_since), Trouble::Outage) {
+            self.fail(cx, &pending, StoreError::Timeout, findings);
+        } else {
+            self.repeat_at(cx.now() + BUSY_RETRY, pending);
         }
     }
 
@@ -210,7 +225,7 @@ impl Saves {
         let trouble = if has_lease { Trouble::Refusal } else { Trouble::Outage };
         for (mut pending, mut result) in batch.into_iter().zip(results) {
             let Some(error) = result.rejection.take() else {
-                self.saved(cx, (pending, sent), result, findings);
+                self.saved(cx, pending, sent, result, findings);
                 continue;
             };
             cx.count().store_failures += 1;
@@ -227,7 +242,8 @@ impl Saves {
         &mut self,
         cx: &mut Context,
         table: &Table,
-        (pending, sent): (Pending, Time),
+        pending: Pending,
+        sent: Time,
         loaded: Loaded,
         findings: &mut Findings,
     ) {
@@ -239,6 +255,8 @@ impl Saves {
             }
             return;
         };
+
+        let superseded = || Output::Loaded { run, result: Err(LoadError::Superseded) };
         match loaded {
             Loaded::State(token, state) => {
                 user.token = Some(token);
@@ -249,44 +267,48 @@ impl Saves {
                 user.confirmed_at = cx.now();
                 findings.highest_token = findings.highest_token.max(token);
                 cx.count().states_loaded += 1;
-                return cx.output(Output::Loaded { run, result: Ok((token, state)) });
+                cx.output(Output::Loaded { run, result: Ok((token, state)) });
             }
             Loaded::Large(bytes) => {
                 let pending = Pending { bytes: bytes.clamp(1, SAVED_BYTES_MAX), stuck_since: None, ..pending };
-                return self.queue_of(&pending).push_back(pending);
+                self.queue_of(&pending).push_back(pending);
             }
             Loaded::Superseded => {
                 self.verify_refused(&key, run);
                 findings.superseded.push(key);
+                cx.output(superseded());
             }
-            Loaded::OtherKind => findings.other_kind.push(key),
-            Loaded::Over if table.is_stopping(&key, run) => {}
+            Loaded::OtherKind => {
+                findings.other_kind.push(key);
+                cx.output(superseded());
+            }
+            Loaded::Over if table.is_stopping(&key, run) => cx.output(superseded()),
             // The version may only have lost to a concurrent one with the same spec, which the run then adopts.
             Loaded::Over => {
                 findings.over.push(key);
-                return self.delay(cx, (pending, sent), findings);
+                self.delay(cx, pending, sent, findings);
             }
-            Loaded::Locked | Loaded::Busy => return self.delay(cx, (pending, sent), findings),
+            Loaded::Locked | Loaded::Busy => self.delay(cx, pending, sent, findings),
         }
-        cx.output(Output::Loaded { run, result: Err(LoadError::Superseded) });
     }
 
-    fn saved(
-        &mut self,
-        cx: &mut Context,
-        (pending, sent): (Pending, Time),
-        result: Committed,
-        findings: &mut Findings,
-    ) {
+    fn saved(&mut self, cx: &mut Context, pending: Pending, sent: Time, result: Committed, findings: &mut Findings) {
         let Committed { saved, fetched, .. } = result;
         if saved == Saved::Done {
-            let result = Committed { fetched: Fetched { messages: Vec::new(), ..fetched }, rejection: None, ..result };
-            findings.commits.extend(pending.action.exchange().map(|it| (pending.key.clone(), it.clone(), result)));
+            if let Some(exchange) = pending.action.exchange() {
+                let without_messages = Fetched { messages: Vec::new(), ..fetched };
+                let committed = Committed { fetched: without_messages, rejection: None, ..result };
+                findings.commits.push(DoneCommit { key: pending.key.clone(), exchange: exchange.clone(), committed });
+            }
             self.health.note_saved(cx.now());
         }
+
         let Some(user) = self.users.get_mut(&pending.run) else {
             // The request that was to delete the slot may have overtaken the one that has deleted its state.
-            if let (Saved::Done, None, Some(token)) = (saved, pending.state(), pending.token) {
+            if saved == Saved::Done
+                && pending.state().is_none()
+                && let Some(token) = pending.token
+            {
                 self.unused.entry(pending.key).or_insert(token);
             }
             return;
@@ -310,7 +332,7 @@ impl Saves {
                 findings.superseded.push(pending.key.clone());
                 self.end_save(cx, &pending, Err(SaveError::Superseded { may_be_saved: pending.is_in_doubt }), findings);
             }
-            Saved::Busy => self.delay(cx, (pending, sent), findings),
+            Saved::Busy => self.delay(cx, pending, sent, findings),
         }
     }
 }
@@ -319,7 +341,7 @@ impl Saves {
 fn fits(batch: &[Pending], answer: &Answer) -> bool {
     let is_valid = |loaded: &Loaded| match loaded {
         Loaded::State(token, state) => {
-            *token < TOKEN_MAX && state.as_ref().is_none_or(|it| it.len() <= SAVED_BYTES_MAX)
+            *token < TOKEN_MAX && state.as_ref().is_none_or(|state| state.len() <= SAVED_BYTES_MAX)
         }
         _ => true,
     };

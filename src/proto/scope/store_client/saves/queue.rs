@@ -46,11 +46,13 @@ impl Queue {
     fn flow_of(&mut self, pending: &Pending) -> &mut VecDeque<Pending> {
         let size_class = (pending.bytes + REQUEST_BYTES).ilog2() / 2;
         let at = self.0.iter().position(|flow| flow.size_class == size_class && flow.kind == pending.kind);
-        let at = at.unwrap_or_else(|| {
-            let served = self.0.iter().map(|flow| flow.served).min().unwrap_or(0);
-            self.0.push(Flow { kind: pending.kind.clone(), size_class, served, waiting: VecDeque::new() });
-            self.0.len() - 1
-        });
+        if let Some(at) = at {
+            return &mut self.0[at].waiting;
+        }
+
+        let at = self.0.len();
+        let served = self.0.iter().map(|flow| flow.served).min().unwrap_or(0);
+        self.0.push(Flow { kind: pending.kind.clone(), size_class, served, waiting: VecDeque::new() });
         &mut self.0[at].waiting
     }
 

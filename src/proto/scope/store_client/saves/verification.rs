@@ -195,6 +195,7 @@ impl Saves {
             // The answer comes from the database that has been replaced, so the batch is sent again.
             return;
         }
+
         for ((key, confirmed), slot) in batch.into_iter().zip(&read.slots) {
             if self.verification.unverified.get(&key) != Some(&confirmed) {
                 continue;
@@ -205,6 +206,7 @@ impl Saves {
             if is_intact {
                 continue;
             }
+
             let user = self.users.get_mut(&confirmed.run);
             let is_terminated = user.is_some() && table.live(&key).is_none();
             let is_lost = match slot {
@@ -215,6 +217,7 @@ impl Saves {
                 user.is_outdated = true;
                 findings.superseded.push(key.clone());
             }
+
             let last_change = SlotPosition { number: confirmed.changed, ..confirmed.position };
             if is_lost && confirmed.changed > 0 && *slot < Some(last_change) {
                 findings.lost.push(key);

@@ -35,7 +35,8 @@ impl Cursor {
 
     /// Goes back to this time of the store's clock, if it is beyond it.
     pub(super) fn rewind(&mut self, to: u64) {
-        if to <= self.position.0 {
+        let (time, _) = self.position;
+        if to <= time {
             self.position = (to, None);
         }
     }
@@ -47,14 +48,19 @@ impl Cursor {
             self.sweep = Some(Default::default());
         }
         self.is_sweeping = begins_sweep || self.sweep.is_some() && !self.is_sweeping;
-        self.sweep.as_ref().filter(|_| self.is_sweeping).map_or(&self.position, |(position, _)| position).clone()
+        match &self.sweep {
+            Some((position, _)) if self.is_sweeping => position.clone(),
+            _ => self.position.clone(),
+        }
     }
 
     /// Notes that this poll has come up to a position, or to the end at the store's time `clock`. Returns whether rows may be left.
-    pub(super) fn end(&mut self, (sent, now): (Time, Time), up_to: Option<WakePosition>, clock: u64) -> bool {
+    pub(super) fn end(&mut self, sent: Time, now: Time, up_to: Option<WakePosition>, clock: u64) -> bool {
         let is_cut = up_to.is_some();
         let reached = up_to.unwrap_or((clock.saturating_sub(micros(MARGIN)), None));
-        if let Some((_, took)) = self.sweep.take_if(|_| self.is_sweeping) {
+        if self.is_sweeping
+            && let Some((_, took)) = self.sweep.take()
+        {
             let took = took + now.since(sent);
             if is_cut && reached < self.position {
                 self.sweep = Some((reached, took));
@@ -62,8 +68,10 @@ impl Cursor {
             }
             self.sweep_at = sent + (took * SWEEP_PAUSE_FACTOR).clamp(SWEEP_PAUSE_MIN, SWEEP_PAUSE_MAX);
         }
-        // The second case is a clock that was set back.
-        if reached > self.position || clock < self.position.0 {
+
+        let (time, _) = self.position;
+        let is_clock_set_back = clock < time;
+        if reached > self.position || is_clock_set_back {
             self.position = reached;
         }
         is_cut || self.sweep.is_some()
@@ -85,7 +93,7 @@ mod tests {
         let clock = |millis: u64| 5_000_000 + millis * 1_000;
         let mut poll = |millis, up_to: Option<u64>| {
             let from = cursor.begin(at(millis), true).0;
-            (from, cursor.end((at(millis), at(millis + 100)), up_to.map(|it| (it, None)), clock(millis)))
+            (from, cursor.end(at(millis), at(millis + 100), up_to.map(|time| (time, None)), clock(millis)))
         };
         assert_eq!([poll(0, Some(7)), poll(100, None)], [(0, true), (7, false)]);
         assert_eq!([poll(1_000, Some(7)), poll(1_100, None)], [(0, true), (clock(100) - 250_000, true)]);

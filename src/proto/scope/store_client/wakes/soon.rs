@@ -1,4 +1,4 @@
-//! A17: the runs on this node whose next message is due within half a second. The node wakes them without a poll.
+//! The runs on this node whose next message is due within half a second (A17). The node wakes them without a poll.
 
 use crate::proto::Time;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -20,7 +20,9 @@ impl Soon {
         if let Some(old) = self.times.remove(key) {
             self.order.remove(&(old, key.clone()));
         }
-        if let Some(at) = at.map(|at| Time::from_nanos(at.as_nanos().div_ceil(STEP_NANOS).saturating_mul(STEP_NANOS))) {
+        if let Some(at) = at {
+            let steps = at.as_nanos().div_ceil(STEP_NANOS);
+            let at = Time::from_nanos(steps.saturating_mul(STEP_NANOS));
             self.times.insert(key.clone(), at);
             self.order.insert((at, key.clone()));
         }
@@ -31,7 +33,10 @@ impl Soon {
     }
 
     pub(super) fn pop_due(&mut self, now: Time) -> Option<ChildKey> {
-        let (_, key) = self.deadline().filter(|at| *at <= now).and_then(|_| self.order.pop_first())?;
+        if self.deadline()? > now {
+            return None;
+        }
+        let (_, key) = self.order.pop_first()?;
         self.times.remove(&key);
         Some(key)
     }

@@ -86,7 +86,10 @@ impl WakeCalls {
     /// Returns how many more wake calls a group may open.
     pub(super) fn room(&self, cx: &Context, group: &WakeGroup) -> usize {
         // Without a bound, a backlog of messages would flood the cluster with wake calls.
-        let taken = self.groups.get(group).filter(|_| !cx.lacks(Rule::KnocksAreBounded)).map_or(0, |it| it.taken);
+        if cx.lacks(Rule::KnocksAreBounded) {
+            return limit(group);
+        }
+        let taken = self.groups.get(group).map_or(0, |calls| calls.taken);
         limit(group).saturating_sub(taken)
     }
 
@@ -100,12 +103,15 @@ impl WakeCalls {
         &mut self,
         cx: &mut Context,
         table: &Table,
-        (key, group): (&ChildKey, &WakeGroup),
+        key: &ChildKey,
+        group: &WakeGroup,
         mut wake_call: WakeCall,
     ) -> Result<(), WakeCall> {
         let carried = wake_call.carried.take();
         if let Some(Open { wake_call: open, is_repeated, .. }) = self.open.get_mut(key) {
-            open.start = wake_call.start.or(open.start.take());
+            if wake_call.start.is_some() {
+                open.start = wake_call.start;
+            }
             open.polls = wake_call.polls.max(open.polls);
             *is_repeated = true;
         } else if self.room(cx, group) == 0 {
@@ -132,12 +138,13 @@ impl WakeCalls {
     pub(super) fn end(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, result: Result<(), CallError>) {
         let Some(Open { wake_call, group, sent, is_repeated }) = self.open.remove(key) else { return };
         let Err(error) = result else {
-            let again = is_repeated.then(|| (key.clone(), wake_call));
-            for (it, again) in self.groups.get_mut(&group).into_iter().zip(again) {
-                it.waiting.push_front(again);
+            if is_repeated && let Some(calls) = self.groups.get_mut(&group) {
+                calls.waiting.push_front((key.clone(), wake_call));
             }
-            return self.release(cx, table, &group);
+            self.release(cx, table, &group);
+            return;
         };
+
         cx.count().knocks_failed += 1;
         if wake_call.polls >= POLLS_REPORTED && self.warnings.note(cx.now(), key.clone()).is_some() {
             line!(
@@ -146,9 +153,11 @@ impl WakeCalls {
                 warn!(scope = &*scope, child = %Escaped(&child), error = %Escaped(&error), "durable messages wait for a child that can't be reached; see the error")
             );
         }
-        match self.has_groups && cx.now().since(sent) < FAILURE_PAUSE {
-            true => self.failed.push_back((cx.now() + FAILURE_PAUSE, group)),
-            false => self.release(cx, table, &group),
+
+        if self.has_groups && cx.now().since(sent) < FAILURE_PAUSE {
+            self.failed.push_back((cx.now() + FAILURE_PAUSE, group));
+        } else {
+            self.release(cx, table, &group);
         }
     }
 
@@ -168,15 +177,16 @@ impl WakeCalls {
 
     /// Frees a place in a group, for the wake call that has waited longest.
     fn release(&mut self, cx: &mut Context, table: &Table, group: &WakeGroup) {
-        if let Some(it) = self.groups.get_mut(group) {
-            it.taken -= 1;
+        if let Some(calls) = self.groups.get_mut(group) {
+            calls.taken -= 1;
         }
         while self.room(cx, group) > 0
-            && let Some((key, wake_call)) = self.groups.get_mut(group).and_then(|it| it.waiting.pop_front())
+            && let Some(calls) = self.groups.get_mut(group)
+            && let Some((key, wake_call)) = calls.waiting.pop_front()
         {
-            _ = self.try_wake(cx, table, (&key, group), wake_call);
+            _ = self.try_wake(cx, table, &key, group, wake_call);
         }
-        if self.groups.get(group).is_some_and(|it| it.taken == 0) {
+        if self.groups.get(group).is_some_and(|calls| calls.taken == 0) {
             self.groups.remove(group);
         }
     }

@@ -78,6 +78,7 @@ impl Connection {
                 }
             }
         }]);
+
         let mut connection = Connection {
             client,
             traffic,
@@ -111,6 +112,7 @@ impl Connection {
             micros("pg_postmaster_start_time()"),
             micros("clock_timestamp()"),
         );
+
         // Both share a round trip. The second is a statement of its own, because it may be forbidden.
         let (rows, lineage) = tokio::join!(self.client.query_typed(&sql, &[]), Lineage::read(&self.client));
         let row = rows.map_err(classify)?.pop().ok_or_else(malformed)?;
@@ -118,12 +120,17 @@ impl Connection {
         if !get::<bool>(&row, 1)? {
             return Err(StoreError::ReadOnly("it is a standby, or read-only".into()));
         }
+
         let backend = Backend { pid, server_started_at: get(&row, 3)?, seen_at: get(&row, 4)? };
         self.backend = get::<bool>(&row, 2)?.then_some(backend);
-        (self.hides_warnings, self.has_other_isolation) = (get(&row, 5)?, get(&row, 6)?);
+        self.hides_warnings = get(&row, 5)?;
+        self.has_other_isolation = get(&row, 6)?;
         let uptime = u64::try_from(backend.seen_at.saturating_sub(backend.server_started_at)).unwrap_or(0);
         self.server = Server { started_at: backend.server_started_at, uptime: Duration::from_micros(uptime), lineage };
-        current.map_or(Ok(()), |current| current.admit(&self.server))
+        match current {
+            Some(current) => current.admit(&self.server),
+            None => Ok(()),
+        }
     }
 
     /// Notes that a pooler has led a statement to another server than the login.
@@ -138,7 +145,8 @@ impl Connection {
     /// Turns a success into an error if the server has stopped waiting for its standbys since the last call.
     pub(crate) fn confirm<T>(&self, result: Result<T>) -> Result<T> {
         let is_unreplicated = self.is_unreplicated.swap(false, Ordering::Relaxed);
-        result.and_then(|value| if is_unreplicated { Err(StoreError::NotReplicated) } else { Ok(value) })
+        let value = result?;
+        if is_unreplicated { Err(StoreError::NotReplicated) } else { Ok(value) }
     }
 
     /// Sends the Terminate message, so that the server logs no error.

@@ -11,8 +11,14 @@ use crate::runtime::sync::lock;
 /// The most hosts and addresses that an error names.
 const NAMED_MAX: usize = 16;
 
-/// A host, by its position in the URL, with one of its addresses. That is `None` for a Unix socket, and until the name is resolved.
-pub(super) type Target = (usize, Option<SocketAddr>);
+/// A host with one of its addresses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Target {
+    /// The position of the host in the URL.
+    pub(super) host: usize,
+    /// `None` for a Unix socket, and until the name is resolved.
+    pub(super) addr: Option<SocketAddr>,
+}
 
 /// See the module.
 #[derive(Default)]
@@ -36,14 +42,14 @@ impl Progress {
 
     /// Notes that an attempt begins. One at an address takes the place of the lookup of its host.
     pub(super) fn note_attempt(&self, host: &Host, target: Target) {
-        let (at, addr) = target;
+        let Target { host: at, addr } = target;
         let mut entries = lock(&self.0);
-        if entries.iter().any(|entry| entry.target == target || (addr.is_none() && entry.target.0 == at)) {
+        if entries.iter().any(|entry| entry.target == target || (addr.is_none() && entry.target.host == at)) {
             return;
         }
-        entries.retain(|entry| entry.target != (at, None));
+        entries.retain(|entry| entry.target != Target { host: at, addr: None });
         let name = name_of(host, addr.map(|addr| addr.ip()));
-        let position = entries.partition_point(|entry| entry.target.0 <= at);
+        let position = entries.partition_point(|entry| entry.target.host <= at);
         entries.insert(position, Entry { target, name, sockets: Vec::new(), error: None });
     }
 
@@ -71,6 +77,7 @@ impl Progress {
             let cause = detail_of(&mut error).map_or(whole.as_str(), |detail| detail);
             causes.push(format!("{}: {cause}", entry.name));
         }
+
         let Some(mut error) = entries.iter().map(error_of).min_by_key(rank) else {
             return StoreError::Unreachable(silence.into());
         };

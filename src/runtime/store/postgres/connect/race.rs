@@ -122,6 +122,7 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
     let mut lookup = JoinSet::new();
     let mut second_choice = None;
     let mut failure = None;
+
     while !candidates.are_all_tried() {
         if Instant::now() >= next_at {
             candidates.start_next(&race);
@@ -153,7 +154,10 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
             }
         }
     }
-    second_choice.ok_or_else(|| failure.unwrap_or_else(|| StoreError::Unreachable("it has no address".into())))
+    if let Some(winner) = second_choice {
+        return Ok(winner);
+    }
+    Err(failure.unwrap_or_else(|| StoreError::Unreachable("it has no address".into())))
 }
 
 /// A promoted standby may be full for a moment, because all clients reconnect at once. Other refusals would meet every attempt.
@@ -180,8 +184,10 @@ where
     let mut next = std::pin::pin!(sleep(pause));
     let start = |tasks: &mut JoinSet<_>| {
         let traffic = Arc::new(Traffic::new(answered.clone()));
-        (tasks.spawn(attempt(traffic.clone())), traffic)
+        let task = tasks.spawn(attempt(traffic.clone()));
+        Attempt { task, traffic }
     };
+
     attempts.add(start(&mut tasks));
     loop {
         tokio::select! {
@@ -189,7 +195,7 @@ where
             () = answered.notified() => attempts.keep_answered(),
             Some(ended) = tasks.join_next_with_id() => {
                 let (id, result) = ended.unwrap_or_else(|error| (error.id(), Err(thread_ended())));
-                attempts.0.retain(|(task, _)| task.id() != id);
+                attempts.0.retain(|attempt| attempt.task.id() != id);
                 // A refusal other than this one would meet the other attempts too.
                 let may_pass = matches!(
                     result,
@@ -209,29 +215,35 @@ where
     }
 }
 
+struct Attempt {
+    task: AbortHandle,
+    traffic: Arc<Traffic>,
+}
+
 /// The attempts at one address, oldest first.
-struct Attempts(Vec<(AbortHandle, Arc<Traffic>)>);
+struct Attempts(Vec<Attempt>);
 
 impl Attempts {
-    fn add(&mut self, attempt: (AbortHandle, Arc<Traffic>)) {
+    fn add(&mut self, attempt: Attempt) {
         if self.0.len() == ATTEMPTS_MAX {
-            self.0.remove(1).0.abort();
+            let second_oldest = self.0.remove(1);
+            second_oldest.task.abort();
         }
         self.0.push(attempt);
     }
 
     fn first_active(&self) -> Option<usize> {
-        self.0.iter().position(|(_, traffic)| traffic.heard_at().is_some_and(|at| at.elapsed() < STALLED_AFTER))
+        self.0.iter().position(|attempt| attempt.traffic.heard_at().is_some_and(|at| at.elapsed() < STALLED_AFTER))
     }
 
     /// Ends the attempts that are no longer needed, before each of them takes a backend. A stalled one may still finish first.
     fn keep_answered(&mut self) {
         let Some(active) = self.first_active() else { return };
-        for (at, (task, traffic)) in std::mem::take(&mut self.0).into_iter().enumerate() {
-            if at <= active && traffic.heard_at().is_some() {
-                self.0.push((task, traffic));
+        for (at, attempt) in std::mem::take(&mut self.0).into_iter().enumerate() {
+            if at <= active && attempt.traffic.heard_at().is_some() {
+                self.0.push(attempt);
             } else {
-                task.abort();
+                attempt.task.abort();
             }
         }
     }

@@ -41,7 +41,9 @@ struct State {
 
 impl State {
     fn record(&mut self, bytes: &[u8]) {
-        if let Some(greeting) = self.greeting.as_mut().filter(|it| it.len() < GREETING_BYTES_MAX) {
+        if let Some(greeting) = &mut self.greeting
+            && greeting.len() < GREETING_BYTES_MAX
+        {
             greeting.extend(bytes);
         }
     }
@@ -60,7 +62,10 @@ impl Traffic {
     /// When the last byte moved in either direction. After an upload this may be in the future.
     pub(crate) fn moved_at(&self) -> Option<Instant> {
         let state = lock(&self.state);
-        state.writes.map(|(first, last)| last + (last - first).min(DRAIN_TIME_MAX)).or(state.heard_at)
+        match state.writes {
+            Some((first, last)) => Some(last + (last - first).min(DRAIN_TIME_MAX)),
+            None => state.heard_at,
+        }
     }
 
     pub(crate) fn note_encryption(&self) {
@@ -81,7 +86,9 @@ impl Traffic {
     fn note_read(&self, bytes: &[u8]) {
         let mut state = lock(&self.state);
         state.writes = None;
-        if state.heard_at.replace(Instant::now()).is_none() {
+        let is_first = state.heard_at.is_none();
+        state.heard_at = Some(Instant::now());
+        if is_first {
             self.answered.notify_one();
         }
         if !state.is_encrypted {
@@ -90,28 +97,33 @@ impl Traffic {
     }
 
     fn note_write(&self) {
-        let (mut state, now) = (lock(&self.state), Instant::now());
-        state.writes = Some((state.writes.map_or(now, |(first, _)| first), now));
+        let mut state = lock(&self.state);
+        let now = Instant::now();
+        let first = state.writes.map_or(now, |(first, _)| first);
+        state.writes = Some((first, now));
     }
 }
 
 /// A socket that reports its traffic.
-pub(super) struct Metered<S>(S, Arc<Traffic>);
+pub(super) struct Metered<S> {
+    socket: S,
+    traffic: Arc<Traffic>,
+}
 
 impl<S> Metered<S> {
     pub(super) fn new(socket: S, traffic: Arc<Traffic>) -> Metered<S> {
         let heard_at = traffic.heard_at();
         *lock(&traffic.state) = State { heard_at, greeting: Some(Vec::new()), ..State::default() };
-        Metered(socket, traffic)
+        Metered { socket, traffic }
     }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let poll = Pin::new(&mut self.0).poll_read(cx, buf);
+        let poll = Pin::new(&mut self.socket).poll_read(cx, buf);
         if buf.filled().len() > before {
-            self.1.note_read(&buf.filled()[before..]);
+            self.traffic.note_read(&buf.filled()[before..]);
         }
         poll
     }
@@ -119,9 +131,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let poll = Pin::new(&mut self.0).poll_write(cx, buf);
+        let poll = Pin::new(&mut self.socket).poll_write(cx, buf);
         if let Poll::Ready(Ok(1..)) = poll {
-            self.1.note_write();
+            self.traffic.note_write();
         }
         poll
     }
@@ -131,22 +143,22 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let poll = Pin::new(&mut self.0).poll_write_vectored(cx, bufs);
+        let poll = Pin::new(&mut self.socket).poll_write_vectored(cx, bufs);
         if let Poll::Ready(Ok(1..)) = poll {
-            self.1.note_write();
+            self.traffic.note_write();
         }
         poll
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.0.is_write_vectored()
+        self.socket.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
+        Pin::new(&mut self.socket).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
+        Pin::new(&mut self.socket).poll_shutdown(cx)
     }
 }

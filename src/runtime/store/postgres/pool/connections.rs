@@ -97,10 +97,15 @@ impl Busy {
 
     /// Returns what remains known of the connection if it is lost now.
     fn to_lost(&self, is_unused: bool) -> Lost {
-        let serial = self.serial;
-        let backend = self.connection.backend;
-        let group = self.group();
-        Lost { serial, backend, group, began: self.began, moved_at: self.moved_at(), is_unused, was_terminated: false }
+        Lost {
+            serial: self.serial,
+            backend: self.connection.backend,
+            group: self.group(),
+            began: self.began,
+            moved_at: self.moved_at(),
+            is_unused,
+            was_terminated: false,
+        }
     }
 }
 
@@ -136,18 +141,16 @@ pub(super) struct Connections {
 
 impl Connections {
     pub(super) fn new(now: Instant) -> Connections {
-        let (idle, busy, lost) = Default::default();
-        let round_trip = Duration::ZERO;
         Connections {
             server: None,
-            idle,
-            busy,
-            lost,
+            idle: Vec::new(),
+            busy: Vec::new(),
+            lost: Vec::new(),
             free_min: 1,
             serial: 0,
             broke_at: None,
             served_at: [now; 3],
-            round_trip,
+            round_trip: Duration::ZERO,
         }
     }
 
@@ -157,7 +160,8 @@ impl Connections {
 
     /// Makes this the store's server. Returns whether it had another one.
     pub(super) fn move_to(&mut self, server: Server) -> bool {
-        let has_moved = self.server.replace(server).is_some_and(|former| !former.is(&server));
+        let has_moved = self.server.is_some_and(|former| !former.is(&server));
+        self.server = Some(server);
         if has_moved {
             self.lost.clear();
             self.close_all_idle();
@@ -214,13 +218,13 @@ impl Connections {
     /// Whether a transaction of this group may begin.
     pub(super) fn has_room(&self, group: Group, now: Instant) -> bool {
         let groups = || self.busy.iter().map(Busy::group).chain(self.lost.iter().map(|lost| lost.group)).flatten();
-        let in_lane = || groups().filter(|it| it.class().lane() == group.class().lane());
+        let in_lane = || groups().filter(|other| other.class().lane() == group.class().lane());
         let is_active = |busy: &&Busy| busy.is_in(Lane::Data) && !self.is_silent(busy, now);
         let has_own = match group.class() {
             _ if group.is_routine() => true,
             Class::Data => self.busy.iter().filter(is_active).count() < DATA_ACTIVE_MAX,
-            Class::Counter if groups().filter(|it| it.class() == Class::Counter).count() >= COUNTER_MAX => false,
-            Class::Plain | Class::Counter => in_lane().filter(|it| !it.is_routine()).count() < LANE_MAX - 1,
+            Class::Counter if groups().filter(|other| other.class() == Class::Counter).count() >= COUNTER_MAX => false,
+            Class::Plain | Class::Counter => in_lane().filter(|other| !other.is_routine()).count() < LANE_MAX - 1,
         };
         has_own && in_lane().count() < LANE_MAX && self.busy.len() + self.lost.len() < BACKENDS_MAX - self.free_min
     }
@@ -249,7 +253,9 @@ impl Connections {
     pub(super) fn watch_jobs(&mut self, now: Instant) {
         for busy in &mut self.busy {
             let moved_at = busy.moved_at();
-            busy.waiters.iter_mut().for_each(|waiter| _ = waiter.watch(moved_at, now));
+            for waiter in &mut busy.waiters {
+                waiter.watch(moved_at, now);
+            }
         }
     }
 
@@ -261,7 +267,8 @@ impl Connections {
     }
 
     pub(super) fn take_idle(&mut self, keeps_one: bool) -> Option<Arc<Connection>> {
-        if self.idle.len() > usize::from(keeps_one) { self.idle.pop() } else { None }
+        let kept = if keeps_one { 1 } else { 0 };
+        if self.idle.len() > kept { self.idle.pop() } else { None }
     }
 
     pub(super) fn put_back(&mut self, connection: Arc<Connection>) {
@@ -286,7 +293,8 @@ impl Connections {
         while let Some(at) = self.idle.iter().position(|connection| connection.client.is_closed()) {
             self.close_idle(at, now);
         }
-        let is_stale = |it: &Arc<Connection>| it.traffic.heard_at().is_some_and(|at| now >= at + SPARE_IDLE_MAX);
+        let is_stale =
+            |connection: &Arc<Connection>| connection.traffic.heard_at().is_some_and(|at| now >= at + SPARE_IDLE_MAX);
         if self.idle.len() > KEPT_MAX && is_stale(&self.idle[0]) {
             self.close_idle(0, now);
         }
@@ -306,11 +314,15 @@ impl Connections {
     fn give_up_idle(&mut self, at: usize, now: Instant) -> Arc<Connection> {
         let connection = self.idle.remove(at);
         self.serial += 1;
-        let serial = self.serial;
-        let backend = connection.backend;
-        let lost =
-            Lost { serial, backend, group: None, began: now, moved_at: now, is_unused: false, was_terminated: false };
-        self.remember(lost);
+        self.remember(Lost {
+            serial: self.serial,
+            backend: connection.backend,
+            group: None,
+            began: now,
+            moved_at: now,
+            is_unused: false,
+            was_terminated: false,
+        });
         connection
     }
 
@@ -342,7 +354,8 @@ impl Connections {
 
     /// Makes the connection of a task that has ended idle or lost.
     pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Busy> {
-        let busy = self.busy.remove(self.busy.iter().position(|busy| busy.task.id() == task)?);
+        let at = self.busy.iter().position(|busy| busy.task.id() == task)?;
+        let busy = self.busy.remove(at);
         if self.is_former(&busy.connection) {
             return Some(busy);
         }
@@ -351,10 +364,15 @@ impl Connections {
             self.close_all_idle();
             return Some(busy);
         }
+
         match error {
             Some(StoreError::Unreachable(_)) => self.broke_at = Some(now),
             // The idle connections lead to the same server.
-            Some(StoreError::ReadOnly(_)) => (0..self.idle.len()).for_each(|_| self.close_idle(0, now)),
+            Some(StoreError::ReadOnly(_)) => {
+                while !self.idle.is_empty() {
+                    self.close_idle(0, now);
+                }
+            }
             _ if busy.connection.client.is_closed() => self.broke_at = Some(now),
             _ => {
                 let duration = now - busy.began;
@@ -416,7 +434,7 @@ impl Connections {
         let mut busy = self.busy.remove(at);
         busy.task.abort();
         let error = StoreError::Unreachable(reason.into());
-        for waiter in busy.waiters.iter_mut() {
+        for waiter in &mut busy.waiters {
             waiter.finish(Err(error.clone()));
         }
         busy
@@ -436,7 +454,8 @@ impl Connections {
                 self.lost.retain(|lost| lost.serial != serial);
             } else if let Some(lost) = self.lost.iter_mut().find(|lost| lost.serial == serial) {
                 is_ending |= !lost.was_terminated;
-                lost.was_terminated = std::mem::replace(&mut lost.is_unused, true);
+                lost.was_terminated = lost.is_unused;
+                lost.is_unused = true;
             }
         }
         is_ending

@@ -45,8 +45,11 @@ impl Pool {
         let mut replaces = None;
         if !self.connections.may_log_in(0) {
             replaces = self.connections.give_up_spare(now);
-            if replaces.is_none() && !self.connections.make_room_for_inspector(now) {
-                return;
+            if replaces.is_none() {
+                let has_room = self.connections.make_room_for_inspector(now);
+                if !has_room {
+                    return;
+                }
             }
         }
         self.stall.note_search(now);
@@ -66,8 +69,9 @@ impl Pool {
 
     /// Checks a login once more, because another one may have found a promoted standby since it began.
     pub(super) fn admit(&self, connection: Arc<Connection>, now: Instant) -> Result<Arc<Connection>> {
-        let admitted = self.current(now).map_or(Ok(()), |current| current.admit(&connection.server));
-        if let Err(error) = admitted {
+        if let Some(current) = self.current(now)
+            && let Err(error) = current.admit(&connection.server)
+        {
             close_soon(connection);
             return Err(error);
         }

@@ -84,9 +84,14 @@ async fn inspect(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<
         return Ok(Vec::new());
     }
     let mut survivors = Vec::new();
-    for (serial, backend) in suspects.iter().filter(|it| it.ends).filter_map(|it| Some((it.serial, it.backend?))) {
-        survivors.extend(unless_refused(terminate(client, backend).await)?.is_none().then_some(serial));
+    for suspect in suspects.iter().filter(|suspect| suspect.ends) {
+        let Some(backend) = suspect.backend else { continue };
+        let terminated = unless_refused(terminate(client, backend).await)?;
+        if terminated.is_none() {
+            survivors.push(suspect.serial);
+        }
     }
+
     let activities = unless_refused(read_activities(client, schema, suspects).await)?;
     let finding = |suspect: &Suspect| {
         let verdict = match (&activities, suspect.backend) {
@@ -110,19 +115,23 @@ fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
 }
 
 fn judge_direct(backend: Backend, activities: &[Activity]) -> Option<Verdict> {
-    let is_same = |it: &&Activity| it.pid == backend.pid && it.server_started_at == backend.server_started_at;
+    let is_same =
+        |activity: &&Activity| activity.pid == backend.pid && activity.server_started_at == backend.server_started_at;
     let Some(activity) = activities.iter().find(is_same) else { return Some(Verdict::Gone) };
-    Some(match activity.started_at? {
-        started_at if started_at > backend.seen_at => Verdict::Gone,
-        _ if activity.is_unused => Verdict::Unused,
-        _ => Verdict::Waiting,
-    })
+    if activity.started_at? > backend.seen_at {
+        Some(Verdict::Gone)
+    } else if activity.is_unused {
+        Some(Verdict::Unused)
+    } else {
+        Some(Verdict::Waiting)
+    }
 }
 
 /// Behind a pooler the backend is not known. The request is over if no backend could be running it.
 fn judge_pooled(suspect: &Suspect, activities: &[Activity]) -> Verdict {
     let ages = suspect.silence / 2..=suspect.age + AGE_SLACK;
-    let may_run_it = |it: &Activity| it.waits_for_standby || it.running.is_some_and(|age| ages.contains(&age));
+    let may_run_it =
+        |activity: &Activity| activity.waits_for_standby || activity.running.is_some_and(|age| ages.contains(&age));
     if suspect.has_jobs && activities.iter().any(may_run_it) { Verdict::Waiting } else { Verdict::Gone }
 }
 

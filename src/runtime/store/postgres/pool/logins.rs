@@ -90,10 +90,17 @@ impl Logins {
 
     /// Returns what the task's login was for, or `None` if the task is not a login.
     pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Reason> {
-        let login = self.under_way.swap_remove(self.under_way.iter().position(|login| login.task == task)?);
-        let doubled = self.failure.as_ref().map_or(PAUSE_MIN, |(_, pause)| *pause * 2);
-        self.failure = error.map(|error| (error.clone(), doubled.min(self.pause_max(error))));
-        self.next_at = now + self.failure.as_ref().map_or(Duration::ZERO, |(_, pause)| *pause);
+        let at = self.under_way.iter().position(|login| login.task == task)?;
+        let login = self.under_way.swap_remove(at);
+        if let Some(error) = error {
+            let doubled = self.failure.as_ref().map_or(PAUSE_MIN, |(_, pause)| *pause * 2);
+            let pause = doubled.min(self.pause_max(error));
+            self.failure = Some((error.clone(), pause));
+            self.next_at = now + pause;
+        } else {
+            self.failure = None;
+            self.next_at = now;
+        }
         Some(login.reason)
     }
 
@@ -131,7 +138,8 @@ impl Logins {
 
     /// Returns when the pause after a failed login ends, and that login's error.
     pub(super) fn pause(&self, now: Instant) -> Option<(Instant, StoreError)> {
-        self.failure.as_ref().filter(|_| !self.is_due(now)).map(|(error, _)| (self.next_at, error.clone()))
+        let (error, _) = self.failure.as_ref()?;
+        if self.is_due(now) { None } else { Some((self.next_at, error.clone())) }
     }
 
     /// Whether this lane, or any with `None`, is logging in.

@@ -134,18 +134,22 @@ impl Queues {
     }
 
     pub(super) fn lingers_until(&self, now: Instant) -> Option<Instant> {
-        Some(self.linger_until).filter(|until| *until > now)
+        (self.linger_until > now).then_some(self.linger_until)
     }
 
     /// Returns the groups of a lane that should go out now, the most urgent first.
     pub(super) fn ready(&self, lane: Lane, busy: &[Busy], now: Instant) -> SmallVec<[Group; 5]> {
         let mut groups = SmallVec::new();
         if lane == Lane::Data {
-            groups.extend(self.data.front().map(|_| Group::Data));
+            if !self.data.is_empty() {
+                groups.push(Group::Data);
+            }
         } else if self.lingers_until(now).is_none() {
             for group in self.sessions.iter().map(|waiter| Group::of_session_job(waiter, busy)) {
                 let gathers = busy.iter().any(|busy| busy.group() == Some(group) && now < busy.began + GATHER_TIME);
-                groups.extend((!gathers && !groups.contains(&group)).then_some(group));
+                if !gathers && !groups.contains(&group) {
+                    groups.push(group);
+                }
             }
             groups.sort_unstable();
         }
@@ -159,6 +163,7 @@ impl Queues {
             Group::OpenOrClose => 1,
             Group::Renewals { .. } => RENEWALS_MAX,
         };
+
         let mut taken = Vec::new();
         for waiter in std::mem::take(&mut self.sessions) {
             if taken.len() < count_max && Group::of_session_job(&waiter, busy) == group {

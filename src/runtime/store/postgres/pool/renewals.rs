@@ -20,7 +20,7 @@ use crate::runtime::store::{ScopeName, schema};
 
 /// The requests are renewals, ordered by their sessions. They all succeed, or none does. The caller's scope is not used.
 pub(super) async fn renew_all(caller: &Caller<'_>, requests: &[Arc<Request>]) -> Result<Vec<Answer>> {
-    let renewals = Vec::from_iter(requests.iter().filter_map(|it| Some((&*it.scope, it.renewal()?))));
+    let renewals = Vec::from_iter(requests.iter().filter_map(|request| Some((&*request.scope, request.renewal()?))));
     let rows = if renewals.iter().all(|(_, renewal)| renewal.acquire.is_empty()) {
         call(caller, "renew_session", false, &renewals).await?
     } else {
@@ -47,6 +47,7 @@ async fn call(
     let mut all: Arguments<'_> = vec![Box::new(caller.schema.id), Box::new(schema::VERSION.cast_signed())];
     let columns = renewal_columns();
     let store = caller.store_argument("$1");
+
     for (at, (scope, renewal)) in renewals.iter().enumerate() {
         let union = if at == 0 { "" } else { " UNION ALL" };
         let _ = write!(sql, "{union} SELECT {columns} FROM \"{name}\".{function}({store},$2");
@@ -62,6 +63,7 @@ async fn call(
             let _ = write!(sql, " WHERE (SELECT count(*) FROM ({rows} FOR NO KEY UPDATE) locked) >= 0");
         }
     }
+
     let arguments = Vec::from_iter(all.iter().map(|argument| argument.typed()));
     caller.read_committed(|| caller.client.query_typed(&sql, &arguments)).await
 }

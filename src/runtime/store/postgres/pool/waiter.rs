@@ -41,7 +41,8 @@ pub(super) struct Waiter {
 }
 
 impl Waiter {
-    pub(super) fn new((Job { scope, operation, timeout, progress, done }, submitted): Queued) -> Waiter {
+    pub(super) fn new(queued: Queued) -> Waiter {
+        let (Job { scope, operation, timeout, progress, done }, submitted) = queued;
         let request = Arc::new(Request { scope, operation });
         let at = Instant::from(submitted);
         Waiter { request, timeout, progressed_at: at, reported_at: at, progress, done: Some(done), may_retry: true }
@@ -93,6 +94,7 @@ impl Waiter {
 
     /// Returns true once, if the job still waits.
     pub(super) fn take_retry(&mut self) -> bool {
-        std::mem::take(&mut self.may_retry) && self.is_waiting()
+        let may_retry = std::mem::take(&mut self.may_retry);
+        may_retry && self.is_waiting()
     }
 }

@@ -34,14 +34,15 @@ impl ScopeTables<'_> {
         let mut decoder = RowDecoder::default();
         let each = |row: &Row<'_>| {
             let message = decoder.outside(|at| optional(row, at), |at| get(row, at))?;
-            Ok(visit(message).then_some(()))
+            Ok(visit(message))
         };
-        self.all(sql, params, each).map(drop)
+        self.visit_rows(sql, params, each)
     }
 
     /// Returns the number of deleted rows.
     fn delete(&self, sql: &str, params: impl rusqlite::Params) -> Result<usize> {
-        self.connection.prepare_cached(sql).and_then(|mut it| it.execute(params)).map_err(classify)
+        let mut statement = self.connection.prepare_cached(sql).map_err(classify)?;
+        statement.execute(params).map_err(classify)
     }
 }
 
@@ -64,17 +65,17 @@ impl RowTables for ScopeTables<'_> {
         unless_missing(self.execute(sql, (self.scope, of.id().as_bytes(), name)))
     }
 
-    fn tables_from(&mut self, (id, name): (&[u8], &str), visit: Visit<'_, TableHead>) -> Result<()> {
+    fn tables_from(&mut self, id: &[u8], name: &str, visit: Visit<'_, TableHead>) -> Result<()> {
         let sql = "SELECT id, owner, kind, name FROM haulout_actor_tables WHERE scope = ? AND (owner, name) >= (?, ?) ORDER BY owner, name";
         let head = |row: &Row<'_>| {
             let id = table_id(row)?;
             let of = columns::key(bytes(row, 1)?)?;
-            Ok(visit(TableHead { id, of, kind: get(row, 2)?, name: get(row, 3)? }).then_some(()))
+            Ok(visit(TableHead { id, of, kind: get(row, 2)?, name: get(row, 3)? }))
         };
-        self.all(sql, (self.scope, id, name), head).map(drop)
+        self.visit_rows(sql, (self.scope, id, name), head)
     }
 
-    fn set_table_row(&mut self, (table, name): (TableId, &str), key: &Bytes, value: Option<&Bytes>) -> Result<()> {
+    fn set_table_row(&mut self, table: TableId, name: &str, key: &Bytes, value: Option<&Bytes>) -> Result<()> {
         let Some(value) = value else {
             return self
                 .execute("DELETE FROM haulout_table_rows WHERE table_id = ? AND key = ?", (ordered(table), &key[..]));
@@ -84,17 +85,14 @@ impl RowTables for ScopeTables<'_> {
     }
 
     fn scan(&mut self, table: TableId, range: &Range, visit: Visit<'_, (Bytes, Bytes)>) -> Result<()> {
-        let sql = match range.is_reversed {
-            false => {
-                "SELECT key, value FROM haulout_table_rows WHERE table_id = ? AND key >= ? AND key < ? ORDER BY key"
-            }
-            true => {
-                "SELECT key, value FROM haulout_table_rows WHERE table_id = ? AND key >= ? AND key < ? ORDER BY key DESC"
-            }
+        let sql = if range.is_reversed {
+            "SELECT key, value FROM haulout_table_rows WHERE table_id = ? AND key >= ? AND key < ? ORDER BY key DESC"
+        } else {
+            "SELECT key, value FROM haulout_table_rows WHERE table_id = ? AND key >= ? AND key < ? ORDER BY key"
         };
         let copied = |row: &Row<'_>, column| bytes(row, column).map(Bytes::copy_from_slice);
-        let each = |row: &Row<'_>| Ok(visit((copied(row, 0)?, copied(row, 1)?)).then_some(()));
-        self.all(sql, (ordered(table), &range.from[..], &range.to[..]), each).map(drop)
+        let each = |row: &Row<'_>| Ok(visit((copied(row, 0)?, copied(row, 1)?)));
+        self.visit_rows(sql, (ordered(table), &range.from[..], &range.to[..]), each)
     }
 
     fn remove_dropped(&mut self, count_max: usize) -> Result<bool> {
@@ -131,9 +129,9 @@ impl KeyTables for ScopeTables<'_> {
         self.execute("INSERT OR REPLACE INTO haulout_request_keys VALUES (?, ?, ?, ?, ?, ?)", row)
     }
 
-    fn request_keys(&mut self, (id, key): (&[u8], &[u8]), visit: Visit<'_, KeyRow>) -> Result<()> {
+    fn request_keys(&mut self, id: &[u8], key: &[u8], visit: Visit<'_, KeyRow>) -> Result<()> {
         let sql = "SELECT * FROM haulout_request_keys WHERE scope = ? AND (target, key) > (?, ?) ORDER BY target, key";
-        self.all(sql, (self.scope, id, key), |row| Ok(visit(request_key(row)?).then_some(()))).map(drop)
+        self.visit_rows(sql, (self.scope, id, key), |row| Ok(visit(request_key(row)?)))
     }
 
     fn remove_request_key(&mut self, to: &ChildKey, key: &RequestKey) -> Result<()> {
@@ -168,7 +166,9 @@ impl OutsideTables for ScopeTables<'_> {
     fn append_outside(&mut self, row: &OutsideRow) -> Result<()> {
         let (scope, to) = self.of(&row.to);
         let spec = row.spec.as_deref().map(columns::spec_column).transpose()?;
-        let [due, deadline, sent] = [row.due, row.deadline, row.sent].map(|it| it.map(ordered));
+        let due = row.due.map(ordered);
+        let deadline = row.deadline.map(ordered);
+        let sent = row.sent.map(ordered);
         let digest = row.digest.0.cast_signed();
         let values = params![
             scope,

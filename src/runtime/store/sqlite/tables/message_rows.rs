@@ -25,7 +25,7 @@ fn wake(row: &Row<'_>, decoder: &mut RowDecoder) -> Result<Wake> {
 
 impl ScopeTables<'_> {
     fn visit_messages(&self, sql: &str, params: impl Params, visit: Visit<'_, MessageRow>) -> Result<()> {
-        self.all(sql, params, |row| Ok(visit(message(row)?).then_some(()))).map(drop)
+        self.visit_rows(sql, params, |row| Ok(visit(message(row)?)))
     }
 }
 
@@ -39,18 +39,18 @@ impl MessageTables for ScopeTables<'_> {
     }
 
     fn set_message(&mut self, id: MessageId, row: Option<&MessageRow>) -> Result<()> {
-        let Some(MessageRow {
-            to, content: Content { alarm, name, body }, due, next_at, attempts, error, fetched, ..
-        }) = row
-        else {
+        let Some(MessageRow { to, content, due, next_at, attempts, error, fetched, .. }) = row else {
             return self.execute("DELETE FROM haulout_durable_messages WHERE scope = ? AND id = ?", (self.scope, id.0));
         };
         let sql = "INSERT INTO haulout_durable_messages VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12) \
                    ON CONFLICT (scope, id) DO UPDATE SET next_at = ?8, attempts = ?9, error = ?10, fetch_token = ?11, fetch_number = ?12";
         let (scope, to) = self.of(to);
+        let Content { alarm, name, body } = content;
         let name = name.as_bytes();
-        let [due, next_at] = [*due, *next_at].map(ordered);
-        let [alarm, error] = [alarm, error].map(|text| text.as_deref().map(str::as_bytes));
+        let due = ordered(*due);
+        let next_at = ordered(*next_at);
+        let alarm = alarm.as_deref().map(str::as_bytes);
+        let error = error.as_deref().map(str::as_bytes);
         let (token, number) = fetched.map(|(token, number)| (ordered(token), ordered(number))).unzip();
         self.execute(
             sql,
@@ -60,9 +60,9 @@ impl MessageTables for ScopeTables<'_> {
 
     fn alarms(&mut self, key: &ChildKey, name: Option<&str>) -> Result<Vec<MessageId>> {
         let sql = "SELECT id FROM haulout_durable_messages WHERE scope = ? AND target = ? AND alarm BETWEEN ? AND ?";
-        // No UTF-8 has the byte 255.
         let (scope, to) = self.of(key);
-        let (first, last) = name.map_or((&[][..], &[255][..]), |it| (it.as_bytes(), it.as_bytes()));
+        // No UTF-8 has the byte 255.
+        let (first, last) = name.map_or((&[][..], &[255][..]), |name| (name.as_bytes(), name.as_bytes()));
         unless_missing(self.all(sql, (scope, to, first, last), |row| columns::message_id(bytes(row, 0)?).map(Some)))
     }
 
@@ -82,9 +82,9 @@ impl MessageTables for ScopeTables<'_> {
         let (next_at, id) = from;
         let each = |row: &Row<'_>| {
             let position = (columns::time(get(row, 0)?), columns::message_id(bytes(row, 1)?)?);
-            Ok(visit((position, get(row, 2)?)).then_some(()))
+            Ok(visit((position, get(row, 2)?)))
         };
-        self.all(sql, (self.scope, key.id().as_bytes(), ordered(next_at), id.0), each).map(drop)
+        self.visit_rows(sql, (self.scope, key.id().as_bytes(), ordered(next_at), id.0), each)
     }
 
     fn by_due(&mut self, to: Option<&ChildKey>, query: &MessageQuery, visit: Visit<'_, MessageRow>) -> Result<()> {
@@ -125,13 +125,15 @@ impl MessageTables for ScopeTables<'_> {
         )
     }
 
-    fn wakes(&mut self, (at, id): &WakePosition, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
+    fn wakes(&mut self, from: &WakePosition, visit: Visit<'_, (ChildKey, Wake)>) -> Result<()> {
         let sql = "SELECT * FROM haulout_wakes WHERE scope = ? AND (at, target) > (?, ?) ORDER BY at, target";
+        let (at, id) = from;
         let id = id.as_ref().map_or(&[][..], |id| id.as_bytes());
         let mut decoder = RowDecoder::default();
-        self.all(sql, (self.scope, ordered(*at), id), |row| {
-            Ok(visit((columns::key(bytes(row, 1)?)?, wake(row, &mut decoder)?)).then_some(()))
+        self.visit_rows(sql, (self.scope, ordered(*at), id), |row| {
+            let key = columns::key(bytes(row, 1)?)?;
+            let wake = wake(row, &mut decoder)?;
+            Ok(visit((key, wake)))
         })
-        .map(drop)
     }
 }
