@@ -175,6 +175,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! | `metrics`, `metrics-0-25` | Publishing all of a node's metrics through version 0.24 or 0.25 of the `metrics` facade; see [`operations`]. |
 //! | `doctor` | The `doctor` module and the `haulout-doctor` program, which check whether nodes can reach each other. |
 //! | `postgres`, `sqlite` | A `Store` in that database. |
+//! | `json` | JSON for the tables of actors and for messages from SQL. `postgres`, `sqlite` and `testing` enable it. Enable it yourself to build an `SqlMessage` in a program without a store. |
 //! | `testing` | The `testing` module, which runs your children through crashes and deploys in virtual time. |
 //! | `simulation` | For `haulout-sim` only: lets a simulated node disable protocol rules and force rare code paths. |
 

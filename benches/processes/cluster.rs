@@ -203,7 +203,7 @@ impl Cluster {
             }
             sleep(Duration::from_millis(20)).await;
             let (lines, at) = self.first_lines().await?;
-            moved = moved + lines;
+            moved += lines;
             last = last.max(at);
         }
         Ok((moved, last))

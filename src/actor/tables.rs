@@ -80,7 +80,7 @@ impl<K, V> Table<K, V> {
         self.name
     }
 
-    pub(crate) fn decode(&self, (key, value): &(Bytes, Bytes)) -> Result<(K, V), TableError>
+    pub(crate) fn decode(&self, key: &[u8], value: &[u8]) -> Result<(K, V), TableError>
     where
         K: TableKey,
         V: DeserializeOwned,

@@ -679,7 +679,7 @@ impl Node {
         end: Option<usize>,
         max: usize,
     ) -> Option<Result<Page<PlannedMove>, String>> {
-        Some(self.settled_scope(scope)?.listing().plan(&self.cx, plan, (end, max)))
+        Some(self.settled_scope(scope)?.listing().plan(&self.cx, plan, end, max))
     }
 
     /// Returns one page of the children that run here, each with the reason if a drain can't move it.

@@ -181,7 +181,8 @@ impl<C, W> Calls<C, W> {
     /// with [`withdraw`](Self::withdraw) and [`give_up`](Self::give_up).
     pub fn call(
         &mut self,
-        (now, until): (Time, Time),
+        now: Time,
+        until: Time,
         to: &Target,
         request: Request,
         caller: C,

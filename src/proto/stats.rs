@@ -178,7 +178,7 @@ metrics_table! {
     obituaries_refuted,
     /// Messages that notified a node that this node considers it down.
     you_are_down_sent,
-    /// Times that this node found another process at its own address. The node then stays silent for a minute.
+    /// Times that this node found another process at its own address. The node then stays silent for up to a minute.
     address_conflicts,
     /// Members found to have the same name as another live member, counted once per scope.
     name_conflicts,

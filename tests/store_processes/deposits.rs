@@ -91,8 +91,8 @@ impl Deposits {
                 Ok(balance) => assert_eq!(entry, Some((*account, *deposit, *balance)), "an acknowledged deposit"),
                 Err(CallError::InDoubt(_)) => {
                     assert!(entry.is_none_or(|it| (it.0, it.1) == (*account, *deposit)), "{deposit:?} as {entry:?}");
-                    in_doubt = in_doubt + 1;
-                    in_doubt_booked = in_doubt_booked + usize::from(entry.is_some());
+                    in_doubt += 1;
+                    in_doubt_booked += usize::from(entry.is_some());
                 }
                 Err(CallError::Undelivered(why)) => {
                     assert_eq!(entry, None, "it was reported as undelivered: {why}");

@@ -116,6 +116,24 @@ pub(crate) struct WakeCall {
     pub(crate) has_failed: bool,
 }
 
+/// A wake call has arrived from another node.
+#[derive(Debug)]
+pub(crate) struct ReceivedWakeCall {
+    pub(crate) at: Time,
+    pub(crate) node: NodeIdx,
+    /// Whether the process knew durable messages.
+    pub(crate) is_known: bool,
+}
+
+/// An account was found idle.
+#[derive(Debug)]
+pub(crate) struct IdleStop {
+    pub(crate) at: Time,
+    pub(crate) id: ChildId,
+    /// The number of messages that it had taken and not acknowledged.
+    pub(crate) held: usize,
+}
+
 /// A message has reached its handler.
 #[derive(Debug)]
 pub(crate) struct Delivery {
@@ -175,10 +193,8 @@ pub(crate) struct MessageLog {
     /// When one has retried them.
     pub(crate) retries: Vec<(Time, ChildId)>,
     pub(crate) wake_calls: Vec<WakeCall>,
-    /// Each wake call that has arrived from another node, and whether the process knew durable messages.
-    pub(crate) wake_calls_received: Vec<(Time, NodeIdx, bool)>,
-    /// Each account that was found idle, with the number of messages that it had taken and not acknowledged.
-    pub(crate) idle_stops: Vec<(Time, ChildId, usize)>,
+    pub(crate) wake_calls_received: Vec<ReceivedWakeCall>,
+    pub(crate) idle_stops: Vec<IdleStop>,
     /// The messages that were left when the time for their delivery was over.
     pub(crate) undelivered: Option<Vec<usize>>,
 }

@@ -11,7 +11,7 @@ use super::calm::first_fault;
 use super::{Cases, Checked, END, Evidence};
 use crate::base::trace::At;
 use crate::checker::history::{Life, LifeEnd};
-use crate::checker::message_log::{Books, MessageLog, Transaction, WakeCall};
+use crate::checker::message_log::{Books, IdleStop, MessageLog, ReceivedWakeCall, Transaction, WakeCall};
 use crate::checker::verdict::Violation;
 
 /// The most open wake calls of a node for one kind: the first ones, and the repeats.
@@ -413,7 +413,9 @@ pub(super) fn wakes_are_kept(evidence: &Evidence<'_>) -> Checked {
 
 pub(super) fn messages_prevent_idle(evidence: &Evidence<'_>) -> Checked {
     let stops = &evidence.view.cluster.messages.idle_stops;
-    let Some((at, id, held)) = stops.iter().find(|(.., held)| *held > 0) else { return Ok(Cases::judged(stops.len())) };
+    let Some(IdleStop { at, id, held }) = stops.iter().find(|stop| stop.held > 0) else {
+        return Ok(Cases::judged(stops.len()));
+    };
     Err(Violation::safety("messages-prevent-idle", *at, format!("it was stopped as idle with {held} messages")).of(id))
 }
 
@@ -429,8 +431,8 @@ pub(super) fn wake_calls_are_bounded(evidence: &Evidence<'_>) -> Checked {
 
 pub(super) fn wake_calls_are_understood(evidence: &Evidence<'_>) -> Checked {
     let wake_calls = &evidence.view.cluster.messages.wake_calls_received;
-    match wake_calls.iter().find(|(.., is_known)| !is_known) {
-        Some((at, node, _)) => {
+    match wake_calls.iter().find(|wake_call| !wake_call.is_known) {
+        Some(ReceivedWakeCall { at, node, .. }) => {
             Err(Violation::safety("knocks-are-understood", *at, "an older node got a knock").on(*node))
         }
         None => Ok(Cases::judged(wake_calls.len())),

@@ -48,7 +48,7 @@ impl<'a, K: TableKey + 'a, V: DeserializeOwned + 'a> IntoFuture for Rows<'a, K, 
         let Rows { tables, table, range, limit } = self;
         Box::pin(async move {
             let rows = tables.read(table.name, range, limit).await?;
-            rows.iter().map(|row| table.decode(row)).collect()
+            rows.iter().map(|(key, value)| table.decode(key, value)).collect()
         })
     }
 }

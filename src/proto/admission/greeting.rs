@@ -4,7 +4,7 @@
 //! Members greet a new member with datagrams. So this node presents itself to a few members, its *hosts*, over TCP, and reports itself as
 //! down in the same frame. No member then waits for it, whether or not the greetings arrive.
 //!
-//! This file only decides. [`greeting_packets`](super::greeting_packets) sends.
+//! This file only decides. [`greeting_packets`](crate::proto::compat::greeting_packets) sends.
 
 use std::net::SocketAddr;
 use std::time::Duration;

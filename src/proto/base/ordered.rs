@@ -269,13 +269,6 @@ pub(crate) struct Entry<'a, K, V> {
 }
 
 impl<'a, K, V> Entry<'a, K, V> {
-    pub(crate) fn and_modify(self, modify: impl FnOnce(&mut V)) -> Self {
-        if let Ok((chunk, index)) = self.found {
-            modify(&mut self.map.chunks[chunk][index].1);
-        }
-        self
-    }
-
     pub(crate) fn or_insert_with(self, value: impl FnOnce() -> V) -> &'a mut V {
         match self.found {
             Ok((chunk, index)) => &mut self.map.chunks[chunk][index].1,

@@ -1,4 +1,4 @@
-//! For seeds of 0.1.0: sends and recognises the packets of a [greeting](super::greeting).
+//! For seeds of 0.1.0: sends and recognises the packets of a [greeting](crate::proto::admission::greeting).
 
 use crate::proto::context::Context;
 use crate::proto::membership::Membership;

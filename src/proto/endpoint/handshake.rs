@@ -318,7 +318,7 @@ impl Handshake<'_> {
         let cx = &mut *self.cx;
         let conn = self.conn;
         let ring = ring.unwrap_or(cx.codec());
-        let keys = cx.links().nonces(conn).and_then(|nonces| ring.call_keys(key, nonces));
+        let keys = cx.links().nonces(conn).and_then(|(dialler, acceptor)| ring.call_keys(key, dialler, acceptor));
         cx.links_mut().note_key(conn, keys.as_ref().map(|(mark, _)| *mark));
         let ciphers = Ciphers::new(keys.map(|(_, keys)| keys), !conn.is_accepted());
         let client_of = if let Purpose::Client(scope) = purpose { Some(scope) } else { None };

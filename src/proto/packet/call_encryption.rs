@@ -110,8 +110,10 @@ mod tests {
     use crate::proto::packet::{Codec, Sender};
 
     fn ends(nonces: ([u8; 16], [u8; 16])) -> [Ciphers; 2] {
+        let (dialler, acceptor) = nonces;
         let codec = Codec::keyed("c", &[Key::new([7; 32])], Sender { instance: InstanceId::new(1), salt: [0; 8] });
-        [true, false].map(|has_dialled| Ciphers::new(codec.call_keys(0, nonces).map(|(_, keys)| keys), has_dialled))
+        [true, false]
+            .map(|has_dialled| Ciphers::new(codec.call_keys(0, dialler, acceptor).map(|(_, keys)| keys), has_dialled))
     }
 
     fn sealed(ciphers: &mut Ciphers, text: &[u8]) -> Vec<u8> {

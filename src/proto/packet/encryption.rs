@@ -55,7 +55,8 @@ impl Codec {
     pub fn call_keys(
         &self,
         ring: usize,
-        (dialler, acceptor): (StreamNonce, StreamNonce),
+        dialler: StreamNonce,
+        acceptor: StreamNonce,
     ) -> Option<(KeyMark, [StreamKey; 2])> {
         let root = &self.keys.get(ring)?.root;
         let stream = derive(&derive(root, &dialler), &acceptor);

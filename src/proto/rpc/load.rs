@@ -67,12 +67,15 @@ pub struct InboxLoad {
 
 impl InboxLoad {
     /// Adds the kinds to the result of [`Calls::unopened_inboxes`]. Children without one are left out.
-    pub fn of_unopened(
-        unopened: &[(ChildId, usize, Duration)],
-        kind_of: impl Fn(&ChildId) -> Option<Kind>,
-    ) -> Vec<InboxLoad> {
-        let load = |(id, len, wait)| Some(InboxLoad { kind: kind_of(&id)?, id, per_minute: 0, len, wait });
-        unopened.iter().cloned().filter_map(load).collect()
+    pub fn of_unopened(unopened: &[UnopenedInbox], kind_of: impl Fn(&ChildId) -> Option<Kind>) -> Vec<InboxLoad> {
+        let mut loads = Vec::new();
+        for inbox in unopened {
+            let id = inbox.to.id();
+            if let Some(kind) = kind_of(id) {
+                loads.push(InboxLoad { id: id.clone(), kind, per_minute: 0, len: inbox.len, wait: inbox.wait });
+            }
+        }
+        loads
     }
 
     /// Returns the loads that are behind, and sets the gauges for inboxes.
@@ -111,9 +114,8 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Returns the children that have not opened their inbox, with how many requests wait for that, and the longest wait.
-    pub fn unopened_inboxes(&mut self, now: Time, scope: ScopeId) -> Vec<(ChildId, usize, Duration)> {
+    pub fn unopened_inboxes(&mut self, now: Time, scope: ScopeId) -> Vec<UnopenedInbox> {
         let waiting = self.inboxes.unopened.waiting(now).into_iter();
-        let unopened = waiting.filter(|child| child.to.scope() == scope && self.inbox_len(&child.to).is_none());
-        unopened.map(|child| (child.to.id().clone(), child.len, child.wait)).collect()
+        waiting.filter(|child| child.to.scope() == scope && self.inbox_len(&child.to).is_none()).collect()
     }
 }

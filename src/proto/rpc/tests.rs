@@ -75,7 +75,7 @@ impl Pair {
     }
 
     fn call(&mut self, caller: u32, text: &str) -> CallNo {
-        let no = self.nodes[0].call((at(0), at(5_000)), &child("c"), request(text), caller, &unsure);
+        let no = self.nodes[0].call(at(0), at(5_000), &child("c"), request(text), caller, &unsure);
         self.follow(0);
         no
     }
@@ -221,7 +221,7 @@ fn children_take_turns_on_a_busy_connection() {
     let large = "x".repeat(CHOKED_BYTES / 2);
     for id in ["a", "b", "c"] {
         for caller in 0..4 {
-            pair.nodes[0].call((at(0), at(5_000)), &child(id), request(&large), caller, &unsure);
+            pair.nodes[0].call(at(0), at(5_000), &child(id), request(&large), caller, &unsure);
         }
         pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &unsure);
     }
@@ -350,7 +350,7 @@ fn calls_wait_only_for_their_own_child_while_a_connection_drains() {
     let mut pair = Pair::new();
     for id in ["c", "slow"] {
         pair.nodes[1].open_inbox(at(0), child(id), run(1, 1));
-        pair.nodes[0].call((at(0), at(5_000)), &child(id), request(id), 1, &unsure);
+        pair.nodes[0].call(at(0), at(5_000), &child(id), request(id), 1, &unsure);
         pair.nodes[0].found(at(0), &child(id), Ok(me(1)), &unsure);
     }
     pair.deliver();
@@ -386,7 +386,7 @@ fn extended_values_reach_only_peers_that_read_them() {
         let accepted = ConnId::accepted(1);
         let mut bodies = Vec::new();
         part.opened(at(0), me(1), CONN, capabilities);
-        part.call((at(0), at(1_000)), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &unsure);
+        part.call(at(0), at(1_000), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &unsure);
         part.found(at(0), &child("c"), Ok(me(1)), &unsure);
         let frame = part.next_frame(at(0), CONN, || "sender").unwrap();
         let note = |question| {
@@ -417,8 +417,8 @@ fn a_call_waits_for_all_draining_connections() {
     calls.opened(at(0), me(1), old, Capabilities::ALL);
     calls.opened(at(0), me(2), new, Capabilities::ALL);
     calls.hold(&to);
-    calls.call((at(0), at(5_000)), &to, request("1"), 1, &unsure);
-    calls.call((at(0), at(5_000)), &to, request("2"), 2, &unsure);
+    calls.call(at(0), at(5_000), &to, request("1"), 1, &unsure);
+    calls.call(at(0), at(5_000), &to, request("2"), 2, &unsure);
     calls.found(at(0), &to, Ok(me(1)), &unsure);
     calls.handle_answer(at(0), old, Answer::Returned { call: 2, why: Returned::Closed(run(1, 1).epoch) });
     calls.handle_answer(at(0), old, Answer::Go { to: to.clone() });
@@ -430,7 +430,7 @@ fn a_call_waits_for_all_draining_connections() {
     assert!((2..100).contains(&lookups.count()));
     calls.part(at(0), old);
     calls.part(at(0), new);
-    calls.call((at(0), at(5_000)), &to, request("3"), 3, &unsure);
+    calls.call(at(0), at(5_000), &to, request("3"), 3, &unsure);
     seeks(&mut calls);
 
     calls.handle_answer(at(0), old, Answer::Replied { call: 1, run: run(1, 1), body: Bytes::new() });

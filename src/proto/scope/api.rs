@@ -188,7 +188,7 @@ impl Api<'_> {
                 if self.table.has_store() && self.needs_start(&key, spec) {
                     self.state.for_store.push((request, command));
                 } else {
-                    self.start_on_demand(cx, request, (key, Lookup { not, is_wake_call }), spec);
+                    self.start_on_demand(cx, request, key, Lookup { not, is_wake_call }, spec);
                 }
             }
             Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),

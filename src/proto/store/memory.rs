@@ -57,7 +57,7 @@ impl MemoryStore {
     }
 
     /// Carries out an operation while the store's clock shows `clock` microseconds since 2020.
-    pub fn execute(&mut self, scope: ScopeId, (clock, rules): (u64, Rules), operation: &Operation) -> Answer {
+    pub fn execute(&mut self, scope: ScopeId, clock: u64, rules: Rules, operation: &Operation) -> Answer {
         let scope = self.scopes.entry(scope).or_default();
         let mut tables =
             Transaction { id: self.id, generation: self.generation, scope, counter: &mut self.counter, clock };

@@ -145,8 +145,8 @@ impl Answers<'_> {
                 return Some(len);
             }
             let unopened = calls.unopened_inboxes(now, scope);
-            let (_, len, _) = unopened.iter().find(|(child, ..)| *child == id)?;
-            Some(*len)
+            let inbox = unopened.iter().find(|inbox| *inbox.to.id() == id)?;
+            Some(inbox.len)
         });
         let story = self.in_loop(move |access| access.histories().story(scope, &id)).await?;
         Ok((story, inbox))

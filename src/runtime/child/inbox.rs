@@ -136,8 +136,7 @@ impl Inbox {
                     });
                 }
                 Step::Deliver(delivery) => {
-                    if let Some(error) = delivery_fault(ctx.id(), delivery.name(), (delivery.id(), delivery.attempt()))
-                    {
+                    if let Some(error) = delivery_fault(ctx.id(), delivery.name(), delivery.id(), delivery.attempt()) {
                         delivery.fail(error);
                         continue;
                     }

@@ -43,9 +43,6 @@ const OVERRUN_MAX: Duration = Duration::from_millis(100);
 /// How long the log has to write that report before the process is aborted.
 const ABORT_DELAY: Duration = Duration::from_millis(20);
 
-/// The name of a scope, and what its runs share if it has a store.
-pub(crate) type Place<'a> = (&'a Arc<str>, Option<&'a Arc<SharedStore>>);
-
 /// The size of the cache of [`StartInfo`]s. More are needed only if children arrive from more nodes than this.
 const START_INFOS_MAX: usize = 64;
 
@@ -94,15 +91,27 @@ impl Tasks {
     }
 
     /// Starts a run in the named scope.
-    pub(crate) fn start(&mut self, now: Time, start: StartChild, runner: &Runner, place: Place<'_>) {
-        let (scope, store) = place;
+    pub(crate) fn start(
+        &mut self,
+        now: Time,
+        start: StartChild,
+        runner: &Runner,
+        scope: &Arc<str>,
+        store: Option<&Arc<SharedStore>>,
+    ) {
         let start_info = self.start_info(scope, &start);
         self.begin(now, start, runner, start_info, store);
     }
 
     /// Runs the `init` of a child, which then waits for [`permit`](Self::permit).
-    pub(crate) fn prepare(&mut self, now: Time, start: StartChild, runner: &Runner, place: Place<'_>) {
-        let (scope, store) = place;
+    pub(crate) fn prepare(
+        &mut self,
+        now: Time,
+        start: StartChild,
+        runner: &Runner,
+        scope: &Arc<str>,
+        store: Option<&Arc<SharedStore>>,
+    ) {
         let start = StartChild { inherited: None, token: None, ..start };
         let start_info = StartInfo { permission: Some(OnceLock::new()), ..self.new_start_info(scope, &start) };
         self.begin(now, start, runner, Arc::new(start_info), store);

@@ -65,7 +65,7 @@ impl Caller {
 
         let binding = Binding::Dialled(Turn { dialler, acceptor, number: 0 });
         connection.send(&frame(&mut codec, me, &Message::Capabilities(Capabilities::ALL), binding)).await?;
-        let keys = codec.call_keys(0, (dialler, acceptor)).map(|(_, keys)| keys);
+        let keys = codec.call_keys(0, dialler, acceptor).map(|(_, keys)| keys);
         let ciphers = Ciphers::new(keys, true);
         let (stream, rest) = connection.into_parts()?;
         Ok(Opened { stream, rest, ciphers, capabilities })

@@ -281,7 +281,7 @@ impl Driver {
     fn start_child(&mut self, now: Time, start: StartChild) {
         let store = self.stores.shared(start.scope);
         match runner_of(&self.scopes, start.scope, &start.spec) {
-            Some((parts, runner)) => self.tasks.start(now, start, runner, (&parts.name, store)),
+            Some((parts, runner)) => self.tasks.start(now, start, runner, &parts.name, store),
             None => self.tasks.decline(start.run, UNREGISTERED),
         }
     }
@@ -289,7 +289,7 @@ impl Driver {
     fn prepare_child(&mut self, now: Time, start: StartChild) {
         let store = self.stores.shared(start.scope);
         match runner_of(&self.scopes, start.scope, &start.spec) {
-            Some((parts, runner)) => self.tasks.prepare(now, start, runner, (&parts.name, store)),
+            Some((parts, runner)) => self.tasks.prepare(now, start, runner, &parts.name, store),
             None => self.tasks.decline(start.run, UNREGISTERED),
         }
     }

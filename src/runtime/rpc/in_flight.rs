@@ -108,7 +108,7 @@ impl PreparedCall {
         };
         let (caller, reply) = oneshot::channel();
         let (call, began) = dispatcher.with(|calls, now| {
-            let call = calls.call((now, now + within), &handle.to, request, caller, &dispatcher.check_mark());
+            let call = calls.call(now, now + within, &handle.to, request, caller, &dispatcher.check_mark());
             (call, now)
         });
         Ok(InFlight { handle, call, began, reply, within, retry, has_ended: false })

@@ -87,7 +87,7 @@ pub(crate) trait System: Send + Sync + RefUnwindSafe {
     fn connect(&self, to: SocketAddr) -> Simulated<dyn Stream>;
     fn trace(&self, trace: Trace<'_>);
     /// Notes an attempt at a durable message. Returns an error if the test makes it fail before the child sees it.
-    fn deliver(&self, to: &ChildId, request: &str, attempt: (MessageId, u32)) -> Option<&'static str>;
+    fn deliver(&self, to: &ChildId, request: &str, id: MessageId, attempt: u32) -> Option<&'static str>;
 }
 
 /// A timer on the clock of [`System::now`].
@@ -158,6 +158,6 @@ pub(crate) fn trace(trace: Trace<'_>) {
 
 /// Returns the error with which the test kit fails this attempt at a durable message, if this is a simulated process.
 #[inline(always)]
-pub(crate) fn delivery_fault(to: &ChildId, request: &str, attempt: (MessageId, u32)) -> Option<&'static str> {
-    current()?.deliver(to, request, attempt)
+pub(crate) fn delivery_fault(to: &ChildId, request: &str, id: MessageId, attempt: u32) -> Option<&'static str> {
+    current()?.deliver(to, request, id, attempt)
 }

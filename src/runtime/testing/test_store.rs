@@ -117,7 +117,7 @@ impl TestStore {
     pub fn rows<K: TableKey, V: DeserializeOwned>(&self, id: impl AsRef<[u8]>, table: Table<K, V>) -> Vec<(K, V)> {
         let mut tables = self.database.rows(child_id(id.as_ref()), table.name());
         assert!(tables.len() <= 1, "several scopes have rows with this id: use store.handle().rows(..)");
-        match tables.pop().unwrap_or_default().iter().map(|row| table.decode(row)).collect() {
+        match tables.pop().unwrap_or_default().iter().map(|(key, value)| table.decode(key, value)).collect() {
             Ok(rows) => rows,
             Err(error) => panic!("{error}"),
         }

@@ -60,7 +60,7 @@ impl Actor for Ledger {
 
 impl Handle<Add> for Ledger {
     async fn handle(&mut self, Add(value): Add, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        self.count = self.count + 1;
+        self.count += 1;
         self.is_used = true;
         ctx.table(ENTRIES).put(&self.count, &value);
         if value == 0 {

@@ -122,7 +122,7 @@ impl Cluster {
         let scope = self.scope();
         let clock = self.store_clock() - TOKEN_EPOCH;
         let databases = &mut self.stores.databases;
-        Some(databases.by_id.get_mut(&databases.main?)?.execute(scope, (clock, self.options.sabotage), operation))
+        Some(databases.by_id.get_mut(&databases.main?)?.execute(scope, clock, self.options.sabotage, operation))
     }
 
     /// Carries out a request that an instance has sent at `sent`.
@@ -146,7 +146,7 @@ impl Cluster {
         let store = databases.by_id.entry(id).or_default();
         store.id = id;
         store.generation = databases.generation;
-        let answer = store.execute(scope, (clock, self.options.sabotage), operation);
+        let answer = store.execute(scope, clock, self.options.sabotage, operation);
         if databases.main != Some(id) {
             return answer;
         }

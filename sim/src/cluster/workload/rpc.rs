@@ -545,7 +545,7 @@ impl Cluster {
             if rpc_state.held.insert(to.clone()) {
                 rpc_state.calls.hold(&to);
             }
-            let call = rpc_state.calls.call((local, local + left), &to, request(number, options), number, check_mark);
+            let call = rpc_state.calls.call(local, local + left, &to, request(number, options), number, check_mark);
             rpc_state.numbers.insert(number, call);
         });
     }

@@ -53,7 +53,7 @@ impl Chain {
     fn call(&mut self, to: usize, count: usize) {
         for caller in self.calls.len()..self.calls.len() + count {
             let request = Request { name: RequestName::new("n").unwrap(), ..request(&caller.to_string()) };
-            let no = self.parts[CLIENT].call((NOW, NOW + Duration::from_secs(5)), &child(to), request, caller, &unsure);
+            let no = self.parts[CLIENT].call(NOW, NOW + Duration::from_secs(5), &child(to), request, caller, &unsure);
             self.calls.push((no, None));
         }
     }

@@ -7,7 +7,7 @@ use crate::error::StreamError;
 use crate::spec::ChildSpec;
 
 fn call_with(node: &mut Part, options: RequestOptions) -> CallNo {
-    let no = node.call((at(0), at(5_000)), &child("c"), Request { options, ..request("") }, 1, &unsure);
+    let no = node.call(at(0), at(5_000), &child("c"), Request { options, ..request("") }, 1, &unsure);
     node.found(at(0), &child("c"), Ok(me(1)), &unsure);
     no
 }
@@ -82,7 +82,7 @@ fn busy_streams_do_not_choke_their_connection() {
     let item = Bytes::from(vec![0; 30_000]);
     for caller in 0..200 {
         let request = Request { options: subscription(), ..request("") };
-        pair.nodes[0].call((at(0), at(5_000)), &child("c"), request, caller, &unsure);
+        pair.nodes[0].call(at(0), at(5_000), &child("c"), request, caller, &unsure);
     }
     pair.found(1);
     pair.deliver();

@@ -114,7 +114,8 @@ impl Listing<'_> {
         self,
         cx: &Context,
         plan: &Plan,
-        (end, max): (Option<usize>, usize),
+        end: Option<usize>,
+        max: usize,
     ) -> Result<Page<PlannedMove>, String> {
         let roster = self.0.roster.assuming(plan)?;
         let planned = Listing(Owners { roster: &roster, ..self.0 });

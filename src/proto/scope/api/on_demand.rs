@@ -65,7 +65,8 @@ impl Api<'_> {
         &mut self,
         cx: &mut Context,
         request: RequestId,
-        (key, lookup): (ChildKey, Lookup),
+        key: ChildKey,
+        lookup: Lookup,
         spec: &Arc<Spec>,
     ) {
         if !self.needs_start(&key, spec) {

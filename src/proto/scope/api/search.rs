@@ -164,7 +164,7 @@ impl Api<'_> {
         if let Purpose::Start { spec, lookup, expected } = &purpose
             && self.expected_version(&key).is_some_and(|version| Some(version) != *expected)
         {
-            self.start_on_demand(cx, request, (key, *lookup), spec);
+            self.start_on_demand(cx, request, key, *lookup, spec);
             return;
         }
 

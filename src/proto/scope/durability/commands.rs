@@ -316,7 +316,7 @@ impl Durability<'_> {
         // A call promises nothing about the record, so it does not wait for the commit.
         if let Command::SeekOrStart { not, spec, is_wake_call, .. } = &command {
             if self.state.commands.open.remove(&request).is_some() {
-                self.api().start_on_demand(cx, request, (key, Lookup { not: *not, is_wake_call: *is_wake_call }), spec);
+                self.api().start_on_demand(cx, request, key, Lookup { not: *not, is_wake_call: *is_wake_call }, spec);
             }
             return;
         }

@@ -136,7 +136,7 @@ impl Runner<'_> {
             spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.lacks(Rule::KindsDoNotMix);
         let other_kinds = if is_checked { self.roster.kinds().others().get(&spec.kind).cloned() } else { None };
         let load = Action::Load(other_kinds.unwrap_or_default());
-        store.saves.push(cx, self.table, (run, key), store.locks.token_of(key, run), load);
+        store.saves.push(cx, self.table, run, key, store.locks.token_of(key, run), load);
         if self.state.is_unfit_for_store() {
             self.review_store(cx);
         }
@@ -205,7 +205,7 @@ impl Stops<'_> {
             return;
         }
         let bytes = (!action.is_bookkeeping()).then(|| action.bytes());
-        if store.saves.push(cx, self.table, (run, key), store.locks.token_of(key, run), action) {
+        if store.saves.push(cx, self.table, run, key, store.locks.token_of(key, run), action) {
             self.save_began(cx, run, bytes);
         }
     }

@@ -266,7 +266,8 @@ impl Saves {
         &mut self,
         cx: &mut Context,
         table: &Table,
-        (run, key): (RunId, &ChildKey),
+        run: RunId,
+        key: &ChildKey,
         granted: Option<u64>,
         action: Action,
     ) -> bool {

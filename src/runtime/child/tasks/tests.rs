@@ -133,7 +133,7 @@ impl Bench {
             inherited: None,
             state_status: crate::StateStatus::NoState,
         };
-        self.tasks.start(Time::ZERO, start, &runner, (&"scope".into(), None));
+        self.tasks.start(Time::ZERO, start, &runner, &"scope".into(), None);
     }
 
     async fn report(&mut self) -> (RunId, ChildEvent) {

@@ -71,7 +71,7 @@ async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
                 }
             }
             let hidden = without.map(|_| std::mem::take(&mut memory.scope(id).kinds));
-            let expected = describe(memory.execute(id, (0, Rules::default()), &operation));
+            let expected = describe(memory.execute(id, 0, Rules::default(), &operation));
             if let Some(kinds) = hidden {
                 memory.scope(id).kinds = kinds;
             }

@@ -296,7 +296,7 @@ impl Database {
         }
         scopes.insert(name.scope.clone());
         store.id = STORE_ID;
-        store.execute(ScopeId::of(&name.scope), (self.clock(now) - TOKEN_EPOCH, Rules::default()), operation)
+        store.execute(ScopeId::of(&name.scope), self.clock(now) - TOKEN_EPOCH, Rules::default(), operation)
     }
 }
 

@@ -102,8 +102,7 @@ impl System for Process {
         self.world.network.connect(self.host, to)
     }
 
-    fn deliver(&self, to: &ChildId, request: &str, attempt: (MessageId, u32)) -> Option<&'static str> {
-        let (id, attempt) = attempt;
+    fn deliver(&self, to: &ChildId, request: &str, id: MessageId, attempt: u32) -> Option<&'static str> {
         self.world.deliveries.attempt(self, to, request, id, attempt)
     }
 

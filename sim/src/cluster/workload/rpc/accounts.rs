@@ -17,7 +17,7 @@ use haulout::proto::{ChildEvent, InstanceId, Output, RunId, Time};
 
 use super::{Due, WORK};
 use crate::NodeIdx;
-use crate::checker::message_log::Books;
+use crate::checker::message_log::{Books, IdleStop};
 use crate::children::word;
 use crate::cluster::{Cluster, Scheduled};
 use crate::scenario::{AccountStep, MessagePlan};
@@ -126,7 +126,11 @@ impl Cluster {
     pub(super) fn note_idle_account(&mut self, at: NodeIdx, to: &Target) {
         let reader = self.slots[at.0].process.as_ref().and_then(|process| process.rpc_state.as_ref()?.runs.get(to));
         if let Some(account) = reader.and_then(|reader| self.accounts.runs.get(&reader.entry)) {
-            self.messages.idle_stops.push((self.now, to.id().clone(), account.draft.credits.len()));
+            self.messages.idle_stops.push(IdleStop {
+                at: self.now,
+                id: to.id().clone(),
+                held: account.draft.credits.len(),
+            });
         }
     }
 

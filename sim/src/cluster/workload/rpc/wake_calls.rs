@@ -9,7 +9,7 @@ use haulout::proto::rpc::{Request, Target};
 
 use super::Due;
 use crate::NodeIdx;
-use crate::checker::message_log::WakeCall;
+use crate::checker::message_log::{ReceivedWakeCall, WakeCall};
 use crate::cluster::{Cluster, Scheduled};
 
 /// The number of the first wake call. The calls of users count from 0.
@@ -39,7 +39,7 @@ impl Cluster {
         self.with_calls(at, |state, local, check_mark| {
             let to = &state.wake_calls[&number];
             state.calls.hold(to);
-            let call = state.calls.call((local, local + within), to, request, number, check_mark);
+            let call = state.calls.call(local, local + within, to, request, number, check_mark);
             state.numbers.insert(number, call);
         });
     }
@@ -66,6 +66,6 @@ impl Cluster {
 
     pub(super) fn note_wake_call_received(&mut self, at: NodeIdx) {
         let is_known = self.instance(at).is_some_and(|instance| !self.accounts.older.contains(&instance));
-        self.messages.wake_calls_received.push((self.now, at, is_known));
+        self.messages.wake_calls_received.push(ReceivedWakeCall { at: self.now, node: at, is_known });
     }
 }

@@ -47,7 +47,7 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
         let mut generator = Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() };
         for step in 0..250 {
             let operation = generator.operation(memory.scope(id), step);
-            let expected = memory.execute(id, (generator.now - TOKEN_EPOCH, Rules::default()), &operation);
+            let expected = memory.execute(id, generator.now - TOKEN_EPOCH, Rules::default(), &operation);
             let found = execute(&name, generator.now, &operation).await;
             assert!(is_equal(&found, &expected), "seed {seed}, step {step}: {operation:?}\n{found:?}\n{expected:?}");
             seen.extend(cases(&expected));

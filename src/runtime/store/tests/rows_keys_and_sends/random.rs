@@ -51,7 +51,7 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
         execute(&name, generator.now, &Operation::Move { retention: 0 }).await;
         for step in 0..400 {
             let operation = generator.row_operation(memory.scope(id), step);
-            let expected = memory.execute(id, (generator.now - TOKEN_EPOCH, Rules::default()), &operation);
+            let expected = memory.execute(id, generator.now - TOKEN_EPOCH, Rules::default(), &operation);
             seen.extend(cases(&expected));
             let [found, expected] = [execute(&name, generator.now, &operation).await, expected].map(comparable);
             assert!(found == expected, "seed {seed}, step {step}: {operation:.200?}\n{found:.4000}\n{expected:.4000}");
