@@ -10,6 +10,7 @@
 mod access;
 mod inputs;
 pub(crate) mod launch;
+pub(crate) mod leave_timeout;
 mod leaving;
 pub(crate) mod loop_lag;
 mod measuring;
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 pub(crate) use self::access::{LoopAccess, ScopeParts};
 use self::inputs::Inputs;
+use self::leave_timeout::LeaveTimeout;
 use self::leaving::LeaveReplies;
 use self::loop_lag::LoopLag;
 use self::observers::Observers;
@@ -62,6 +64,7 @@ struct Driver {
     clock: Clock,
     lag: LoopLag,
     config: Config,
+    leave_timeout: LeaveTimeout,
     datagrams: Datagrams,
     connections: Connections,
     dispatcher: Arc<Dispatcher>,
@@ -206,7 +209,7 @@ impl Driver {
             Wakeup::Request(Some(request)) => self.on_request(now, request),
             Wakeup::Request(None) => {
                 self.exit.handles_gone = true;
-                self.leave(now, self.dispatcher.tasks.leave_timeout(self.config.leave_timeout));
+                self.leave(now, self.leave_timeout.total(self.dispatcher.tasks.grace_max()));
             }
             Wakeup::Report(run, event) => self.on_report(now, run, event),
             Wakeup::Inbound(inbound) => self.on_inbound(now, inbound),
@@ -241,7 +244,7 @@ impl Driver {
         }
 
         if self.exit.leave_at.is_some_and(|at| at <= now) {
-            self.leave(now, self.dispatcher.tasks.leave_timeout(self.config.leave_timeout));
+            self.leave(now, self.leave_timeout.total(self.dispatcher.tasks.grace_max()));
         }
         if self.node.read().poll_timeout().is_some_and(|(deadline, _why)| deadline <= now) {
             self.node.write().handle_timeout(now);

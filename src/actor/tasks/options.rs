@@ -74,8 +74,8 @@ impl TaskOptions {
     /// Sets how long a move of the actor, or the leave of its node, waits for a running attempt. Default: 90 s.
     ///
     /// The actor answers meanwhile, and tasks that have not begun wait for its next node. An attempt that takes longer is dropped, and runs
-    /// again there. A leave waits no longer than a [`leave_timeout`](crate::Config::leave_timeout) that you have set, and `join` warns if
-    /// that is too short. Give the process enough time to terminate too.
+    /// again there. A leave waits no longer than a `leave_timeout` that [includes tasks](crate::NodeBuilder::leave_timeout_includes_tasks),
+    /// and `join` warns if that is too short. Give the process enough time to terminate too.
     #[doc(alias = "drain")]
     pub fn grace_period(self, period: Duration) -> Self {
         TaskOptions { grace_period: period.min(TIME_MAX), ..self }

@@ -14,6 +14,7 @@ use crate::error::{LeaveError, SetKeyringError, StartNodeError, Unavailable};
 use crate::proto::{Command, InstanceId, Reply, Rules, Stats};
 use crate::runtime::admin;
 use crate::runtime::driver::launch::{self, NodeParts};
+use crate::runtime::driver::leave_timeout::LeaveTimeout;
 use crate::runtime::driver::node_options::NodeOptions;
 use crate::runtime::observe::workers::Workers;
 use crate::runtime::rpc::{Dispatcher, unexpected};
@@ -99,6 +100,30 @@ impl NodeBuilder {
     /// ```
     pub fn state_timeout(mut self, timeout: Duration) -> Self {
         self.options.state_timeout = timeout;
+        self
+    }
+
+    /// Sets whether [`Config::leave_timeout`] includes the time that a leave waits for the [tasks](crate::actor::Task) of actors.
+    ///
+    /// - With `true`, it limits the whole leave. Tasks that are still running when it expires are aborted, and run again on another node.
+    /// - With `false`, the longest [grace period](crate::actor::TaskOptions::grace_period) of this node's types of task is added to it. Give
+    ///   the process that much more time to terminate.
+    ///
+    /// Default: `false` if `leave_timeout` has its default of 10 s, and `true` otherwise. It has no effect on a node without types of task.
+    ///
+    /// # Example
+    /// ```
+    /// # use std::time::Duration;
+    /// # use haulout::{Config, Node};
+    /// // 10 s, even if tasks are running.
+    /// let builder = Node::builder(Config::default()).leave_timeout_includes_tasks(true);
+    ///
+    /// // The grace period of the tasks, and 20 s more.
+    /// let config = Config { leave_timeout: Duration::from_secs(20), ..Config::default() };
+    /// let builder = Node::builder(config).leave_timeout_includes_tasks(false);
+    /// ```
+    pub fn leave_timeout_includes_tasks(mut self, includes_tasks: bool) -> Self {
+        self.options.leave_timeout_includes_tasks = Some(includes_tasks);
         self
     }
 
@@ -276,15 +301,14 @@ impl Node {
     #[doc(alias = "drain", alias = "shutdown")]
     pub async fn leave(&self) -> Result<(), LeaveError> {
         admin::pass_on(&self.inner.dispatcher).await;
-        let timeout = self.dispatcher().tasks.leave_timeout(self.inner.leave_timeout);
+        let timeout = self.inner.leave_timeout.total(self.dispatcher().tasks.grace_max());
         match self.dispatcher().command(Command::Leave { timeout }, None).await? {
             Reply::Left(result) => result,
             other => Err(unexpected(other).into()),
         }
     }
 
-    /// Returns the setting, without the time for tasks.
-    pub(super) fn leave_timeout(&self) -> Duration {
+    pub(super) fn leave_timeout(&self) -> LeaveTimeout {
         self.inner.leave_timeout
     }
 

@@ -14,13 +14,13 @@ use tracing::warn;
 
 use super::node::Node;
 use crate::admin::{TaskInfo, TaskWait};
-use crate::config::LEAVE_TIMEOUT_DEFAULT;
 use crate::error::BoxError;
 use crate::logging::target;
 use crate::proto::store::messages::{from_system_time, micros, second_of};
 use crate::proto::{Command, InstanceId, Reply, ScopeId};
 use crate::runtime::actor_tasks::{LOOKAHEAD, Start, TaskKind};
 use crate::runtime::child::store_use::SharedStore;
+use crate::runtime::driver::leave_timeout::LeaveTimeout;
 use crate::runtime::rpc::Access;
 use crate::runtime::store::PendingMessages;
 use crate::runtime::store::task_rows::{ACTORS_PER_LISTING_MAX, HeadScan, StoredHead, StoredTask};
@@ -60,16 +60,16 @@ pub(super) fn begin(node: &Node, scope: ScopeId, kinds: Vec<TaskKind>, members: 
     dispatcher.user.spawn(erased(run(Access::of_node(dispatcher, scope), node.instance(), members)));
 }
 
-fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: Duration) {
+fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: LeaveTimeout) {
+    let total = leave_timeout.total(grace);
     let grace_secs = grace.as_secs();
-    let leave_secs = leave_timeout.as_secs();
-    let is_default = leave_timeout == LEAVE_TIMEOUT_DEFAULT;
-    if !is_default && leave_timeout <= grace {
+    let leave_secs = total.as_secs();
+    if total <= grace {
         warn!(
             target: target::SCOPE, task_type, grace_secs, leave_secs,
             "leave_timeout ends before the grace period of a task, so a deploy may repeat it; raise leave_timeout"
         );
-    } else if is_default && grace + leave_timeout > POD_GRACE && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+    } else if leave_timeout.is_default() && total > POD_GRACE && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
         warn!(
             target: target::SCOPE, task_type, grace_secs,
             "a leave may wait for a task for longer than a pod gets by default; raise terminationGracePeriodSeconds, and set leave_timeout"

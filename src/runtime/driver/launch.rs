@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Driver;
 use super::inputs::Inputs;
+use super::leave_timeout::LeaveTimeout;
 use super::leaving::LeaveReplies;
 use super::loop_lag::LoopLag;
 use super::node_options::NodeOptions;
@@ -47,7 +48,7 @@ pub(crate) struct NodeParts {
     pub(crate) name: Arc<str>,
     pub(crate) addr: SocketAddr,
     pub(crate) instance: InstanceId,
-    pub(crate) leave_timeout: Duration,
+    pub(crate) leave_timeout: LeaveTimeout,
     pub(crate) lag: LoopLag,
     pub(crate) standing: watch::Receiver<Standing>,
     /// The only strong sender. The node leaves when it is dropped.
@@ -249,7 +250,8 @@ fn assemble(
     connections.listen(listener);
 
     let name = Arc::<str>::from(node.name());
-    let leave_timeout = config.leave_timeout;
+    let leave_timeout =
+        LeaveTimeout { configured: config.leave_timeout, includes_tasks: options.leave_timeout_includes_tasks };
     let activity = ActivityLog::new(node.wall_time(Time::ZERO));
     let histories = Histories::new(name.clone(), instance, node.wall_time(Time::ZERO));
     let node = SharedState::new(node);
@@ -287,6 +289,7 @@ fn assemble(
         health: Default::default(),
         activity,
         inputs: Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime },
+        leave_timeout,
         exit: Default::default(),
     };
     Ok((driver, NodeParts { name, addr, instance, leave_timeout, lag, standing, to_loop, workers, dispatcher }))

@@ -15,6 +15,7 @@ pub(crate) struct NodeOptions {
     pub(crate) call_bytes_max: usize,
     pub(crate) state_bytes_max: usize,
     pub(crate) state_timeout: Duration,
+    pub(crate) leave_timeout_includes_tasks: Option<bool>,
 }
 
 impl Default for NodeOptions {
@@ -24,6 +25,7 @@ impl Default for NodeOptions {
             call_bytes_max: BODY_BYTES_MAX,
             state_bytes_max: STATE_BYTES_DEFAULT,
             state_timeout: STATE_TIMEOUT,
+            leave_timeout_includes_tasks: None,
         }
     }
 }

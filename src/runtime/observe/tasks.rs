@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use crate::admin::{TaskInfo, TaskState, TaskWait};
-use crate::config::LEAVE_TIMEOUT_DEFAULT;
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
@@ -158,9 +157,9 @@ impl TaskLog {
         *grace_max = period.max(*grace_max);
     }
 
-    /// Returns how long a leave may take. A service that has not chosen a limit should not have its tasks cut off by the default.
-    pub(crate) fn leave_timeout(&self, configured: Duration) -> Duration {
-        if configured == LEAVE_TIMEOUT_DEFAULT { configured + lock(&self.0).grace_max } else { configured }
+    /// Returns the longest grace period of all registered types of task.
+    pub(crate) fn grace_max(&self) -> Duration {
+        lock(&self.0).grace_max
     }
 
     pub(crate) fn insert(&self, now: Time, scope: ScopeId, task: TaskInfo, queue: Arc<QueueWait>) -> TaskKey {

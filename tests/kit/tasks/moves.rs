@@ -58,14 +58,18 @@ fn a_task_beyond_its_grace_period_continues_from_its_checkpoint_with_no_failure_
 }
 
 #[test]
-fn the_last_node_waits_for_tasks_but_not_beyond_a_leave_timeout_that_is_set() {
-    for (leave_timeout, lasted, notes) in [(10, 30, 1), (4, 4, 0)] {
+fn the_last_node_waits_for_tasks_but_not_beyond_a_leave_timeout_that_includes_them() {
+    let cases = [(10, None, 30, 1), (4, None, 4, 0), (10, Some(true), 10, 0), (4, Some(false), 30, 1)];
+    for (leave_timeout, includes_tasks, lasted, notes) in cases {
         seeds(1, async move |cluster| {
             let outside = Outside::default();
             let options = outside.options(TaskOptions::default());
             let service = async move |host: Host| -> Result<Supervisor, BoxError> {
-                let node =
-                    Node::builder(Config { leave_timeout: secs(leave_timeout), ..host.config() }).start().await?;
+                let mut builder = Node::builder(Config { leave_timeout: secs(leave_timeout), ..host.config() });
+                if let Some(includes_tasks) = includes_tasks {
+                    builder = builder.leave_timeout_includes_tasks(includes_tasks);
+                }
+                let node = builder.start().await?;
                 Ok(node.scope("s").store(host.store()).actor_with::<Foreman>(options.clone()).join().await?)
             };
             cluster.start(1, service).await?;
