@@ -45,14 +45,18 @@ pub(crate) fn needs(rule: Rule, script: impl Fn(Rules) -> Guarantee) {
 /// Like [`needs`], for a rule whose smallest counterexample is a file in `regressions/`. The invariants check the run.
 #[track_caller]
 pub(crate) fn scenario_needs(rule: Rule, name: &str) {
-    let scenario =
-        Scenario::read(format!("{}/regressions/{name}.toml", env!("CARGO_MANIFEST_DIR"))).expect("a scenario");
-    needs(rule, |rules| {
-        let mut scenario = scenario.clone();
-        scenario.cluster.without.extend((rules != Rules::default()).then(|| format!("{rule:?}")));
-        let ran = scenario.run();
-        if ran.verdict == Verdict::Passed { Ok(()) } else { Err(ran.headline()) }
-    });
+    needs(rule, |rules| run_scenario(name, rules));
+}
+
+/// Runs a scenario of `regressions/` with these rules.
+pub(crate) fn run_scenario(name: &str, rules: Rules) -> Guarantee {
+    let path = format!("{}/regressions/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+    let mut scenario = Scenario::read(path).expect("a scenario");
+    let disabled = Rule::ALL.iter().filter(|rule| rules.and(**rule) == rules);
+    scenario.cluster.without.extend(disabled.map(|rule| format!("{rule:?}")));
+
+    let ran = scenario.run();
+    if ran.verdict == Verdict::Passed { Ok(()) } else { Err(ran.headline()) }
 }
 
 /// Asserts that either of two rules is enough to keep the guarantee, and that it is violated without both.

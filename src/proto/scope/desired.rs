@@ -156,6 +156,9 @@ impl Writer<'_> {
         if is_declared {
             self.table.count_placeholders(key, old);
             self.note_unlisted(key, old);
+            if is_removed && let Some(old) = old {
+                self.note_lost_placeholder(cx, key, old);
+            }
             self.declarations.sets.record_changed(cx, self.table, key, old);
         }
         if is_declared || is_removed {

@@ -56,6 +56,10 @@ pub enum Rule {
     EndedHoldsItsPlace,
     /// A start-up child that disappears is started again only after the node has compared its state with another member's.
     RelistAfterSync,
+    /// A node that lists a terminated start-up child writes its placeholder again, if that is removed with nothing in its place.
+    LostPlaceholdersReturn,
+    /// A node that has seen the last 0.1.0 member go before it settled writes the placeholders of terminated start-up children then.
+    NewcomersWritePlaceholders,
     /// A start-up child has the same dot on every node.
     StartupIsOneLife,
 

@@ -143,6 +143,11 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         include_str!("../../../regressions/store-renewal-is-late-during-a-last-save.toml"),
     ),
     (Rule::RelistAfterSync, include_str!("../../../regressions/terminate-during-a-stalled-pull.toml")),
+    (Rule::LostPlaceholdersReturn, include_str!("../../../regressions/placeholder-loses-to-a-removed-one.toml")),
+    (
+        Rule::NewcomersWritePlaceholders,
+        include_str!("../../../regressions/old-node-leaves-before-a-newcomer-settles.toml"),
+    ),
     (Rule::RefusalExpires, include_str!("../../../regressions/stale-refusal.toml")),
     (Rule::CalledChildrenStart, include_str!("../../../regressions/init-calls-a-sibling.toml")),
     (Rule::LeaseCountsFromSending, include_str!("../../../regressions/store-answers-late-before-a-pause.toml")),

@@ -130,6 +130,8 @@ const SWARM: &[Rule] = &[
     Rule::WinnerCountsOn,
     Rule::AnswersAwaitRunNumbers,
     Rule::RelistAfterSync,
+    Rule::LostPlaceholdersReturn,
+    Rule::NewcomersWritePlaceholders,
     Rule::RefusalExpires,
     Rule::DownEndsCalls,
     Rule::CallsAwaitLaterRun,

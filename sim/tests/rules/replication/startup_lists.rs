@@ -69,7 +69,9 @@ fn a_terminated_start_up_child_leaves_a_placeholder() {
 /// Goal: a terminated start-up child stays terminated while members disagree on whether a 0.1.0 node is back.
 #[test]
 fn a_member_that_is_last_to_see_an_old_node_return_starts_nothing() {
-    scenario_needs(Rule::RelistAfterSync, "terminate-while-old-node-is-paused");
+    needs_one_of(Rule::RelistAfterSync, Rule::LostPlaceholdersReturn, |rules| {
+        run_scenario("terminate-while-old-node-is-paused", rules)
+    });
 }
 
 /// Goal: a node that has the removal of a start-up child, but not yet its placeholder, does not start it again.
@@ -77,4 +79,18 @@ fn a_member_that_is_last_to_see_an_old_node_return_starts_nothing() {
 #[ignore = "slow"]
 fn a_listed_child_is_started_again_only_after_a_sync() {
     scenario_needs(Rule::RelistAfterSync, "terminate-during-a-stalled-pull");
+}
+
+/// Goal: a start-up child stays terminated if its placeholder loses against one that was removed elsewhere.
+#[test]
+#[ignore = "slow"]
+fn a_lost_placeholder_is_written_again() {
+    scenario_needs(Rule::LostPlaceholdersReturn, "placeholder-loses-to-a-removed-one");
+}
+
+/// Goal: a child that was terminated beside a 0.1.0 node is not started by a node that was still settling when that one left.
+#[test]
+#[ignore = "slow"]
+fn a_newcomer_writes_the_placeholders_when_it_settles() {
+    scenario_needs(Rule::NewcomersWritePlaceholders, "old-node-leaves-before-a-newcomer-settles");
 }

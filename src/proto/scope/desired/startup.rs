@@ -63,8 +63,12 @@ pub(crate) struct StartupList {
     agreed: Option<u64>,
     /// Whether a 0.1.0 node was in the scope at the last change of members.
     was_mixed: bool,
+    /// Whether one has been in the scope at any time since this node joined it.
+    has_been_mixed: bool,
     /// When a listed child last disappeared without a placeholder.
     disappeared: Option<Time>,
+    /// The placeholders of listed children that have just been removed, with nothing in their place.
+    lost_placeholders: OrdMap<ChildKey, Desired>,
     /// The first ids among the children that a later list has removed. 0.1.0 nodes don't start them again.
     removed: OrdSet<ChildId>,
     next_check: Option<Time>,
@@ -132,6 +136,12 @@ impl Writer<'_> {
 
     /// Starts the listed children that have no record, when this node settles.
     pub(crate) fn start_listed(&mut self, cx: &mut Context) {
+        // The last 0.1.0 node may have gone while this one was settling, and could not write yet.
+        let has_been_mixed = self.declarations.startup.has_been_mixed;
+        if has_been_mixed && self.follows_lists(cx) && !cx.lacks(Rule::NewcomersWritePlaceholders) {
+            self.write_placeholders(cx);
+        }
+
         for (key, name) in self.declarations.startup.names() {
             match self.table.record(&key) {
                 // Either another list has removed it, or a user has terminated it on a 0.1.0 node that this one may not have seen yet.
@@ -180,6 +190,7 @@ impl Writer<'_> {
         let before = self.roster.iter().take_while(|(instance, _)| *instance < self.table.me());
         let before = before.filter(|(_, member)| member.record.settled && member.startup_hash == list.hash);
         list.turn = before.count().min(TURNS_MAX) as u32;
+        list.has_been_mixed |= is_mixed;
         let was_mixed = std::mem::replace(&mut list.was_mixed, is_mixed);
         let agreed_before = std::mem::replace(&mut list.agreed, agreed);
         if agreed_before == agreed && was_mixed == is_mixed {
@@ -235,6 +246,39 @@ impl Writer<'_> {
         }
     }
 
+    /// Remembers a removed placeholder that this node's list still needs.
+    ///
+    /// All records of a start-up child have one logical clock, so a new placeholder can lose against a stale record that was removed
+    /// elsewhere. Both are then gone, and the lists would start the terminated child again.
+    pub(super) fn note_lost_placeholder(&mut self, cx: &mut Context, key: &ChildKey, removed: &Record<Desired>) {
+        let list = &mut self.declarations.startup;
+        let is_needed = list.entries.get(key).is_some_and(|entry| removed.ends(entry.name));
+        if !is_needed || cx.lacks(Rule::LostPlaceholdersReturn) {
+            return;
+        }
+
+        if list.lost_placeholders.is_empty() {
+            // Another placeholder may be on its way. But this one has to be back before a member that never had it checks its list.
+            let after = (TURN * (list.turn + 1)).min(AGREED_FOR / 2);
+            cx.set_scope_timer(self.table.scope(), after, Wakeup::Settle, ScopeTimer::StartupList);
+        }
+        list.lost_placeholders.insert(key.clone(), removed.value.clone());
+    }
+
+    /// Writes the lost placeholders again, unless their children have got another record.
+    fn restore_placeholders(&mut self, cx: &mut Context) {
+        let lost = std::mem::take(&mut self.declarations.startup.lost_placeholders);
+        if !self.sync.is_settled() || !self.follows_lists(cx) {
+            return;
+        }
+        for (key, placeholder) in lost {
+            if self.table.record(&key).is_none() {
+                self.write_lowest(cx, &key, placeholder);
+                self.delivery().publish(cx, &key);
+            }
+        }
+    }
+
     /// Schedules a check if the changed record of a child disagrees with this node's list.
     pub(super) fn check_startup_child(&mut self, cx: &mut Context, key: &ChildKey) {
         let list = &mut self.declarations.startup;
@@ -273,6 +317,8 @@ impl Writer<'_> {
     /// Brings the start-up children in line with the lists. Returns a listed child whose id another service uses, if this node should
     /// publish that in its member record.
     pub(crate) fn check_startup_list(&mut self, cx: &mut Context) -> Option<ChildKey> {
+        self.restore_placeholders(cx);
+
         let due = self.declarations.startup.next_check?;
         if due > cx.now() {
             cx.set_scope_timer(self.table.scope(), due.since(cx.now()), Wakeup::Settle, ScopeTimer::StartupList);
