@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use haulout::proto::{ChildSet, Epoch, InstanceId, Time};
+use haulout::proto::{ChildSet, Command, Epoch, InstanceId, Time};
 use haulout::{ChildId, Event};
 
 use super::children::overlap::chains;
@@ -26,6 +26,8 @@ pub(super) struct Awareness<'a> {
     restarts: BTreeSet<(InstanceId, &'a ChildId, Epoch)>,
     /// When each instance settled in the scope.
     settled: BTreeMap<InstanceId, Time>,
+    /// When each instance was told to leave.
+    leaves: BTreeMap<InstanceId, Time>,
 }
 
 impl<'a> Awareness<'a> {
@@ -33,12 +35,14 @@ impl<'a> Awareness<'a> {
         let runs = facts.journal.runs();
         let restarts = runs.iter().zip(chains(runs)).filter(|(_, before)| before.is_some());
         let settled = facts.reports.iter().filter(|report| *report.event == Event::Settled);
+        let leaves = facts.history.calls.iter().filter(|call| matches!(call.command, Command::Leave { .. }));
         Awareness {
             facts,
             knowledge: Knowledge::new(facts),
             calls: by_child(facts.history),
             restarts: restarts.map(|(run, _)| (run.instance, &run.id, run.epoch)).collect(),
             settled: settled.map(|report| (report.by, report.at)).collect(),
+            leaves: leaves.filter_map(|call| Some((call.instance?, call.called))).collect(),
         }
     }
 
@@ -48,7 +52,7 @@ impl<'a> Awareness<'a> {
         let entries = self.calls.get(&later.id).map_or(&[][..], Vec::as_slice);
         let is_cut_off = || {
             self.were_separated(earlier, later)
-                || self.nobody_remembered_between(earlier.began, later.began)
+                || self.nobody_remembered(earlier, later.began)
                 || self.facts.may_know_from_store(earlier, later)
         };
         is_cut_off() && !self.has_heard(earlier, at, later)
@@ -191,14 +195,19 @@ impl<'a> Awareness<'a> {
             && !self.facts.is_unconfirmed_at_all(run.instance, &run.id, run.epoch)
     }
 
-    /// Whether at some moment no process was alive to remember anything. Epochs restart after that, and start-up children get their old
-    /// version again. A process that has not settled has learnt nothing yet.
-    fn nobody_remembered_between(&self, from: Time, to: Time) -> bool {
+    /// Whether at some moment before `to` no process was alive to remember a run. Epochs fall after that, and start-up children get their
+    /// old version again. A process has learnt nothing if it has not settled, or has been cut off from the run's node since the run began.
+    /// One that is leaving does not start the child, so it has not asked about the run.
+    fn nobody_remembered(&self, run: &Run, to: Time) -> bool {
+        let from = run.began;
         let lives = &self.facts.history.lives;
         let settling = self.facts.bounds.settling;
         let remembers = |life: &Life, at: Time| {
             let has_settled = self.settled.get(&life.instance).is_none_or(|settled| *settled <= at);
-            life.from + settling <= at && life.to.is_none_or(|end| end > at) && has_settled
+            let is_cut_off = |at: Time| self.facts.are_apart([life.node, run.node], at, at);
+            let is_leaving = self.leaves.get(&life.instance).is_some_and(|since| *since <= at);
+            let has_missed_run = life.instance != run.instance && (is_leaving || is_cut_off(from) && is_cut_off(at));
+            life.from + settling <= at && life.to.is_none_or(|end| end > at) && has_settled && !has_missed_run
         };
         let mut ends = lives.iter().filter_map(|life| life.to).filter(|end| (from..to).contains(end));
         ends.any(|end| !lives.iter().any(|life| remembers(life, end)))

@@ -141,12 +141,13 @@ impl<'a> Facts<'a> {
                 && self.life(version.dot.writer).is_some_and(is_apart)
         });
         earlier.epoch.birth == later.epoch.birth
-            && (is_from_other_side || self.was_demanded_in_pause(cluster, earlier, later))
+            && (is_from_other_side || self.was_demanded_while_apart(cluster, earlier, later))
             && self.disturbed(earlier.began - self.bounds.reach, later.began)
     }
 
-    /// Whether the count of runs began again between these two, after a call on a node that was paused when the child was created.
-    fn was_demanded_in_pause(&self, cluster: &Cluster, earlier: &Run, later: &Run) -> bool {
+    /// Whether the count of runs began again between these two, after a call on a node that was paused or cut off when the child was
+    /// created.
+    fn was_demanded_while_apart(&self, cluster: &Cluster, earlier: &Run, later: &Run) -> bool {
         let runs = || self.journal.of(&later.id).filter(|run| run.epoch.birth == later.epoch.birth);
         let created = runs().next().map_or(earlier.began, |first| first.began);
         let begins_again = |resumed: Time| {
@@ -156,10 +157,13 @@ impl<'a> Facts<'a> {
         let mut calls = cluster.asks().iter().filter(|ask| ask.to.1 == later.id);
         calls.any(|ask| {
             let faults = self.history.faults_between(ask.asked, ask.asked);
-            let mut pauses = faults.filter(|fault| fault.kind == FaultKind::Paused(ask.node));
-            pauses.any(|pause| {
-                pause.from <= created + self.gossip_time()
-                    && pause.to.is_some_and(|to| created <= to && begins_again(to))
+            let isolates_caller = |kind: FaultKind| match kind.link() {
+                Some(ends) => ends == [ask.node, earlier.node] || ends == [earlier.node, ask.node],
+                None => kind == FaultKind::Paused(ask.node),
+            };
+            faults.filter(|fault| isolates_caller(fault.kind)).any(|fault| {
+                fault.from <= created + self.gossip_time()
+                    && fault.to.is_some_and(|to| created <= to && begins_again(to))
             })
         })
     }

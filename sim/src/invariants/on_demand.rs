@@ -12,18 +12,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use haulout::ChildId;
 use haulout::proto::{Command, InstanceId, Time};
 
-use super::calm::first_fault;
+use super::calm::Disturbances;
 use super::{Cases, Checked, END, Evidence};
-use crate::checker::history::{Call, LifeEnd};
+use crate::checker::history::Call;
 use crate::checker::journal::{Ending, Run};
+use crate::checker::time_bounds::Bounds;
 use crate::checker::verdict::Violation;
 use crate::cluster::{Ask, Cluster, Demand};
 
 /// The evidence about on-demand children.
 struct Demands<'a> {
     cluster: &'a Cluster,
-    /// The time of the first fault or crash.
-    calm_until: Time,
+    disturbances: Disturbances,
     /// When each instance was told to leave.
     leaves: BTreeMap<InstanceId, Time>,
     /// The terminates and deletes of each child.
@@ -42,15 +42,14 @@ fn check<'a>(
     let cluster = evidence.view.cluster;
     let mut cases = Cases::default();
     if evidence.view.scope == cluster.scope() && !(cluster.demands().is_empty() && cluster.messages.sent.is_empty()) {
-        check(&Demands::of(cluster), &mut cases)?;
+        check(&Demands::of(cluster, evidence.bounds), &mut cases)?;
     }
     Ok(cases)
 }
 
 impl<'a> Demands<'a> {
-    fn of(cluster: &'a Cluster) -> Self {
+    fn of(cluster: &'a Cluster, bounds: &Bounds) -> Self {
         let history = cluster.history();
-        let crashes = history.lives.iter().filter(|life| life.end != Some(LifeEnd::Left)).filter_map(|life| life.to);
         let mut leaves = BTreeMap::new();
         let mut ends = BTreeMap::<_, Vec<_>>::new();
         for call in &history.calls {
@@ -81,7 +80,7 @@ impl<'a> Demands<'a> {
             |run: &&Run| run.signalled.is_none() && run.ending.as_ref().is_some_and(|ending| *ending != Ending::Killed);
         failing.extend(cluster.journal().runs().iter().filter(has_failed).map(|run| &run.id));
 
-        Demands { cluster, calm_until: crashes.fold(first_fault(cluster), Time::min), leaves, ends, ambiguous, failing }
+        Demands { cluster, disturbances: Disturbances::of(cluster, bounds), leaves, ends, ambiguous, failing }
     }
 
     /// Returns the on-demand calls, each with its index among all calls.

@@ -597,9 +597,9 @@ pub(super) const ROWS: &[Row] = &[
         liveness::locks_move,
         "without other faults, an exclusive child moves within a second, and fails over within the lease plus 2 s after a crash",
     ),
-    row!(Safety, "on demand", "ends-go-unnoticed", calls::ends_go_unnoticed, "no on-demand call fails with NotFound; before the first fault, every call to a healthy child succeeds, unless its node \
-         leaves or still waits for a seed that has left, streams or tasks take the room, or TCP holds it up for a second while the child moves"),
-    row!(Safety, "on demand", "order-outlasts-runs", calls::order_outlasts_runs, "before the first fault or change of members, the calls of a node to a child are taken in order, across its runs"),
+    row!(Safety, "on demand", "ends-go-unnoticed", calls::ends_go_unnoticed, "no on-demand call fails with NotFound; except from a fault until the nodes have caught up, every call to a healthy child succeeds, unless its node \
+         leaves or times it out while waiting for a seed that has left, streams or tasks take the room, or TCP holds it up for a second while the child moves"),
+    row!(Safety, "on demand", "order-outlasts-runs", calls::order_outlasts_runs, "except around a fault or a change of members, the calls of a node to a child are taken in order, across its runs"),
     row!(Safety, "on demand", "first-calls-agree", runs::first_calls_agree, "before the first fault, no on-demand run is stopped except as idle, for a move or by a command"),
     row!(Safety, "on demand", "idle-is-not-terminated", runs::idle_is_not_terminated, "no on-demand run is told that it was terminated, unless a user has deleted its child"),
     row!(Safety, "on demand", "idle-runs-are-idle", runs::idle_runs_are_idle, "a run that is stopped as idle has had no request for its timeout, or for 5 s in place of a move, and has no stream"),
@@ -613,7 +613,7 @@ pub(super) const ROWS: &[Row] = &[
     row!(Safety, "on demand", "idle-actors-stay-dormant", dormancy::idle_actors_stay_dormant, "before the first fault, an actor that was not in use starts again only for a call or a message"),
     row!(Safety, "on demand", "actors-are-passed-on", dormancy::actors_are_passed_on, "before the first fault or crash, a node that leaves stops its actors without jobs at once, if another node stays"),
     row!(Safety, "on demand", "actors-with-work-start-again", dormancy::actors_with_work_start_again, "before the first fault or crash, an actor that is stopped with work starts again within 10 s, unless all nodes leave"),
-    row!(Safety, "on demand", "idle-stops-await-the-store", runs::idle_stops_await_the_store, "no run is stopped as idle while the store is down"),
+    row!(Safety, "on demand", "idle-stops-await-the-store", runs::idle_stops_await_the_store, "no run is stopped as idle while the store is down, unless a leave has timed out"),
     row!(Safety, "on demand", "nodes-keep-their-limit", runs::nodes_keep_their_limit, "a new child starts only if its node has room, of which a child that another one calls has an eighth more"),
     row!(Safety, "on demand", "streams-are-whole", streams::streams_are_whole, "items arrive in order and within the window, and only a complete stream ends without an error"),
     row!(Safety, "on demand", "streams-end", streams::streams_end, "before the first fault, a stream ends soon after its run, with the error that says why"),

@@ -92,7 +92,9 @@ fn what_is_wrong(
         return None;
     }
     // A fault anywhere may hide a run between the two, or a removal.
-    let is_excused = is_touched(ended) || is_relisted && facts.disturbed(ended - facts.bounds.reach, run.began);
+    let since = ended - facts.bounds.reach;
+    let may_be_hidden = is_relisted && facts.disturbed(since, run.began);
+    let is_excused = may_be_hidden || is_touched(ended) || facts.touched(holder.node, since, run.began);
     if !cases.judges(is_excused) {
         return None;
     }

@@ -12,6 +12,7 @@ use super::{Demands, answered, check, of_call};
 use crate::checker::history::Life;
 use crate::checker::store_log::AccessResult;
 use crate::cluster::Ask;
+use crate::invariants::calm::Disturbances;
 use crate::invariants::{Checked, END, Evidence};
 
 pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Checked {
@@ -19,7 +20,7 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
         let has_limit = all.runs().any(|(_, run)| all.limit(run).is_some());
         for (_, ask, _) in all.calls() {
             let Some((ended, result)) = &ask.ended else { continue };
-            let is_disturbed = *ended >= all.calm_until
+            let is_disturbed = all.disturbances.affect(ask.asked, *ended)
                 || all.is_leaving(ask.instance, *ended) && !is_lingering(all, ask.instance, *ended)
                 || all.is_being_ended(&ask.to.1, ask.asked, *ended)
                 || all.ambiguous.contains(&ask.to.1)
@@ -28,7 +29,7 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
                 Err(CallError::Undelivered(Undelivered::NotFound)) => false,
                 _ if is_disturbed => true,
                 Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => is_overtaken(all, ask, *ended),
-                Err(CallError::Undelivered(_)) if awaits_departed_seed(all, ask, *ended) => true,
+                Err(CallError::Undelivered(Undelivered::NotReached)) if awaits_departed_seed(all, ask, *ended) => true,
                 Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => {
                     has_limit && (meets_stream(all, ask) || meets_work(all, ask) || meets_abandoned_run(all, ask))
                 }
@@ -93,13 +94,22 @@ fn meets_abandoned_run(all: &Demands<'_>, ask: &Ask) -> bool {
 pub(in crate::invariants) fn order_outlasts_runs(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         // A child that moves may get its calls in another order.
-        let joins = all.cluster.history().lives.iter().map(|life| life.from).filter(|from| *from > Time::ZERO);
-        let until = joins.chain(all.leaves.values().copied()).fold(all.calm_until, Time::min);
+        let mut disturbances = Disturbances::of(all.cluster, evidence.bounds);
+        for life in &all.cluster.history().lives {
+            if life.from > Time::ZERO {
+                disturbances.add(life.from..=life.from + evidence.bounds.settling);
+            }
+            if let Some(&told) = all.leaves.get(&life.instance) {
+                disturbances.add(told..=life.to.unwrap_or(END));
+            }
+        }
+
         let mut last = BTreeMap::new();
         for (_, ask, _) in all.calls() {
             let Some(&(taken, _)) = ask.taken.first() else { continue };
-            let Some(before) = last.insert((ask.instance, &ask.to), taken) else { continue };
-            if cases.judges(before.max(taken) >= until) && taken < before {
+            let Some((asked, before)) = last.insert((ask.instance, &ask.to), (ask.asked, taken)) else { continue };
+            let is_excused = disturbances.affect(asked, before.max(taken));
+            if cases.judges(is_excused) && taken < before {
                 return Err(of_call("order-outlasts-runs", ask, "overtook an earlier one"));
             }
         }

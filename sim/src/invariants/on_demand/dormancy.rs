@@ -81,7 +81,7 @@ pub(in crate::invariants) fn actors_with_work_start_again(evidence: &Evidence<'_
             let Some(stopped) = run.signalled else { continue };
 
             let due = stopped + WITHIN;
-            let is_excused = due >= all.calm_until.min(all.cluster.now())
+            let is_excused = due >= all.disturbances.first().min(all.cluster.now())
                 || all.is_being_ended(&run.id, run.began, due)
                 || !has_staying_node(all, stopped, due);
             let is_next = |next: &Run| next.id == run.id && (stopped..=due).contains(&next.began);
@@ -104,7 +104,8 @@ pub(in crate::invariants) fn actors_are_passed_on(evidence: &Evidence<'_>) -> Ch
         for (_, run) in runs_of_actors(all).filter(|(entry, _)| !all.cluster.jobs.contains_key(entry)) {
             let Some(&leave) = all.leaves.get(&run.instance) else { continue };
             let due = leave.max(run.began) + slack(evidence);
-            let is_excused = due >= all.calm_until.min(all.cluster.now()) || !has_staying_node(all, leave, due);
+            let is_excused =
+                due >= all.disturbances.first().min(all.cluster.now()) || !has_staying_node(all, leave, due);
             if cases.judges(is_excused) && run.signalled.or(run.ended).is_none_or(|stopped| stopped > due) {
                 return Err(of_run("actors-are-passed-on", due, run, "still runs on a node that leaves"));
             }

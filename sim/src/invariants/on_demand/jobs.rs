@@ -102,7 +102,10 @@ pub(in crate::invariants) fn awaited_work_begins(evidence: &Evidence<'_>) -> Che
                 }
                 let due = asked + slack(evidence);
                 let waited_until = jobs.began.get(number).copied().or(run.signalled).or(run.ended).unwrap_or(END);
-                if cases.judges(due >= all.calm_until) && waited_until > due && is_lingering(all, run.instance, due) {
+                if cases.judges(due >= all.disturbances.first())
+                    && waited_until > due
+                    && is_lingering(all, run.instance, due)
+                {
                     return Err(of_run("awaited-work-begins", due, run, "neither begins an awaited job nor moves"));
                 }
             }
@@ -119,7 +122,7 @@ pub(in crate::invariants) fn lingering_ends(evidence: &Evidence<'_>) -> Checked 
         for (_, run) in all.runs().filter(|(_, run)| !all.failing.contains(&run.id)) {
             let Some(&leave) = all.leaves.get(&run.instance).filter(|leave| **leave < run.began) else { continue };
             let until = waited_until(all, run.instance, leave, run.began) + NOTICED_WITHIN;
-            if cases.judges(run.began >= all.calm_until) && run.began > until {
+            if cases.judges(run.began >= all.disturbances.first()) && run.began > until {
                 return Err(of_run("lingering-ends", run.began, run, "began on a leaving node whose work had ended"));
             }
         }
@@ -167,7 +170,7 @@ pub(in crate::invariants) fn graces_end(evidence: &Evidence<'_>) -> Checked {
             let due = began.max(grace_start(all, run, Some(began)).unwrap_or(began) + jobs.grace);
             let waited_until = if may_wait { job_ended } else { until };
             let is_late = waited_until > due + slack(evidence);
-            if cases.judges(until >= all.calm_until) && is_late {
+            if cases.judges(until >= all.disturbances.first()) && is_late {
                 return Err(of_run(
                     "graces-end",
                     until,

@@ -15,6 +15,7 @@ use crate::checker::scope_view::View;
 use crate::checker::store_log::{Effect, StoreFault};
 use crate::checker::verdict::Violation;
 use crate::invariants::commands::desired_state;
+use crate::invariants::store::half_working::leave_deadline;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Checks the on-demand runs against the calls and durable messages, and the others against the commands.
@@ -61,7 +62,7 @@ fn stops<'a>(all: &Demands<'a>) -> impl Iterator<Item = (&'a Run, Time, &'a Stop
 
 /// Whether a user had sent a terminate or delete of a child that this run may have been stopped for.
 fn is_commanded(all: &Demands<'_>, run: &Run, stopped: Time) -> bool {
-    let from = if stopped < all.calm_until { run.began } else { Time::ZERO };
+    let from = if stopped < all.disturbances.first() { run.began } else { Time::ZERO };
     all.is_being_ended(&run.id, from, stopped)
 }
 
@@ -72,7 +73,7 @@ pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Check
             // A run is superseded if it acknowledges a message that an operator has deleted.
             let deletions = &all.cluster.messages.deletions;
             let is_edited = deletions.iter().any(|(when, id)| *id == run.id && (run.began..=at).contains(when));
-            if cases.judges(at >= all.calm_until || is_edited || is_commanded(all, run, at)) && !is_planned {
+            if cases.judges(at >= all.disturbances.first() || is_edited || is_commanded(all, run, at)) && !is_planned {
                 return Err(of_run("first-calls-agree", at, run, format_args!("was stopped: {reason}")));
             }
         }
@@ -139,7 +140,9 @@ pub(in crate::invariants) fn idle_stops_await_the_store(evidence: &Evidence<'_>)
             let is_late = faults().any(|fault| fault.effect != Effect::Outage)
                 || history.faults_between(at - lease, at).any(|fault| late.contains(&fault.kind));
             let is_down = |fault: &StoreFault| fault.from + IN_FLIGHT < at && at < fault.to;
-            if cases.judges(is_late) && faults().any(is_down) {
+            // A leave that has run out of time stops its idle actors without waiting for the store.
+            let is_forced = at >= leave_deadline(evidence.view, run);
+            if cases.judges(is_late || is_forced) && faults().any(is_down) {
                 return Err(of_run(
                     "idle-stops-await-the-store",
                     at,

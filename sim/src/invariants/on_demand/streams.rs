@@ -50,7 +50,7 @@ pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
             let over = stream.ended.as_ref().map(|(at, _)| *at).or(stream.dropped);
             let (Some(ended), Some(over)) = (run.ended, over) else { continue };
 
-            let is_excused = over >= all.calm_until
+            let is_excused = over >= all.disturbances.first()
                 || all.is_leaving(ask.instance, over)
                 || all.is_being_ended(&run.id, run.began, over)
                 || all.failing.contains(&run.id);

@@ -24,7 +24,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 const SERVES_WITHIN: Duration = Duration::from_secs(25);
 
 /// Returns when the leave of a run's node may have timed out, on a clock that is 5 % fast.
-fn leave_deadline(view: &View<'_>, run: &Run) -> Time {
+pub(in crate::invariants) fn leave_deadline(view: &View<'_>, run: &Run) -> Time {
     let calls = view.cluster.history().calls.iter().filter(|call| call.instance == Some(run.instance));
     let deadlines = calls.filter_map(|call| match call.command {
         Command::Leave { timeout } => Some(call.called + timeout.mul_f64(0.95)),
@@ -173,6 +173,7 @@ pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidenc
             || run.scope != view.scope
             || to > view.cluster.now()
             || has_loaded(from, &|other| std::ptr::eq(other, run))
+            || has_ended_as_unused(view, run, to)
         {
             continue;
         }
@@ -251,6 +252,17 @@ pub(in crate::invariants) fn cut_off_work_ends(evidence: &Evidence<'_>) -> Check
         }
     }
     Ok(cases)
+}
+
+/// Whether the child of a run is on demand, and the store has recorded its end by then. Nothing needs to load its state.
+fn has_ended_as_unused(view: &View<'_>, run: &Run, by: Time) -> bool {
+    if !run.spec.is_on_demand() {
+        return false;
+    }
+    let log = view.cluster.store_log();
+    let Some(versions) = log.versions.get(&(run.scope, run.id.clone())) else { return false };
+    let mut own = versions.iter().filter(|version| version.birth == run.epoch.birth);
+    own.any(|version| log.removals.get(&(run.scope, version.dot)).is_some_and(|at| *at <= by))
 }
 
 /// Whether the child of a run may move, another node has a working store from `from` to `to`, and nothing else happens.
