@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::proto::{Command, ScopeId, Time};
-use haulout::{ChildId, Event, Shutdown};
+use haulout::{ChildId, Event};
 use serde::Serialize;
 
 pub use metrics::Figures;
@@ -342,23 +342,17 @@ fn place(children: &Children, scope: ScopeId, id: &ChildId) -> usize {
 }
 
 fn bar(children: &Children, run: &Run) -> Bar {
-    let (signalled, _): (Option<Time>, Option<Shutdown>) = signal(run);
     Bar {
         child: place(children, run.scope, &run.id),
         node: run.node.0,
         epoch: run.epoch.to_string(),
         began: micros(run.began),
         started: run.started.map(micros),
-        signalled: signalled.map(micros),
+        signalled: run.signalled.map(micros),
         ended: run.ended.map(micros),
         ending: run.ending.as_ref().map(describe::ending),
         failed: spans::failed(run),
     }
-}
-
-/// Returns when and how a run was signalled to stop, if that is recorded.
-pub(crate) fn signal(_run: &Run) -> (Option<Time>, Option<Shutdown>) {
-    (None, None)
 }
 
 fn doubles(cluster: &Cluster, children: &Children, excuse: Excuse<'_>) -> Vec<Double> {

@@ -593,6 +593,7 @@ impl Act {
         match self {
             // An action is checked when it is read.
             _ if self.action_text().is_some() => Ok(()),
+            Act::Storm { on, .. } if on.is_empty() => Err(ScenarioError("`on` must name at least one node".into())),
             Act::Start { id, spec, .. }
             | Act::Update { id, spec, .. }
             | Act::Storm { id, spec, .. }

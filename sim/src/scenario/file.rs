@@ -136,6 +136,10 @@ mod tests {
             ),
             ("duration = \"9s\"\n\n[config]\nseed = []", "line 4: unknown field `seed`: did you mean `seeds`?"),
             ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"down\", node = \"x\" }]", "there is no node x"),
+            (
+                "duration = \"9s\"\nevents = [{ at = \"2s\", do = \"storm\", id = \"x\", on = [], count = 1, every = \"1s\" }]",
+                "at least one node",
+            ),
             ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"down\", nod = \"node-0\" }]", "nod"),
             ("duration = \"9s\"\nevents = [{ at = \"2s\", do = \"cut\", links = [\"a-b\"] }]", "a=b"),
             ("duration = \"9s\"\nevents = [{ do = \"ring\" }]", "`at`"),

@@ -16,7 +16,7 @@ use crate::checker::scope_view::View;
 use crate::checker::verdict::Violation;
 use crate::cluster::Cluster;
 use crate::results::describe::{self, clock, lasting};
-use crate::results::recording::{Absence, absences, signal};
+use crate::results::recording::{Absence, absences};
 
 /// A reply that takes longer gets its own line, in addition to that of its command.
 const LATE: std::time::Duration = std::time::Duration::from_millis(20);
@@ -166,8 +166,8 @@ fn add_run(story: &mut Story, view: &View<'_>, run: &Run) {
         format!(" (Live nodes that it did not see as members: {names}.)")
     };
     story.add(run.began, format!("{name} began to run it as {epoch} ({}){up}.{unknown}", describe::spec(&run.spec)));
-    if let (Some(at), how) = signal(run) {
-        let how = how.map(|how| format!(" ({how:?})")).unwrap_or_default();
+    if let Some(at) = run.signalled {
+        let how = run.shutdown.map(|how| format!(" ({how:?})")).unwrap_or_default();
         story.add(at, format!("{name} signalled its run {epoch} to stop{how}."));
     }
 

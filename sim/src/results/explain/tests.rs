@@ -36,6 +36,7 @@ fn the_history_of_a_child_has_commands_runs_cuts_views_and_duplicates_in_order()
         "had declared",
         "VIOLATED: no-overlap (Safety): it ran twice",
         "was reconnected to",
+        "signalled its run",
         "was stopped by its node",
         "It no longer runs on both",
         "At the end",
