@@ -325,7 +325,7 @@ impl ScopeStatus {
         let problem = |TaskInfo { child, name, task_type, .. }: &TaskInfo| {
             let text = format!(
                 "no node knows the type of task {task_type}, so \"{name}\" of {child} and all others of that type wait: deploy a \
-                 version that has seen, or use haulout tasks cancel --type {task_type}"
+                 version that has it, or use haulout tasks cancel --type {task_type}"
             );
             Problem { child: Some(child.clone()), ..Problem::new(ProblemKind::Task, text) }
         };
