@@ -99,8 +99,8 @@ impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
         if self.events.send(event).is_err() {
             return;
         }
-        let Some(list) = all.lists.of::<R>() else { return };
-        if stays_open {
+        // Looking the list up creates it, and even an empty one keeps the actor from being parked.
+        if stays_open && let Some(list) = all.lists.of::<R>() {
             // Before the list grows, so that this takes constant time on average.
             if list.len() == list.capacity() {
                 list.retain(|other| !other.events.is_closed());

@@ -190,8 +190,8 @@ impl Generator {
 
     fn commit(&mut self, scope: &MemoryScope, key: ChildKey) -> Commit {
         let mut save = self.save(scope, key.clone());
-        let mut exchange = Exchange::default();
-        exchange.fetch = (self.below(3) > 0).then(|| self.ids(scope, &key));
+        let fetch = (self.below(3) > 0).then(|| self.ids(scope, &key));
+        let mut exchange = Exchange { fetch, ..Exchange::default() };
         exchange.failures = self.ids(scope, &key).into_iter().take(3).map(|id| (id, self.name())).collect();
         let is_failed = |id: &MessageId| exchange.failures.iter().any(|(failed, _)| failed == id);
         exchange.returns =
