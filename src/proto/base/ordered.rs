@@ -9,6 +9,7 @@ mod set;
 mod tests;
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::ops::{Bound, Index, RangeBounds};
 use std::{fmt, iter, mem, vec};
 
@@ -114,13 +115,15 @@ impl<K, V> OrdMap<K, V> {
             self.chunks = vec![Vec::new()];
         }
 
-        let len = self.chunks[chunk].len();
-        if len >= CHUNK_LEN + self.chunks.len() / CHUNKS_PER_STEP {
+        let len_max = CHUNK_LEN + self.chunks.len() / CHUNKS_PER_STEP;
+        let entries = &mut self.chunks[chunk];
+        let len = entries.len();
+        if len >= len_max {
             // Only the last chunk is appended to. Keys that grow leave full chunks behind.
             let kept = if index == len { len } else { len / 2 };
-            let rest = self.chunks[chunk].split_off(kept);
+            let rest = entries.split_off(kept);
             if kept == len {
-                self.chunks[chunk].shrink_to_fit();
+                entries.shrink_to_fit();
             }
             self.chunks.insert(chunk + 1, rest);
             if index >= kept {
@@ -130,8 +133,9 @@ impl<K, V> OrdMap<K, V> {
         }
 
         self.len += 1;
-        self.chunks[chunk].insert(index, entry);
-        &mut self.chunks[chunk][index].1
+        let entries = &mut self.chunks[chunk];
+        entries.insert(index, entry);
+        &mut entries[index].1
     }
 
     #[inline(never)]
@@ -164,12 +168,37 @@ impl<K, V> OrdMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let Some((_, earlier)) = self.chunks.split_last() else { return Err((0, 0)) };
-        let chunk = earlier.partition_point(|chunk| chunk[chunk.len() - 1].0.borrow() < key);
-        match self.chunks[chunk].binary_search_by(|(other, _)| other.borrow().cmp(key)) {
-            Ok(index) => Ok((chunk, index)),
-            Err(index) => Err((chunk, index)),
+        // Both searches are written out. Those of the standard library take several generic functions for each type of map.
+        let chunks = self.chunks.as_slice();
+        if chunks.is_empty() {
+            return Err((0, 0));
         }
+
+        // The first chunk that does not end before the key, or else the last one.
+        let mut chunk = 0;
+        let mut last = chunks.len() - 1;
+        while chunk < last {
+            let middle = (chunk + last) / 2;
+            let entries = chunks[middle].as_slice();
+            if entries[entries.len() - 1].0.borrow() < key {
+                chunk = middle + 1;
+            } else {
+                last = middle;
+            }
+        }
+
+        let entries = chunks[chunk].as_slice();
+        let mut start = 0;
+        let mut end = entries.len();
+        while start < end {
+            let middle = (start + end) / 2;
+            match entries[middle].0.borrow().cmp(key) {
+                Ordering::Less => start = middle + 1,
+                Ordering::Equal => return Ok((chunk, middle)),
+                Ordering::Greater => end = middle,
+            }
+        }
+        Err((chunk, start))
     }
 
     pub(crate) fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
@@ -331,15 +360,36 @@ impl<K, V> Clone for Iter<'_, K, V> {
     }
 }
 
+/// The entries of a consumed map. `Flatten` would do the same with several times the code.
+pub struct IntoIter<K, V> {
+    current: vec::IntoIter<(K, V)>,
+    later: vec::IntoIter<Vec<(K, V)>>,
+}
+
+impl<K, V> Iterator for IntoIter<K, V> {
+    type Item = (K, V);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.current.as_slice().is_empty() {
+            self.current = self.later.next()?.into_iter();
+        }
+        self.current.next()
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        (self.current.as_slice().len(), None)
+    }
+}
+
 /// An iterator that yields a part `T` of each item of `I`.
 type Parts<I, T> = iter::Map<I, fn(<I as Iterator>::Item) -> T>;
 
 impl<K, V> IntoIterator for OrdMap<K, V> {
     type Item = (K, V);
-    type IntoIter = iter::Flatten<vec::IntoIter<Vec<(K, V)>>>;
+    type IntoIter = IntoIter<K, V>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.chunks.into_iter().flatten()
+        IntoIter { current: vec::IntoIter::default(), later: self.chunks.into_iter() }
     }
 }
 
