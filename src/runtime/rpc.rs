@@ -33,7 +33,7 @@ pub(super) use child_ref::{Access, CALL_TIMEOUT};
 pub use child_ref::{CallChild, ChildRef, SendToChild};
 pub(super) use client_requests::{Change, ChangeBy, Changed, Delete, DeleteWithKeys, List};
 pub(super) use connection_task::Upgrade;
-pub(super) use dispatcher::{Dispatcher, PendingReply};
+pub(super) use dispatcher::{Dispatcher, PendingReply, Untyped};
 pub(super) use gateway::{Gateway, Outage};
 pub(super) use loop_requests::{LoopRequest, unexpected};
 pub(super) use node_server::{NodeHandler, NodeServer};

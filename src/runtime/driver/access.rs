@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, oneshot};
 
 use super::Driver;
 use crate::admin::{Failures, Observations};
@@ -18,7 +18,7 @@ use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::tasks::Clocks;
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
-use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply};
+use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply, Untyped};
 use crate::runtime::store::send_queue::SendQueue;
 use crate::runtime::store::{PendingMessages, SavedStates, Store};
 use crate::spec::{ChildId, Kind, Spec};
@@ -62,13 +62,18 @@ impl Dispatcher {
         &self,
         act: impl FnOnce(LoopAccess<'_>) -> T + Send + 'static,
     ) -> Result<T, Unavailable> {
-        self.query(|reply| {
-            with_driver(|driver| {
-                let result = act(LoopAccess(driver));
-                let _ = reply.send(Box::new(result));
-            })
-        })
-        .await
+        let answer = self.act_in_loop(Box::new(move |access| Box::new(act(access))));
+        Self::typed(answer.await.ok())
+    }
+
+    /// The part of [`in_loop`](Self::in_loop) that is compiled only once.
+    fn act_in_loop(&self, act: Box<dyn FnOnce(LoopAccess<'_>) -> Untyped + Send>) -> oneshot::Receiver<Untyped> {
+        let (reply, answer) = oneshot::channel();
+        self.send_to_loop(with_driver(|driver| {
+            let result = act(LoopAccess(driver));
+            let _ = reply.send(result);
+        }));
+        answer
     }
 
     /// Joins a scope.

@@ -35,7 +35,7 @@ use crate::status::{ChildStatus, NotRunning};
 pub(super) type Caller = oneshot::Sender<Progress>;
 type Output = CallOutput<Caller, Waker>;
 /// A result from the protocol loop. One type for all, so that their channel is compiled once.
-type Untyped = Box<dyn Any + Send>;
+pub(in crate::runtime) type Untyped = Box<dyn Any + Send>;
 
 /// The lookup of a child is restarted after this long, if calls are still waiting.
 const SEEK_MAX: Duration = Duration::from_secs(10);
@@ -208,7 +208,7 @@ impl Dispatcher {
     }
 
     /// Sends a request to the protocol loop. Returns `false` if the loop is gone.
-    pub(super) fn send_to_loop(&self, call: LoopRequest) -> bool {
+    pub(in crate::runtime) fn send_to_loop(&self, call: LoopRequest) -> bool {
         let Some(to_loop) = self.to_loop.upgrade() else { return false };
         to_loop.send(call).is_ok()
     }
@@ -363,24 +363,25 @@ impl Dispatcher {
         if let Some(seen) = self.view.peek(&read) {
             return Ok(seen);
         }
-        self.query(|reply| {
-            LoopRequest::Read(Box::new(move |node| {
-                let _ = reply.send(Box::new(read(node)));
-            }))
-        })
-        .await
+        let answer = self.read_in_loop(Box::new(move |node| Box::new(read(node))));
+        Self::typed(answer.await.ok())
     }
 
-    /// Sends the protocol loop a request that answers with a `T`.
-    pub(in crate::runtime) async fn query<T: 'static>(
-        &self,
-        make: impl FnOnce(oneshot::Sender<Untyped>) -> LoopRequest,
-    ) -> Result<T, Unavailable> {
+    /// The part of [`read`](Self::read) that is compiled only once.
+    fn read_in_loop(&self, read: Box<dyn FnOnce(&Node) -> Untyped + Send>) -> oneshot::Receiver<Untyped> {
         let (reply, answer) = oneshot::channel();
-        self.send_to_loop(make(reply));
-        let untyped = answer.await.map_err(|_| Unavailable::NodeGone)?;
-        let typed = untyped.downcast::<T>().map_err(|_| Unavailable::NodeGone)?;
-        Ok(*typed)
+        self.send_to_loop(LoopRequest::Read(Box::new(move |node| {
+            let _ = reply.send(read(node));
+        })));
+        answer
+    }
+
+    /// Restores the type of the protocol loop's answer. There is none if the loop has ended.
+    pub(in crate::runtime) fn typed<T: 'static>(answer: Option<Untyped>) -> Result<T, Unavailable> {
+        match answer.map(Untyped::downcast) {
+            Some(Ok(typed)) => Ok(*typed),
+            _ => Err(Unavailable::NodeGone),
+        }
     }
 
     pub(in crate::runtime) fn unreachable(self: &Arc<Self>, host: InstanceId) {

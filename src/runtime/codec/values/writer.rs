@@ -184,16 +184,27 @@ impl Output<'_> {
         let has_two_forms = Cell::new(false);
         value.serialize(Writer { out: self, at, has_two_forms: &has_two_forms })?;
         if has_two_forms.get() && !self.is_readable && self.wants_mark(at, Risk::Form)? {
-            self.prepend_readable(at, start, value)?;
+            self.prepend_readable(at, start, value);
         }
         Ok(())
     }
 
-    fn prepend_readable<T: Serialize + ?Sized>(&mut self, at: Position, start: usize, value: &T) -> Written {
+    fn prepend_readable<T: Serialize + ?Sized>(&mut self, at: Position, start: usize, value: &T) {
+        let end = self.begin_readable();
+        let written = value.serialize(Writer { out: self, at: at.then(1), has_two_forms: &Cell::new(false) });
+        self.end_readable(start, end, written);
+    }
+
+    /// Returns the end of the compact form. This and the next function are separate, so that they are not compiled for each type.
+    fn begin_readable(&mut self) -> usize {
         let end = self.bytes.len();
         self.bytes.extend_from_slice(&[MARK, Mark::TwoForms as u8]);
         self.is_readable = true;
-        let written = value.serialize(Writer { out: self, at: at.then(1), has_two_forms: &Cell::new(false) });
+        end
+    }
+
+    /// Moves the human-readable form before the compact one, which is at `start..end`.
+    fn end_readable(&mut self, start: usize, end: usize, written: Written) {
         self.is_readable = false;
         if written.is_ok() {
             self.bytes[start..].rotate_left(end - start);
@@ -202,7 +213,6 @@ impl Output<'_> {
             // Some values have only a compact form, which is enough outside serde's buffer.
             self.bytes.truncate(end);
         }
-        Ok(())
     }
 
     #[inline]
