@@ -14,6 +14,7 @@ use super::state::{Snapshot, Write};
 use super::streams::Subscribers;
 use super::tables::Tables;
 use super::tasks::{Finished, TaskRequest, TaskTable};
+use crate::for_actors::store_only;
 use crate::messages::Commit;
 use crate::{BoxError, ChildContext, Inbox, Received, SaveError};
 
@@ -84,6 +85,7 @@ impl Commits {
 
     /// Adds the result of a handler.
     pub(super) fn push(&mut self, write: Write, effects: Effects) {
+        store_only!();
         if self.unchecked.as_ref().is_some_and(|unchecked| !unchecked.can_take(&effects)) {
             self.check_states();
         }
@@ -197,6 +199,7 @@ impl Commits {
 
     /// Drops the work of all tasks, and adds what the next run has to know of them.
     pub(super) fn stop_tasks(&mut self) {
+        store_only!();
         if let Some(tasks) = self.tasks.take() {
             self.push_of_tasks(tasks.stop());
         }
@@ -251,6 +254,7 @@ impl Commits {
     }
 
     fn take_notes(&mut self, cx: &mut Context<'_>) {
+        store_only!();
         for taken in 1..=NOTES_MAX {
             let Some(tasks) = &mut self.tasks else { return };
             let Poll::Ready(to_commit) = tasks.poll_note(cx, &mut self.subscribers) else { break };
@@ -294,6 +298,7 @@ impl Commits {
 
     /// Releases what waits for committed batches, and begins the next commit.
     fn advance(&mut self, cx: &mut Context<'_>) -> Result<(), SaveError> {
+        store_only!();
         loop {
             if self.batches.front().is_none_or(|first| first.commit.is_none()) {
                 self.check_states();

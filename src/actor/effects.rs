@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::streams::Subscribers;
 use super::tasks::NewTask;
 use crate::for_actors::rows::{COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, RowChanges};
+use crate::for_actors::store_only;
 use crate::for_actors::task_rows::{Part, Row, RowKey};
 use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, Message, MessageError};
 
@@ -90,6 +91,7 @@ impl Effects {
 
     /// Starts or ends a task. One beyond the limits of a commit is dropped at once, so that a handler can't fill the memory with them.
     pub(super) fn set_task(&mut self, name: &str, task: Option<NewTask>) {
+        store_only!();
         let size = |task: &Option<NewTask>| task.as_ref().map_or(0, |task| task.input.len());
         let replaced_bytes = self.tasks.get(name).map_or(0, |(_, old)| size(old));
         let task_bytes = self.task_bytes + size(&task) - replaced_bytes;

@@ -8,7 +8,7 @@ use super::kind::KindState;
 use super::requests::are_names_unique;
 use super::tasks::TaskType;
 use super::{Actor, ActorOptions};
-use crate::for_actors::{AcceptedKind, TaskKind};
+use crate::for_actors::{AcceptedKind, CAN_HAVE_STORE, TaskKind};
 use crate::{ChildSpec, JoinScopeError, Kind, ScopeBuilder, SpecError};
 
 impl ScopeBuilder {
@@ -63,8 +63,13 @@ impl ScopeBuilder {
         }
 
         let idle_timeout = options.idle_timeout;
-        let registration = Arc::new(Registration { options: Arc::new(options), kind, specs });
-        scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, registration.clone()));
+        if CAN_HAVE_STORE {
+            let registration = Arc::new(Registration { options: Arc::new(options), kind, specs });
+            scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, registration.clone()));
+        } else {
+            // It never runs, because `join` fails without a store. An invalid or duplicate kind is still reported first.
+            scope = scope.kind_fn(actor.kind, |_, _| std::future::pending());
+        }
         scope = scope.check_states(actor.kind, actor.check_saved);
         if let Ok(spec) = spec(actor.kind.as_bytes()).and_then(ChildSpec::into_on_demand) {
             let accepted = AcceptedKind { spec: Arc::new(spec), requests: actor.message_names() };

@@ -20,7 +20,7 @@ use super::streams::AnySubscriber;
 use super::tables::{Draft, Tables};
 use super::tasks::{Finished, TaskRequest, TaskTable};
 use crate::for_actors::task_rows::Part;
-use crate::for_actors::{Conditions, NO_SUCH_ACTOR};
+use crate::for_actors::{Conditions, NO_SUCH_ACTOR, store_only};
 use crate::messages::Delivery;
 use crate::{BoxError, ChildContext, HandlerMonitor, Received, ReplyTo};
 
@@ -70,6 +70,7 @@ impl Parked {
 
 impl Run {
     pub(super) fn resume(parked: Parked, options: Arc<ActorOptions>) -> Self {
+        store_only!();
         let Parked { state, owes_drop, may_have_tasks, tasks_started } = parked;
         let child = &state.child;
         let kind = state.kind.clone();
@@ -102,6 +103,7 @@ impl Run {
 
     /// Answers a request about tasks. An actor without types of task may still have some from another version of the service.
     pub(super) fn handle_task_request(&mut self, request: TaskRequest) {
+        store_only!();
         if self.commits.tasks.is_none() {
             self.open_task_table(self.state.is_stored(), 0);
         }
@@ -290,6 +292,7 @@ impl Run {
 
     /// Records the reply to a call with a key, or returns why its handler fails after all.
     fn record(&mut self, request: &'static str, call: NewCall, reply: &dyn AnyReply) -> Result<(), String> {
+        store_only!();
         let encoded = guarded(|| reply.encode()).unwrap_or_else(Err);
         let recorded = call.record(&self.ctx.run().tables, encoded);
         recorded.map_err(|why| self.monitor.reject(request, why))
@@ -297,6 +300,7 @@ impl Run {
 
     /// Keeps what a handler has done, or undoes it. Returns its final result, and the effects to commit.
     fn conclude(&mut self, route: &Route, mut result: Handled) -> Result<(Handled, Effects), BoxError> {
+        store_only!();
         let ctx = self.ctx.run();
         let mut effects = std::mem::take(&mut *ctx.effects());
         let draft = ctx.tables.take_draft(effects.deletes);

@@ -10,7 +10,7 @@ use super::effects::Effects;
 use super::tables::Tables;
 use super::tasks::{ASKER_NAME, Asker, Job, NewTask, checked_depth};
 use super::{ActorOptions, trace};
-use crate::for_actors::{Metadata, task_rows};
+use crate::for_actors::{Metadata, store_only, task_rows};
 use crate::messages::{Delivery, Message, MessageError};
 use crate::{ChildContext, Received};
 
@@ -58,6 +58,7 @@ impl RunContext {
 
     /// Returns the span of the handler that is about to run, and sets the trace context that it passes on.
     pub(super) fn begin_span(&mut self, request: &str) -> Span {
+        store_only!();
         let span = trace::handler_span(self.kind, &self.key, request);
         self.attached = Mutex::new(trace::inherit(&self.options, &span, self.metadata()));
         span
@@ -114,6 +115,7 @@ impl RunContext {
     }
 
     fn change_alarm(&self, name: &str, alarm: Result<Option<Message>, MessageError>) {
+        store_only!();
         match task_rows::check_alarm_name(name) {
             Ok(()) => self.effects().set_alarm(name, alarm),
             Err(why) => self.fail(why),

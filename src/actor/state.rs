@@ -7,6 +7,7 @@ use super::effects::Effects;
 use super::erased::AnyState;
 use super::kind::KindState;
 use super::panics::guarded;
+use crate::for_actors::store_only;
 use crate::messages::EncodedState;
 use crate::{BoxError, ChildContext};
 
@@ -74,6 +75,7 @@ impl State {
 
     /// Finds out what reading the saved state has dropped, and whether it has added something that would differ in the next run (H9).
     fn compare_with(&mut self, saved: &EncodedState) -> Result<(), BoxError> {
+        store_only!();
         let first = &self.last.encoded;
         let is_migrated = saved.version() != self.actor.version;
         if !is_migrated && saved.is_like(first) {

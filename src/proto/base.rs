@@ -13,5 +13,6 @@ pub(crate) mod run_table;
 pub(crate) mod silence;
 pub(crate) mod sort;
 pub(crate) mod start_budget;
+pub(crate) mod store_gate;
 pub(crate) mod time;
 pub(crate) mod timer;

@@ -34,6 +34,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::StoreError;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::store::{Answer, LEASE_DEFAULT, Operation, StoreSetup};
 
 pub use builder::StoreBuilder;
@@ -209,6 +210,7 @@ impl Store {
 
     /// Queues a job. Never blocks, so the protocol loop may call it.
     pub(crate) fn submit(&self, mut job: Job) {
+        store_only!();
         job.timeout = job.timeout.min(TIMEOUT_MAX);
         if let Err(mpsc::error::SendError((job, _))) = self.jobs.send((job, now())) {
             (job.done)(Err(thread_ended()));

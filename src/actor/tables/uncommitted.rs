@@ -13,6 +13,7 @@ use crate::for_actors::request_keys::{KeyDeletion, RecordedCall, RequestKey};
 use crate::for_actors::rows::{
     COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, Found, PAGE_ROWS_MAX, Query, Range, RowChanges, TableChanges,
 };
+use crate::for_actors::store_only;
 use crate::{ChildContext, LoadError, StoreError};
 
 /// The most bytes of one range, and what each row counts beside its key and its value.
@@ -35,6 +36,7 @@ pub(in crate::actor) struct Draft {
 impl Draft {
     /// Counts a write. Returns its table unless it is beyond the limits.
     fn admit(&mut self, table: &str, bytes: usize) -> Option<&mut TableChanges> {
+        store_only!();
         self.writes += 1;
         self.bytes += bytes;
         if self.writes > COMMIT_WRITES_MAX || self.bytes > COMMIT_ROW_BYTES_MAX {
@@ -95,6 +97,7 @@ impl Tables {
 
     /// Adds a put or a delete to the draft, or makes the handler fail for this reason.
     pub(super) fn write(&self, table: &str, row: Result<(Bytes, Option<Bytes>), String>) {
+        store_only!();
         let mut inner = self.lock();
         let draft = inner.draft.get_or_insert_default();
         match row {
@@ -219,6 +222,7 @@ impl Tables {
 
     /// Returns what is not confirmed of a range, as one change.
     fn uncommitted(&self, table: &str, range: &Range) -> TableChanges {
+        store_only!();
         let inner = self.lock();
         let mut all = TableChanges { clears: inner.owes_drop, ..TableChanges::default() };
         let of_draft = inner.draft.as_ref().map(|draft| &draft.changes);

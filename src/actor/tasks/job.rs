@@ -14,7 +14,7 @@ use super::{Task, TaskContext, TaskError, TaskOptions};
 use crate::actor::streams::Subscribers;
 use crate::actor::{Actor, ActorOptions};
 use crate::for_actors::task_rows::{self, Head, Row, Serial, StoredTasks, Value};
-use crate::for_actors::{Metadata, TaskMonitor, depth, from_system_time, micros};
+use crate::for_actors::{Metadata, TaskMonitor, depth, from_system_time, micros, store_only};
 use crate::{BoxError, ChildContext};
 
 /// How the error of `load_checkpoint` begins.
@@ -148,6 +148,7 @@ impl Job {
     }
 
     pub(super) fn outcome_row(&self) -> Option<Row> {
+        store_only!();
         let value = match self.progress().outcome.clone()? {
             Ok(output) => Value::Output(output),
             Err(error) => Value::Error(task_rows::encode(&error).ok()?),

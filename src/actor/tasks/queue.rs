@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use super::job::{Job, Owner, TaskType};
 use super::limits::{ActorLimits, Full, Slot};
 use crate::for_actors::task_rows::Serial;
-use crate::for_actors::{BoxCall, QueueWait, TaskWait, Ticket, Urgency, to_system_time};
+use crate::for_actors::{BoxCall, QueueWait, TaskWait, Ticket, Urgency, store_only, to_system_time};
 
 /// An actor may stop while it waits for its rate, if that saves a second for this many heads. It has to rewrite them all.
 const HELD_PER_SECOND_MAX: u64 = 100;
@@ -247,6 +247,7 @@ impl Queue {
 
 impl Drop for Queue {
     fn drop(&mut self) {
+        store_only!();
         if let Some(limits) = &self.limits {
             limits.hand_over(self.owner.now());
         }

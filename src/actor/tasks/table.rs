@@ -23,7 +23,7 @@ use crate::actor::effects::Effects;
 use crate::actor::kind::KindState;
 use crate::actor::streams::Subscribers;
 use crate::for_actors::task_rows::{Head, INLINE_BYTES_MAX, Part, Row, Serial, Value};
-use crate::for_actors::{Metadata, TaskMonitor};
+use crate::for_actors::{Metadata, TaskMonitor, store_only};
 use crate::{ChildContext, Received};
 pub(in crate::actor) use requests::TaskRequest;
 use requests::Waiters;
@@ -139,6 +139,7 @@ impl TaskTable {
 
     /// Notes a request that the actor has taken, which may show that an attempt is waiting for its tasks.
     pub(in crate::actor) fn note_request(&self, received: &Received) {
+        store_only!();
         if let Some(asker) = Asker::of(received) {
             self.owner.pressed.note_call(&asker, self.owner.now());
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::error::{JoinScopeError, SpecError, StoreError, Unavailable};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::store_gate::CAN_HAVE_STORE;
 use crate::proto::context::Context;
 use crate::proto::crdt::capabilities::{BYTES_FOR_STORE, LABELS_FOR_STORE};
 use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
@@ -89,7 +90,9 @@ fn check_store(setup: &ScopeSetup, store: Option<StoreSetup>) -> Result<(), Join
     };
     let labels_max = LABELS_MAX - LABELS_FOR_STORE;
     let bytes_max = RECORD_BYTES_MAX - BYTES_FOR_STORE;
-    let reason = if !LEASE_RANGE.contains(&lease) {
+    let reason = if !CAN_HAVE_STORE {
+        "a store needs the feature postgres or sqlite".to_owned()
+    } else if !LEASE_RANGE.contains(&lease) {
         format!("the lease is {lease:?}, and must be between a second and an hour")
     } else if setup.labels.len() > labels_max || record_bytes(&setup.version, &setup.kinds, &setup.labels) > bytes_max {
         format!("a node with a store may have {labels_max} labels, and {bytes_max} bytes of kinds, labels and version")

@@ -19,6 +19,7 @@ use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
 use crate::error::StoreError;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::store::{Answer, StoreSetup};
 use crate::proto::{Rule, Time, Wakeup};
@@ -60,6 +61,7 @@ pub(crate) struct DurabilityState {
 
 impl DurabilityState {
     pub(super) fn new(setup: StoreSetup) -> Self {
+        store_only!();
         DurabilityState {
             commands: Commands::default(),
             deletions: Deletions::default(),
@@ -113,6 +115,7 @@ impl Durability<'_> {
 
     /// Restarts the timeout of a request that is making progress.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
+        store_only!();
         let DurabilityState { commands, comparisons, deletions, .. } = &mut *self.state;
         let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel];
         for channel in self.store.channels_mut().chain(own) {
@@ -131,6 +134,7 @@ impl Durability<'_> {
 
     /// Acts on what the last input has changed. The caller reconciles afterwards.
     pub(crate) fn advance(&mut self, cx: &mut Context) {
+        store_only!();
         self.check_lease(cx);
         self.note_changes(cx);
         self.take_commands(cx);
@@ -151,6 +155,7 @@ impl Durability<'_> {
 
     /// Handles the result of a request. One that has timed out before is ignored, unless it is a renewal.
     pub(crate) fn handle_result(&mut self, cx: &mut Context, ticket: u64, result: Result<Answer, StoreError>) {
+        store_only!();
         self.check_lease(cx);
         self.note_changes(cx);
 
@@ -188,6 +193,7 @@ impl Durability<'_> {
     }
 
     pub(crate) fn handle_timer(&mut self, cx: &mut Context) {
+        store_only!();
         if self.state.timer.is_some_and(|due| due <= cx.now()) {
             self.state.timer = None;
         }
@@ -204,6 +210,7 @@ impl Durability<'_> {
 
     /// Sends the requests that are due, and sets the timer. Call before packets go out, so that a batch of inputs shares its requests.
     pub(crate) fn flush(&mut self, cx: &mut Context) {
+        store_only!();
         self.collect_replies(cx);
         self.release_replies(cx);
         self.advance_deletions(cx);

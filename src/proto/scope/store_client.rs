@@ -2,6 +2,7 @@
 //! of its runs. The runner makes requests here; `durability` sends them and acts on the answers.
 
 use crate::proto::base::ordered::OrdSet;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::store::StoreSetup;
 use crate::spec::Kind;
 
@@ -47,6 +48,7 @@ pub(crate) struct StoreState {
 
 impl StoreState {
     pub(super) fn new(setup: StoreSetup) -> Self {
+        store_only!();
         StoreState {
             lease: Lease::new(setup.lease),
             locks: Locks::default(),

@@ -12,6 +12,7 @@ use super::lookaheads::Lookaheads;
 use super::messages::{Changes, Exchange, Fetched, MessageId, MessageRow};
 use crate::error::SaveError;
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::{Epoch, Rule, Rules};
 use crate::spec::Spec;
 
@@ -290,6 +291,7 @@ impl Mailbox {
         state: StateChange,
         may_fetch: bool,
     ) -> Result<Arc<Exchange>, SaveError> {
+        store_only!();
         if generation != self.generation {
             return Err(SaveError::NotLoaded);
         }
@@ -335,6 +337,7 @@ impl Mailbox {
 
     /// Adds the fetch, the reports and the cursor to a request that is about to be sent.
     fn prepare(&mut self, mut exchange: Exchange, may_fetch: bool) -> Arc<Exchange> {
+        store_only!();
         let done = &exchange.changes.done;
         if may_fetch && self.wants_fetch(done) {
             exchange.fetch = Some(self.held.keys().copied().filter(|id| !done.contains(id)).collect());
@@ -359,6 +362,7 @@ impl Mailbox {
 
     /// Handles the result of the request in progress: `None` if it has failed. The next wake call repeats a failed fetch.
     pub fn handle_result(&mut self, fetched: Option<Fetched>) {
+        store_only!();
         let Some(Sent { exchange, deletes, is_open_commit }) = self.sent.take() else { return };
         if is_open_commit {
             self.open = if fetched.is_some() && self.is_loaded { Open::None } else { Open::Unconfirmed };

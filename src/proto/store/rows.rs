@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::request_keys::{KeyDeletion, RecordedCall, RequestKey};
+use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 
 /// The largest key of a row, in bytes of its encoding.
@@ -56,6 +57,7 @@ pub struct RowChanges {
 impl TableChanges {
     /// Adds later changes to the rows with keys in a range.
     pub fn extend(&mut self, later: &TableChanges, Range { from, to, .. }: &Range) {
+        store_only!();
         if later.clears {
             *self = TableChanges { clears: true, rows: BTreeMap::new() };
         }
@@ -67,6 +69,7 @@ impl TableChanges {
 impl RowChanges {
     /// Adds the changes of a later handler.
     pub fn extend(&mut self, later: &RowChanges) {
+        store_only!();
         if later.drops_all {
             self.drops_all = true;
             self.tables = BTreeMap::new();

@@ -16,6 +16,7 @@ use super::node::Node;
 use crate::admin::{TaskInfo, TaskWait};
 use crate::error::BoxError;
 use crate::logging::target;
+use crate::proto::base::store_gate::CAN_HAVE_STORE;
 use crate::proto::store::messages::{from_system_time, micros, second_of};
 use crate::proto::{Command, InstanceId, Reply, ScopeId};
 use crate::runtime::actor_tasks::{LOOKAHEAD, Start, TaskKind};
@@ -46,7 +47,7 @@ const POD_GRACE: Duration = Duration::from_secs(30);
 
 /// Lets the node's leave wait for the tasks of these kinds, and scans for tasks until the node is gone.
 pub(super) fn begin(node: &Node, scope: ScopeId, kinds: Vec<TaskKind>, members: watch::Receiver<Vec<MemberInfo>>) {
-    if kinds.is_empty() {
+    if !CAN_HAVE_STORE || kinds.is_empty() {
         return;
     }
     let dispatcher = node.dispatcher();

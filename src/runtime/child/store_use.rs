@@ -13,6 +13,7 @@ use super::state_codec::StateType;
 use super::work::Work;
 use crate::error::{LoadError, SaveError};
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::store::mailbox::Mailbox;
 use crate::proto::store::messages::{Exchange, Fetched};
 use crate::proto::store::rows::Found;
@@ -192,6 +193,7 @@ impl StoreUse {
 
     /// Uses the mailbox. Returns `None` if durable messages are off.
     pub(crate) fn with_mailbox<T>(&self, act: impl FnOnce(&mut Mailbox) -> T) -> Option<T> {
+        store_only!();
         let mailbox = self.mailbox.as_ref()?;
         Some(act(&mut lock(mailbox)))
     }

@@ -20,6 +20,7 @@ pub(crate) use self::hasher::Hasher;
 use self::hasher::{Field, hash_text, mix};
 use self::reader::Reader;
 use super::{shapes, values};
+use crate::proto::base::store_gate::store_only;
 use crate::proto::store::request_keys::{Digest, REPLY_BYTES_MAX, RecordedCall};
 use crate::proto::wire::values::take_value;
 
@@ -110,6 +111,7 @@ fn split(call: &RecordedCall) -> (Bytes, &[u8]) {
 impl KeyedRequest {
     /// Returns what to record of it.
     pub(crate) fn record(&self) -> RequestRecord {
+        store_only!();
         let hashed = Reader::new(self).map(|reader| reader.hashed);
         let outline =
             hashed.map(|hashed| Outline { bytes: self.hash_of_bytes(), whole: hashed.whole, fields: hashed.fields });
@@ -123,6 +125,7 @@ impl KeyedRequest {
 
     /// Returns the reply of a recorded call, if this request is a repeat of it.
     pub(crate) fn reply_from(&self, call: &RecordedCall) -> Option<Bytes> {
+        store_only!();
         let (reply, rest) = split(call);
         let outline = rest.strip_prefix(MARKER).and_then(|encoded| postcard::from_bytes::<Outline>(encoded).ok());
         let has_same_digest = call.digest == self.digest();

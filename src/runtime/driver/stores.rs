@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 
 use crate::error::StoreError;
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::store::{Answer, StoreRequest};
 use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::store_use::SharedStore;
@@ -63,6 +64,7 @@ impl Stores {
         has_outside: bool,
         retention: Duration,
     ) {
+        store_only!();
         let shared = Arc::new(SharedStore::new(self.clock.clone(), has_messages, retention));
         let name = Arc::new(name);
         let sends = Arc::new(SendQueue::new(store.clone(), name.clone(), has_outside));

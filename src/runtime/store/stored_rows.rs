@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use super::saved_states::{TIMEOUT, UNFINISHED_IMPORT, unexpected_answer};
 use super::{DeleteStateError, SavedStates, Store, invalid};
 use crate::error::StoreError;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Changes, Commit, Exchange};
 use crate::proto::store::rows::{
@@ -191,6 +192,7 @@ impl StoredRows {
 
 /// Returns the transactions that replace all tables by these rows.
 fn batches(rows: &[StoredRow]) -> Vec<RowChanges> {
+    store_only!();
     let mut batches = Vec::new();
     let mut count = 0;
     let mut bytes = 0;

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{TaskInfo, TaskState, TaskWait};
+use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::Metadata;
 use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, MessageRow, Outgoing, TIME_MAX, to_system_time};
@@ -262,6 +263,7 @@ pub(crate) struct StoredHead {
 impl StoredHead {
     /// Returns `None` if the row is not a head, or is damaged.
     pub(in crate::runtime) fn of(row: &MessageRow) -> Option<StoredHead> {
+        store_only!();
         let (Part::Head, name) = Part::of(row.due, &row.content)? else { return None };
         Some(StoredHead {
             actor: row.to.id().clone(),

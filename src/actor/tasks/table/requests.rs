@@ -8,7 +8,7 @@ use crate::actor::effects::Effects;
 use crate::actor::tasks::job::{Job, Progress};
 use crate::actor::tasks::{Asker, TaskError};
 use crate::for_actors::task_rows::{Part, REPORTED_CRASHES_MIN};
-use crate::for_actors::{ChangeTasks, TaskChange, WaitForTask};
+use crate::for_actors::{ChangeTasks, TaskChange, WaitForTask, store_only};
 use crate::{Received, ReplyTo};
 
 /// See the module.
@@ -20,6 +20,7 @@ pub(in crate::actor) enum TaskRequest {
 impl TaskRequest {
     /// Takes the request if it is one of these.
     pub(in crate::actor) fn read(received: &mut Received) -> Option<Self> {
+        store_only!();
         if let Some((WaitForTask { name }, reply)) = received.read() {
             return Some(TaskRequest::Wait { name, asker: Asker::of(received), reply });
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Durability;
 use super::compare::Repair;
 use crate::logging::line;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::{Rule, Time};
 
@@ -41,6 +42,7 @@ impl Closing {
 impl Durability<'_> {
     /// Takes the next steps, and returns whether the node should wait for more. Progress extends the wait up to `deadline`.
     pub(crate) fn finish(&mut self, cx: &mut Context, deadline: Time) -> bool {
+        store_only!();
         self.note_changes(cx);
         let progress = self.last_progress(cx.now());
         let store = &*self.store;

@@ -8,6 +8,7 @@ use super::merge::{Merged, differences};
 use super::{Durability, DurabilityState};
 use crate::error::{DurabilityError, StoreError, TerminateError, Unavailable, Undelivered, UpdateError};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{Channel, Journal, REQUEST_TIMEOUT};
@@ -391,6 +392,7 @@ impl Durability<'_> {
 
     /// Fails a command whose user waits no longer, if it is waiting for the store.
     pub(crate) fn time_out(&mut self, cx: &mut Context, request: RequestId) -> Option<Reply> {
+        store_only!();
         let commands = &mut self.state.commands;
         let journal = &self.store.journal;
         let failure = commands.open.remove(&request)?;
@@ -409,6 +411,7 @@ impl Durability<'_> {
 
     /// Fails all commands, because the node has left. Call after the API has failed their subcommands.
     pub(crate) fn close(&mut self, cx: &mut Context) {
+        store_only!();
         self.advance(cx);
         self.warn_of_unstored();
         let commands = &mut self.state.commands;

@@ -7,6 +7,7 @@ use super::Durability;
 use super::closing::CloseStep;
 use crate::error::StoreError;
 use crate::logging::{Escaped, line};
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim};
 use crate::proto::scope::store_client::unexpected;
@@ -293,6 +294,7 @@ impl Durability<'_> {
     /// Releases the locks that other members wait for, and that only the store believes this node to hold. A restore brings released
     /// locks back, and goes unnoticed if the answer to the next renewal is lost. Each call checks the next few children.
     pub(crate) fn release_restored_locks(&mut self, cx: &Context) {
+        store_only!();
         const CHECKED_MAX: usize = 1_024;
         let first = if self.state.locks_checked < self.table.records_len() { self.state.locks_checked } else { 0 };
         self.state.locks_checked = first + CHECKED_MAX;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{Durability, DurabilityState};
 use crate::error::StoreError;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::scope::store_client::unexpected;
 use crate::proto::store::{Answer, ID_UNKNOWN};
@@ -100,6 +101,7 @@ impl DurabilityState {
 
 impl Durability<'_> {
     pub(crate) fn members_changed(&mut self, cx: &mut Context) {
+        store_only!();
         self.read_roster(cx);
         self.state.backfill.note_members(cx, self.roster);
         self.state.comparisons.is_suspicious = true;

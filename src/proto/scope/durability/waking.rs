@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::Durability;
 use crate::error::{CallError, StoreError};
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{DoneCommit, Findings, Outside, Sweeps, Wakes};
@@ -97,6 +98,7 @@ impl Durability<'_> {
     }
 
     pub(crate) fn handle_wake_call_result(&mut self, cx: &mut Context, key: &ChildKey, result: Result<(), CallError>) {
+        store_only!();
         if let Some(wakes) = &mut self.store.wakes {
             wakes.woken(cx, self.table, key, result);
         }

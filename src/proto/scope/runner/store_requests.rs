@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{Runner, Stops};
 use crate::error::{LoadError, SaveError};
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
@@ -22,6 +23,7 @@ impl Runner<'_> {
     /// Whether the next run of a child has to wait for the store. If so, it has been asked, and [`resume`](Self::resume) follows.
     pub(super) fn waits_for_store(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
         let (Some(store), Some(record)) = (&mut self.store, self.table.record(key)) else { return false };
+        store_only!();
         let spec = &record.value.spec;
         let version = record.dot;
         // Only the store can keep a temporary child from running a second time after a full stop.
@@ -127,6 +129,7 @@ impl Runner<'_> {
             cx.output(Output::Loaded { run, result: Err(error) });
             return;
         };
+        store_only!();
 
         if !store.loading_kinds.contains(&spec.kind) {
             store.loading_kinds.insert(spec.kind.clone());
@@ -198,6 +201,7 @@ impl Stops<'_> {
             cx.output(action.answer(run, Err(SaveError::NoStore)));
             return;
         };
+        store_only!();
         if let Some(error) = store.wakes.as_ref().and_then(Wakes::refusal)
             && action.needs_messages()
         {

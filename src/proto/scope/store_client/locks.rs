@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Dot, RunId, Time};
 
@@ -52,6 +53,7 @@ pub(crate) struct Locks {
 
 impl Locks {
     fn set(&mut self, now: Time, key: &ChildKey, step: Step) {
+        store_only!();
         self.schedule(key, None);
         self.serial += 1;
         self.locks.insert(key.clone(), Lock { step, serial: self.serial, since: now, due: None });
@@ -60,6 +62,7 @@ impl Locks {
     }
 
     fn schedule(&mut self, key: &ChildKey, due: Option<Time>) {
+        store_only!();
         let Some(lock) = self.locks.get_mut(key) else { return };
         if let Some(old) = std::mem::replace(&mut lock.due, due) {
             self.due.remove(&(old, key.clone()));

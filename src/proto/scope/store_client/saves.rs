@@ -18,6 +18,7 @@ use super::health::Class;
 use super::{Channel, Health, REQUEST_TIMEOUT, Wakes};
 use crate::error::{LoadError, SaveError, StoreError};
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
@@ -342,6 +343,7 @@ impl Saves {
 
     /// Forgets a run that has ended. Its load or save is not sent any more.
     pub(crate) fn end_run(&mut self, table: &Table, run: RunId, key: &ChildKey) {
+        store_only!();
         self.verify_ended(table, key, run);
         let Some(user) = self.users.remove(&run) else { return };
         if !user.is_granted

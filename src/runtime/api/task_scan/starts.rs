@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use crate::proto::base::backoff::Backoff;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::store::messages::micros;
 use crate::runtime::actor_tasks::{Start, TaskKind};
 use crate::runtime::child::store_use::SharedStore;
@@ -68,6 +69,7 @@ impl Starter {
 
     /// Begins the starts that are due. Returns the time of the next, if there is room for it.
     fn fill(&self, starts: &mut JoinSet<()>, now: u64, is_late: bool) -> Option<u64> {
+        store_only!();
         while starts.len() < STARTS_MAX {
             let Some((actor, start)) = self.kind.timetable.take_start(now, is_late) else {
                 return self.kind.timetable.next_start(is_late);

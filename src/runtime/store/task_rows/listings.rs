@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Part, StoredHead, StoredTask};
 use crate::admin::TaskInfo;
 use crate::error::StoreError;
+use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::LISTED_MAX;
 use crate::proto::store::messages::{MessageId, MessageQuery};
@@ -46,6 +47,7 @@ fn next_position(query: &MessageQuery, page: &[PendingMessage]) -> Option<Positi
 }
 
 fn add_rows(tasks: &mut StoredTasks, page: &[PendingMessage]) {
+    store_only!();
     for row in page.iter().map(PendingMessage::row) {
         if let Some((part, name)) = Part::of(row.due, &row.content) {
             let StoredTask(parts) = tasks.entry(name.into()).or_default();
