@@ -41,6 +41,15 @@ step_features() {
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
 }
 
+step_mixed_features() {
+  local work=target/mixed-features
+  rm -rf "$work"
+  mkdir -p "$work"
+  cargo build -p haulout --example mixed_features --features sqlite
+  cp target/debug/examples/mixed_features "$work/with-store"
+  cargo run -p haulout --example mixed_features -- "sqlite:$work/store.db" "$work/with-store"
+}
+
 step_diagnostics() {
   local package=target/diagnostics source=$PWD/tests/diagnostics/mistakes.rs errors expected
   mkdir -p "$package"
