@@ -206,6 +206,7 @@ fn a_rollback_to_a_version_without_the_task_leaves_it_waiting() {
         assert_eq!((outside.count("begins"), rows(&cluster).await), (begun, 2));
         let [(_, text)] = &problems(&cluster).await?[..] else { panic!("one problem") };
         assert!(text.starts_with("no node knows the type of task job, so \""), "{text}");
+        assert!(text.ends_with("a version that has it, or use haulout tasks cancel --type job"), "{text}");
         let client = cluster.client("s").await?;
         let described = client.describe("foreman/f").await?.tasks;
         assert_eq!(Vec::from_iter(described.iter().map(|task| task.wait)), [Some(TaskWait::UnknownType); 2]);
