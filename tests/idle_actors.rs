@@ -4,7 +4,9 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use haulout::actor::{Actor, ActorContext, ActorOptions, Background, Finish, Handle, Task, TaskContext, TaskError};
+use haulout::actor::{
+    Actor, ActorContext, ActorOptions, Background, Finish, Handle, HandleStream, Streamed, Task, TaskContext, TaskError,
+};
 use haulout::{BoxError, Config, Node, Store, Supervisor};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -42,7 +44,7 @@ haulout::impl_request!(Visit as "visit" => (u32, String));
 
 impl Actor for Cart {
     const KIND: &'static str = "cart";
-    type Requests = (Visit, Background<Greet>);
+    type Requests = (Visit, Streamed<Browse>, Background<Greet>);
 }
 
 impl Handle<Visit> for Cart {
@@ -51,6 +53,23 @@ impl Handle<Visit> for Cart {
         ctx.start_task("greet", Greet);
         let name = Span::current().metadata().map_or("none", |span| span.name());
         Ok((self.visits, name.into()))
+    }
+}
+
+/// Opens a stream that ends with its handler.
+#[derive(Serialize, Deserialize)]
+struct Browse;
+
+haulout::impl_request!(Browse as "browse" => ());
+
+impl HandleStream<Browse> for Cart {
+    async fn handle(
+        &mut self,
+        _: Browse,
+        _: &mut haulout::actor::Subscriber<Browse>,
+        _: &mut ActorContext<Self>,
+    ) -> Result<(), BoxError> {
+        Ok(())
     }
 }
 
@@ -100,13 +119,14 @@ async fn the_span_of_an_idle_actor_is_closed_until_its_next_request() -> Result<
     Ok(std::fs::remove_dir_all(folder)?)
 }
 
-/// Calls each of these actors once, and waits for the task that this starts.
+/// Subscribes to each of these actors and calls it once, and waits for the task that this starts.
 async fn visit_each(supervisor: &Supervisor, keys: Range<usize>) -> Result<(), BoxError> {
     for batch in Vec::from_iter(keys).chunks(100) {
         let mut calls = JoinSet::new();
         for key in batch {
             let cart = supervisor.actor::<Cart>(key);
             calls.spawn(async move {
+                let _stream = cart.subscribe(Browse).await?;
                 cart.call(Visit).await?;
                 cart.wait_for_task("greet", Duration::from_secs(30)).await
             });
@@ -125,7 +145,8 @@ fn resident_bytes() -> Result<usize, BoxError> {
     Ok(kibibytes * 1_024)
 }
 
-/// Goal: an actor whose task has ended takes no more than the manual says. The first actors are not counted, because they fill buffers.
+/// Goal: an actor whose stream and task have ended takes no more than the manual says. The first actors are not counted, because they
+/// fill buffers.
 #[tokio::test]
 #[ignore = "slow"]
 async fn an_idle_actor_takes_less_than_3_kb() -> Result<(), BoxError> {

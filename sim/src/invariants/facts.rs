@@ -48,8 +48,8 @@ pub(crate) struct Facts<'a> {
     views: BTreeMap<(InstanceId, InstanceId), Vec<(Time, bool)>>,
     /// When each instance renewed its identity.
     renewals: BTreeMap<InstanceId, Vec<Time>>,
-    /// Runs that began without the permission of silent members.
-    unconfirmed: BTreeMap<(InstanceId, &'a ChildId, Epoch), &'a [SilentMember]>,
+    /// Runs that began without the permission of silent members. After a partition, two runs on one node may have the same epoch.
+    unconfirmed: BTreeMap<(InstanceId, &'a ChildId, Epoch), Vec<&'a SilentMember>>,
     lives: BTreeMap<InstanceId, &'a Life>,
     touched: FaultIntervals,
     /// Supplies the names of nodes. `None` for synthetic evidence.
@@ -228,7 +228,7 @@ impl<'a> Facts<'a> {
             Event::MemberUp(member) => self.views.entry((by, member.instance)).or_default().push((at, true)),
             Event::MemberDown(member) => self.views.entry((by, member.instance)).or_default().push((at, false)),
             Event::StartedUnconfirmed { id, epoch, silent } => {
-                self.unconfirmed.insert((by, id, *epoch), silent);
+                self.unconfirmed.entry((by, id, *epoch)).or_default().extend(silent.iter());
             }
             _ => {}
         }

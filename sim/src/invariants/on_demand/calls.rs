@@ -87,7 +87,7 @@ fn meets_abandoned_run(all: &Demands<'_>, ask: &Ask) -> bool {
     runs.any(|(entry, run)| {
         let calls = || all.calls().map(|(_, ask, _)| ask).filter(|ask| ask.to.1 == run.id);
         calls().all(|ask| ask.taken.iter().all(|(_, by)| *by != entry))
-            && calls().any(|ask| ask.taken.is_empty() && ask.until <= run.began)
+            && calls().any(|ask| ask.taken.is_empty() && ask.ended.as_ref().is_some_and(|(at, _)| *at <= run.began))
     })
 }
 

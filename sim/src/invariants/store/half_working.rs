@@ -97,7 +97,10 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
             continue;
         }
 
-        let is_other = |other: &Run| other.instance != run.instance && other.began <= ended && other.began >= run.began;
+        let is_duplicate = |other: &Run| {
+            let overlaps = other.began <= ended && other.ended.is_none_or(|at| at > run.began);
+            overlaps && other.instance != run.instance
+        };
         // Other nodes have taken its children over, so it stops them at once.
         let was_declared_down = || {
             is_process_disturbed(view, run.node, stop.at, ended)
@@ -111,7 +114,7 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
             || log.lease_stops.get(entry).is_some_and(|revoked| *revoked <= ended)
             || is_commanded(view, run, run.began, ended)
             || is_replaced(view, run, ended)
-            || view.journal.of(&run.id).any(is_other)
+            || view.journal.of(&run.id).any(is_duplicate)
             || log.may_be_lost(run.began, ended);
         if cases.judges(is_excused) && (save.has_store_failed || save.answered.is_none()) {
             let detail = format!("it was stopped at {}, and its last save was given up", At(stop.at));

@@ -118,7 +118,7 @@ impl Saves {
         }
 
         for (key, run) in late {
-            self.verify_late(&key, run);
+            self.verify_late(&key, run, began);
         }
         findings
     }

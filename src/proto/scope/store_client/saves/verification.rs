@@ -42,6 +42,8 @@ pub(super) struct Verification {
     generation: Option<u64>,
     /// When this node last learned that the database has changed.
     changed_at: Option<Time>,
+    /// The last of those times at which the change may have lost commits. An expired session alone is no sign of that.
+    loss_suspected_at: Option<Time>,
 }
 
 impl Verification {
@@ -126,6 +128,9 @@ impl Saves {
         }
         let verification = &mut self.verification;
         verification.changed_at = Some(cx.now());
+        if intact_until < cx.now() {
+            verification.loss_suspected_at = Some(cx.now());
+        }
         for confirmed in verification.unverified.values_mut() {
             confirmed.is_at_risk |= confirmed.at >= intact_until;
         }
@@ -137,9 +142,10 @@ impl Saves {
     }
 
     /// Verifies a run whose answer may come from the database as it was before the last change (V1).
-    pub(super) fn verify_late(&mut self, key: &ChildKey, run: RunId) {
+    pub(super) fn verify_late(&mut self, key: &ChildKey, run: RunId, sent: Time) {
+        let is_at_risk = self.verification.loss_suspected_at.is_some_and(|at| sent <= at);
         if let Some(user) = self.users.get(&run) {
-            self.verification.add(key, run, user, true);
+            self.verification.add(key, run, user, is_at_risk);
         }
     }
 
