@@ -146,6 +146,7 @@ impl Writer<'_> {
         let is_removed = new.is_none();
         if let Some(old) = old {
             self.note_replaced(cx, key, old);
+            self.note_lost_placeholder(cx, key, old);
         }
         if is_removed {
             self.table.set_owner(key, None);
@@ -156,9 +157,6 @@ impl Writer<'_> {
         if is_declared {
             self.table.count_placeholders(key, old);
             self.note_unlisted(key, old);
-            if is_removed && let Some(old) = old {
-                self.note_lost_placeholder(cx, key, old);
-            }
             self.declarations.sets.record_changed(cx, self.table, key, old);
         }
         if is_declared || is_removed {

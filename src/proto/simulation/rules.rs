@@ -56,7 +56,7 @@ pub enum Rule {
     EndedHoldsItsPlace,
     /// A start-up child that disappears is started again only after the node has compared its state with another member's.
     RelistAfterSync,
-    /// A node that lists a terminated start-up child writes its placeholder again, if that is removed with nothing in its place.
+    /// A node writes the placeholder of a start-up child that it lists and knows to have ended, if the child has no record.
     LostPlaceholdersReturn,
     /// A node that has seen the last 0.1.0 member go before it settled writes the placeholders of terminated start-up children then.
     NewcomersWritePlaceholders,

@@ -94,3 +94,10 @@ fn a_lost_placeholder_is_written_again() {
 fn a_newcomer_writes_the_placeholders_when_it_settles() {
     scenario_needs(Rule::NewcomersWritePlaceholders, "old-node-leaves-before-a-newcomer-settles");
 }
+
+/// Goal: a terminate holds for a start-up child that a user has updated, on nodes that have missed the update or have another list.
+#[test]
+fn an_updated_start_up_child_stays_terminated() {
+    scenario_needs(Rule::LostPlaceholdersReturn, "terminate-on-a-node-with-another-list");
+    scenario_needs(Rule::LostPlaceholdersReturn, "placeholder-overtakes-an-update");
+}

@@ -31,6 +31,7 @@ impl Writer<'_> {
             }
             (Merge::Won(old), _) => self.changed(cx, key, old),
             (Merge::Lost, Some(loser)) => {
+                self.note_rejected_placeholder(key, &loser);
                 self.declarations.sets.note_loser(cx, self.table, key, &loser);
                 self.delivery.losers().note(cx.now(), key, loser);
             }

@@ -7,8 +7,11 @@
 //!
 //! While a 0.1.0 node is in the scope, which publishes no list, all nodes behave as it does: a start-up child is started only once.
 
+mod lost_placeholders;
+
 use std::time::Duration;
 
+use self::lost_placeholders::LostPlaceholders;
 use super::Writer;
 use crate::logging::line;
 use crate::proto::base::hash::fmix64;
@@ -67,8 +70,7 @@ pub(crate) struct StartupList {
     has_been_mixed: bool,
     /// When a listed child last disappeared without a placeholder.
     disappeared: Option<Time>,
-    /// The placeholders of listed children that have just been removed, with nothing in their place.
-    lost_placeholders: OrdMap<ChildKey, Desired>,
+    lost_placeholders: LostPlaceholders,
     /// The first ids among the children that a later list has removed. 0.1.0 nodes don't start them again.
     removed: OrdSet<ChildId>,
     next_check: Option<Time>,
@@ -141,6 +143,7 @@ impl Writer<'_> {
         if has_been_mixed && self.follows_lists(cx) && !cx.lacks(Rule::NewcomersWritePlaceholders) {
             self.write_placeholders(cx);
         }
+        self.restore_placeholders(cx);
 
         for (key, name) in self.declarations.startup.names() {
             match self.table.record(&key) {
@@ -241,39 +244,6 @@ impl Writer<'_> {
         for (key, name) in self.declarations.startup.names() {
             if self.table.record(&key).is_none() && self.was_written(name) {
                 self.write_lowest(cx, &key, Desired::ended(name));
-                self.delivery().publish(cx, &key);
-            }
-        }
-    }
-
-    /// Remembers a removed placeholder that this node's list still needs.
-    ///
-    /// All records of a start-up child have one logical clock, so a new placeholder can lose against a stale record that was removed
-    /// elsewhere. Both are then gone, and the lists would start the terminated child again.
-    pub(super) fn note_lost_placeholder(&mut self, cx: &mut Context, key: &ChildKey, removed: &Record<Desired>) {
-        let list = &mut self.declarations.startup;
-        let is_needed = list.entries.get(key).is_some_and(|entry| removed.ends(entry.name));
-        if !is_needed || cx.lacks(Rule::LostPlaceholdersReturn) {
-            return;
-        }
-
-        if list.lost_placeholders.is_empty() {
-            // Another placeholder may be on its way. But this one has to be back before a member that never had it checks its list.
-            let after = (TURN * (list.turn + 1)).min(AGREED_FOR / 2);
-            cx.set_scope_timer(self.table.scope(), after, Wakeup::Settle, ScopeTimer::StartupList);
-        }
-        list.lost_placeholders.insert(key.clone(), removed.value.clone());
-    }
-
-    /// Writes the lost placeholders again, unless their children have got another record.
-    fn restore_placeholders(&mut self, cx: &mut Context) {
-        let lost = std::mem::take(&mut self.declarations.startup.lost_placeholders);
-        if !self.sync.is_settled() || !self.follows_lists(cx) {
-            return;
-        }
-        for (key, placeholder) in lost {
-            if self.table.record(&key).is_none() {
-                self.write_lowest(cx, &key, placeholder);
                 self.delivery().publish(cx, &key);
             }
         }
