@@ -143,7 +143,7 @@ step_not_linux() {
 
 # Builds each package from its archive, as publishing does, and then checks the library's tests, examples and benchmarks there.
 step_package() {
-  local name file work
+  local name work
   local -a published=(haulout haulout-cli haulout-console haulout-sim)
   # Cargo takes packages from its temporary registry for immutable, and would reuse those of an earlier run in the same directory.
   work=$(mktemp -d)
@@ -152,9 +152,8 @@ step_package() {
     mkdir "$work/$name"
     # The packaged files have old timestamps. Without -m, cargo would reuse its build of an earlier package.
     tar -xmf "$work/package/$name"-[0-9]*.crate -C "$work/$name" --strip-components 1
-    for file in README.md LICENSE; do
-      [[ -s $work/$name/$file ]] || fail "the package $name has no $file"
-    done
+    [[ -s $work/$name/README.md ]] || fail "the package $name has no README.md"
+    cmp LICENSE "$work/$name/LICENSE"
   done
   cargo check --all-targets --manifest-path "$work/haulout/Cargo.toml"
   rm -r "$work"

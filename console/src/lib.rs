@@ -15,8 +15,9 @@
 //!
 //! Tokens travel in a header, so serve it over TLS unless you trust the network.
 
+// A symbolic link to docs/console.md, so that the published package has the page too.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/console.md")]
+#[doc = include_str!("guide.txt")]
 mod console_page {}
 
 mod api;
