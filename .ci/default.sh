@@ -47,8 +47,9 @@ step_test() {
 
 step_workspace() {
   local tests=(--workspace --lib --bins --test chat --test metrics --test operator --test rules --test tutorial)
-  cargo test "${tests[@]}" --no-run
+  cargo test "${tests[@]}" --test virtual_time --no-run
   timeout 1200 cargo test "${tests[@]}"
+  timeout 600 cargo test --workspace --test virtual_time golden::
 }
 
 step_store() {
@@ -62,29 +63,8 @@ step_released() {
   tests/released/run.sh program
 }
 
-step_simulator() {
-  build_simulator
-  timeout 1200 cargo test --profile simulation -p haulout-sim --test virtual_time
-  [[ -f sim/regression-seeds.txt ]] || fail "sim/regression-seeds.txt is missing"
-  export -f simulate fail
-  sed -n '/^#/!s/./--seed &/p' sim/regression-seeds.txt | xargs -P "$(nproc)" -I OPTIONS bash -euo pipefail -c "simulate run OPTIONS"
-}
-
 step_example() {
   from_readme cargo run --example service_monitor
-}
-
-# Builds the simulator binary along with the tests.
-build_simulator() {
-  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --profile simulation -p haulout-sim --test virtual_time --no-run
-}
-
-simulate() {
-  # Prints the verdict, or the whole output if the command fails.
-  local output status=0
-  output=$(timeout 600 target/simulation/haulout-sim "$@" 2>&1) || status=$?
-  if ((status)); then fail "haulout-sim $* with exit code $status"$'\n'"$output"; fi
-  printf '+ haulout-sim %s\n%s\n' "$*" "$(tail -n 1 <<<"$output")"
 }
 
 # Runs a command, after checking that the README contains it verbatim.

@@ -235,6 +235,14 @@ step_kit() {
   timeout 1200 cargo test --workspace --test chat -- --ignored faults::
 }
 
+step_simulator() {
+  build_simulator
+  timeout 1200 cargo test --profile simulation -p haulout-sim --test virtual_time
+  [[ -f sim/regression-seeds.txt ]] || fail "sim/regression-seeds.txt is missing"
+  export -f simulate fail
+  sed -n '/^#/!s/./--seed &/p' sim/regression-seeds.txt | xargs -P "$(nproc)" -I OPTIONS bash -euo pipefail -c "simulate run OPTIONS"
+}
+
 step_mutants() {
   build_simulator
   simulate mutants --first --only-quick --seeds 40
@@ -278,6 +286,19 @@ step_seeds() {
   simulate run --seed "$first" --check-determinism
   simulate run --seed "$first" --profile store --check-determinism
   return "$status"
+}
+
+# Builds the simulator binary along with the tests.
+build_simulator() {
+  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --profile simulation -p haulout-sim --test virtual_time --no-run
+}
+
+simulate() {
+  # Prints the verdict, or the whole output if the command fails.
+  local output status=0
+  output=$(timeout 600 target/simulation/haulout-sim "$@" 2>&1) || status=$?
+  if ((status)); then fail "haulout-sim $* with exit code $status"$'\n'"$output"; fi
+  printf '+ haulout-sim %s\n%s\n' "$*" "$(tail -n 1 <<<"$output")"
 }
 
 # batch PROFILE FIRST COUNT
