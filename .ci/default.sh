@@ -19,6 +19,7 @@ step_dependencies() {
 }
 
 step_clippy() {
+  local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
   # `--all-targets` leaves out tests with `test = false`.
   cargo clippy --workspace --all-targets --test virtual_time --test faults --test deployment -- -D warnings
   cargo clippy -p haulout --no-default-features --lib -- -D warnings
@@ -31,6 +32,7 @@ step_clippy() {
 }
 
 step_docs() {
+  local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
   local -x RUSTDOCFLAGS="-D warnings"
   cargo doc --workspace --no-deps --features haulout/testing
   cargo doc -p haulout --no-default-features --no-deps
@@ -57,10 +59,6 @@ step_store() {
   cargo build --workspace --example billing
   .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored
   .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
-}
-
-step_released() {
-  tests/released/run.sh program
 }
 
 step_example() {

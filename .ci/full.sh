@@ -1,6 +1,10 @@
 # shellcheck shell=bash
 # The steps that only `.ci/run full` runs. They are slow, need tools other than Rust, or may give different results over time.
 
+step_released() {
+  tests/released/run.sh program
+}
+
 step_all_tests() {
   cargo test --workspace --no-run
   timeout 1200 cargo test --workspace
@@ -34,6 +38,7 @@ step_slowest_tests() {
 
 # The default steps check all features together.
 step_features() {
+  local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
   local feature
   for feature in doctor json metrics metrics-0-25 postgres sqlite testing; do
     cargo clippy -p haulout --features "$feature" --lib -- -D warnings
