@@ -47,7 +47,7 @@ impl Auth {
     /// header is not authenticated yet, so it is only used to reject.
     pub(crate) fn screen(&mut self, cx: &Context, from: SocketAddr, bytes: &[u8]) -> Result<(), Refused> {
         let Some(stamp) = cx.codec().look_at(bytes)? else { return Ok(()) };
-        let trust = if is_own(cx, stamp) { Trust::Replayed } else { self.senders.peek(stamp, is_member(cx, stamp)) };
+        let trust = if is_own(cx, stamp) { Trust::Replayed } else { self.senders.peek(stamp, || is_member(cx, stamp)) };
         match trust {
             Trust::Replayed if !cx.lacks(Rule::ReplayWindow) => Err(Refused::Replayed),
             Trust::Unproven if !self.sources.admits(cx.now(), from) => Err(Refused::Rate),

@@ -102,8 +102,9 @@ impl Senders {
         Senders { known: OrdMap::new(), challenges: OrdMap::new(), known_max }
     }
 
-    /// Returns the verdict on a packet without recording it. `is_vouched_for`: whether its instance is an active member.
-    pub(crate) fn peek(&self, stamp: Stamp, is_vouched_for: bool) -> Trust {
+    /// Returns the verdict on a packet without recording it. `is_vouched_for`: whether its instance is an active member. That
+    /// lookup is made only for an unknown sender.
+    pub(crate) fn peek(&self, stamp: Stamp, is_vouched_for: impl FnOnce() -> bool) -> Trust {
         match self.known.get(&stamp.sender.instance) {
             Some(known) if known.salt == stamp.sender.salt => {
                 if known.window.is_new(stamp.counter) {
@@ -112,14 +113,14 @@ impl Senders {
                     Trust::Replayed
                 }
             }
-            None if is_vouched_for => Trust::Trusted,
+            None if is_vouched_for() => Trust::Trusted,
             Some(_) | None => Trust::Unproven,
         }
     }
 
     /// Returns the verdict on an authenticated packet, and records it.
     pub(crate) fn enter(&mut self, stamp: Stamp, is_vouched_for: bool) -> Trust {
-        let trust = self.peek(stamp, is_vouched_for);
+        let trust = self.peek(stamp, || is_vouched_for);
         if trust != Trust::Trusted {
             return trust;
         }
