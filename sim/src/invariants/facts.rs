@@ -156,7 +156,9 @@ impl<'a> Facts<'a> {
         };
         let mut calls = cluster.asks().iter().filter(|ask| ask.to.1 == later.id);
         calls.any(|ask| {
-            let faults = self.history.faults_between(ask.asked, ask.asked);
+            // The fault may begin after the call, before the version that it has written reaches the other node.
+            let waited_until = ask.taken.first().map_or(ask.until, |(taken, _)| *taken);
+            let faults = self.history.faults_between(ask.asked, waited_until);
             let isolates_caller = |kind: FaultKind| match kind.link() {
                 Some(ends) => ends == [ask.node, earlier.node] || ends == [earlier.node, ask.node],
                 None => kind == FaultKind::Paused(ask.node),
