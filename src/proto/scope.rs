@@ -616,6 +616,14 @@ impl Scope {
         }
     }
 
+    /// Writes the placeholders that still wait for their timer. This may be the only node that knows that they are needed.
+    pub(crate) fn write_last_placeholders(&mut self, cx: &mut Context) {
+        if !cx.lacks(Rule::LeavesWritePlaceholders) {
+            self.writer().restore_placeholders(cx);
+            self.reconcile_dirty(cx);
+        }
+    }
+
     /// Publishes that this node has left, and fails all commands.
     pub(crate) fn close(&mut self, cx: &mut Context) {
         self.roster.change_me(cx, &mut self.table, |record| record.left = true);

@@ -242,6 +242,10 @@ impl Leave {
             return None;
         }
 
+        for scope in scopes.values_mut() {
+            scope.write_last_placeholders(cx);
+        }
+
         let deadline = leaving.deadline;
         let is_closing_session = in_any_scope(cx, scopes, |scope, cx| match scope.durability() {
             Some(mut durability) => durability.finish(cx, deadline),

@@ -60,6 +60,8 @@ pub enum Rule {
     LostPlaceholdersReturn,
     /// A node that has seen the last 0.1.0 member go before it settled writes the placeholders of terminated start-up children then.
     NewcomersWritePlaceholders,
+    /// A node that leaves first writes the placeholders that it has scheduled.
+    LeavesWritePlaceholders,
     /// A start-up child has the same dot on every node.
     StartupIsOneLife,
 

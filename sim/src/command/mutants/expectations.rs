@@ -148,6 +148,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         Rule::NewcomersWritePlaceholders,
         include_str!("../../../regressions/old-node-leaves-before-a-newcomer-settles.toml"),
     ),
+    (Rule::LeavesWritePlaceholders, include_str!("../../../regressions/terminate-just-before-a-leave.toml")),
     (Rule::RefusalExpires, include_str!("../../../regressions/stale-refusal.toml")),
     (Rule::CalledChildrenStart, include_str!("../../../regressions/init-calls-a-sibling.toml")),
     (Rule::LeaseCountsFromSending, include_str!("../../../regressions/store-answers-late-before-a-pause.toml")),

@@ -132,6 +132,7 @@ const SWARM: &[Rule] = &[
     Rule::RelistAfterSync,
     Rule::LostPlaceholdersReturn,
     Rule::NewcomersWritePlaceholders,
+    Rule::LeavesWritePlaceholders,
     Rule::RefusalExpires,
     Rule::DownEndsCalls,
     Rule::CallsAwaitLaterRun,

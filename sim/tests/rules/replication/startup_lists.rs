@@ -101,3 +101,9 @@ fn an_updated_start_up_child_stays_terminated() {
     scenario_needs(Rule::LostPlaceholdersReturn, "terminate-on-a-node-with-another-list");
     scenario_needs(Rule::LostPlaceholdersReturn, "placeholder-overtakes-an-update");
 }
+
+/// Goal: a terminate of an updated start-up child holds if the only node that lists the child restarts at once.
+#[test]
+fn a_leaving_node_writes_its_placeholders() {
+    scenario_needs(Rule::LeavesWritePlaceholders, "terminate-just-before-a-leave");
+}

@@ -51,7 +51,7 @@ impl Writer<'_> {
     }
 
     /// Writes the scheduled placeholders, unless their children have got another record. A node that is settling keeps them until then.
-    pub(super) fn restore_placeholders(&mut self, cx: &mut Context) {
+    pub(crate) fn restore_placeholders(&mut self, cx: &mut Context) {
         if !self.sync.is_settled() {
             return;
         }
