@@ -480,6 +480,8 @@ pub enum Rule {
     ReleaseAwaitsCommit,
     /// A member without a lease owns no exclusive children.
     OwnersNeedLease,
+    /// A node that does not own a child stops waiting for its lock once another member runs it.
+    OnlyOwnersAwaitHeldLocks,
     /// The answer to a renewal extends the lease even if the next renewal has been sent meanwhile.
     LateRenewalsCount,
 

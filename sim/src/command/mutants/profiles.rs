@@ -188,6 +188,7 @@ const STORE: &[Rule] = &[
     Rule::ReleaseAwaitsExit,
     Rule::ReleaseAwaitsCommit,
     Rule::OwnersNeedLease,
+    Rule::OnlyOwnersAwaitHeldLocks,
     Rule::LoadRespectsLock,
     Rule::SavesAreFenced,
     Rule::SavesAreOrdered,

@@ -5,7 +5,7 @@ use haulout::{Outcome, Restart};
 use haulout_sim::{Passage, Plan, Range, StorePath, Treatment};
 
 use super::support::{cluster, exclusive, holds, of_a, split_with, treat_writes};
-use crate::support::{A, B, Guarantee, needs, run_child, runs, runs_on, secs, stopping_in};
+use crate::support::{A, B, Guarantee, needs, run_child, runs, runs_on, scenario_needs, secs, stopping_in};
 
 /// Goal: one authorised run. Method: both sides of a partition reach the store.
 #[test]
@@ -62,4 +62,10 @@ fn a_child_leaves_a_node_without_a_lease() {
         let has_moved = cluster.run_until(secs(30), |cluster| runs_on(cluster, &of_a(), B));
         has_moved.then_some(()).ok_or("it runs nowhere".into())
     });
+}
+
+/// Goal: no node waits for ever for the lock of a child that runs elsewhere, even if the owner never asks for the child.
+#[test]
+fn only_the_owner_waits_for_a_held_lock() {
+    scenario_needs(Rule::OnlyOwnersAwaitHeldLocks, "lock-is-awaited-beside-a-failing-owner");
 }

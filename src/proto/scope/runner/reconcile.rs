@@ -8,7 +8,7 @@ use super::fitness::Course;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
-use crate::proto::scope::table::{Child, Local, Phase, Run};
+use crate::proto::scope::table::{Child, Local, Phase, Run, Wait};
 use crate::proto::{Dot, InstanceId, Rule};
 use crate::spec::Restart;
 use crate::status::reasons::StopReason;
@@ -227,8 +227,12 @@ impl Runner<'_> {
         }
 
         // A temporary child is not challenged, so its lock stays with the node that runs it.
-        let waits_in_vain = run.spec().restart == Restart::Temporary && run.start_wait().is_some();
+        let is_waiting_temporary = run.spec().restart == Restart::Temporary && run.start_wait().is_some();
         let phase = run.phase();
+        // Only the owner can have the other run stopped, and it may never ask: for example, if its own starts fail.
+        let awaits_foreign_lock =
+            phase == Phase::Waiting(Wait::Store) && !is_owner && !cx.lacks(Rule::OnlyOwnersAwaitHeldLocks);
+        let waits_in_vain = is_waiting_temporary || awaits_foreign_lock;
         let restart = run.spec().restart;
         let mine = (run.epoch(), self.table.me());
         let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
