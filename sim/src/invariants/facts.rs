@@ -53,7 +53,7 @@ pub(crate) struct Facts<'a> {
     lives: BTreeMap<InstanceId, &'a Life>,
     touched: FaultIntervals,
     /// Supplies the names of nodes. `None` for synthetic evidence.
-    cluster: Option<&'a Cluster>,
+    pub(super) cluster: Option<&'a Cluster>,
 }
 
 impl<'a> Facts<'a> {

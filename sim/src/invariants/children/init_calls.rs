@@ -41,7 +41,7 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let backs_off = last.is_some_and(|run| run.signalled.is_none() && matches!(run.ending, Some(Ending::Exited(_))));
     let awaits_node = runs().any(|run| run.spec.waits_for_node().is_some());
     // `locks-move` checks how long the lock of a dead node is waited for.
-    let awaits_lock = last.is_some_and(|run| run.spec.is_exclusive() && run.ending == Some(Ending::Killed));
+    let awaits_lock = awaits_dead_holder(facts, call, due);
     // A command may have changed the child since its last run.
     let needs_store = || {
         last.is_none_or(|run| {
@@ -64,4 +64,22 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
         || facts.has_store_failed(call.from - facts.bounds.reach, due) && needs_store()
         || facts.harmed(call.from - facts.bounds.reach, due)
         || facts.history.lives.iter().any(|life| is_missed(life) || is_released(life))
+}
+
+/// Whether the called child is exclusive, and its last exclusive run has ended with its process. That one's lock outlasts any versions
+/// in between that were not exclusive.
+fn awaits_dead_holder(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
+    let earlier = || facts.journal.of(&call.to).filter(|run| run.began <= call.from);
+    let Some(holder) = earlier().filter(|run| run.spec.is_exclusive()).last() else { return false };
+    let Some(last) = earlier().last() else { return false };
+    if holder.ending != Some(Ending::Killed) {
+        return false;
+    }
+    if last.spec.is_exclusive() {
+        return true;
+    }
+
+    let commands = command_index::by_child(facts.history).remove(&call.to).unwrap_or_default();
+    let later = commands.iter().filter(|entry| entry.done() >= last.began && entry.call.called <= due);
+    later.filter_map(|entry| entry.may_have_made()).any(|spec| spec.is_exclusive())
 }

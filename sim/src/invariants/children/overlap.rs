@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use haulout::proto::{InstanceId, Time};
-use haulout::{ChildId, Outcome, Restart, StartReason};
+use haulout::{ChildId, Event, Outcome, Restart, StartReason};
 
 use crate::base::trace::At;
 use crate::checker::journal::{Ending, Overlap, Run};
@@ -176,9 +176,27 @@ fn cause<'a>(facts: &Facts<'a>, one: &'a Run, other: &'a Run) -> Option<Cause> {
         Some(Cause::Strangers)
     } else if !had_met(later, earlier) {
         Some(Cause::Unintroduced)
+    } else if !had_met(earlier, later) && is_down_in_any_scope(facts, earlier, later) && may_use_old_permission() {
+        Some(Cause::DeclaredDown)
     } else {
         None
     }
+}
+
+/// Whether the node of one run had last reported the node of another as down when that first run began. Membership is common to all
+/// scopes, but a node reports a death only in those for which it has received the member's record.
+fn is_down_in_any_scope(facts: &Facts<'_>, by: &Run, of: &Run) -> bool {
+    let Some(cluster) = facts.cluster else { return false };
+    let Some(life) = facts.life(by.instance) else { return false };
+    let mut is_down = false;
+    for (_, _, event) in cluster.events(by.node).iter().skip(life.told_before).take_while(|(at, ..)| *at <= by.began) {
+        match event {
+            Event::MemberUp(member) if member.instance == of.instance => is_down = false,
+            Event::MemberDown(member) if member.instance == of.instance => is_down = true,
+            _ => {}
+        }
+    }
+    is_down
 }
 
 /// Checks that a duplicate ends once its nodes can communicate: one run is signalled to stop within the bound. A Temporary child never

@@ -12,7 +12,7 @@ use super::{Demands, check, of_call, of_run};
 use crate::checker::history::FaultKind;
 use crate::checker::journal::Run;
 use crate::checker::scope_view::View;
-use crate::checker::store_log::{Effect, StoreFault};
+use crate::checker::store_log::{AccessKind, AccessResult, Effect, StoreFault};
 use crate::checker::verdict::Violation;
 use crate::invariants::commands::desired_state;
 use crate::invariants::store::half_working::leave_deadline;
@@ -73,11 +73,30 @@ pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Check
             // A run is superseded if it acknowledges a message that an operator has deleted.
             let deletions = &all.cluster.messages.deletions;
             let is_edited = deletions.iter().any(|(when, id)| *id == run.id && (run.began..=at).contains(when));
-            if cases.judges(at >= all.disturbances.first() || is_edited || is_commanded(all, run, at)) && !is_planned {
+            let is_excused = at >= all.disturbances.first()
+                || is_edited
+                || is_commanded(all, run, at)
+                || has_met_other_kind(all, run, at);
+            if cases.judges(is_excused) && !is_planned {
                 return Err(of_run("first-calls-agree", at, run, format_args!("was stopped: {reason}")));
             }
         }
         Ok(())
+    })
+}
+
+/// Whether a run was stopped because the store refused its load, after an earlier run of another kind under the same id.
+fn has_met_other_kind(all: &Demands<'_>, run: &Run, stopped: Time) -> bool {
+    let journal = all.cluster.journal();
+    let is_other_kind = |earlier: &Run| earlier.began < run.began && earlier.spec.kind != run.spec.kind;
+    if !all.ambiguous.contains(&run.id) || !journal.of(&run.id).any(is_other_kind) {
+        return false;
+    }
+
+    let mut answered = all.cluster.store_log().accesses.iter().filter(|access| access.answered == Some(stopped));
+    answered.any(|access| {
+        let is_refused = access.result == AccessResult::Failed && !access.has_store_failed;
+        access.kind == AccessKind::Load && is_refused && journal.runs()[access.run].id == run.id
     })
 }
 

@@ -108,8 +108,16 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
                     .events(run.node)
                     .any(|(_, at, event)| *event == haulout::Event::Rejoined && (stop.at..=ended).contains(&at))
         };
+        // Only a save suspends the shutdown timeout.
+        let has_timed_out_in_load = || {
+            let Shutdown::Timeout(timeout) = run.spec.shutdown else { return false };
+            let mut loads =
+                log.accesses.iter().filter(|access| access.run == *entry && access.kind == AccessKind::Load);
+            loads.any(|load| load.asked <= stop.at && load.answered.is_none_or(|at| at >= stop.at + timeout))
+        };
         let is_excused = ended >= leave_deadline(view, run)
             || was_declared_down()
+            || has_timed_out_in_load()
             || run.ending == Some(Ending::Killed)
             || log.lease_stops.get(entry).is_some_and(|revoked| *revoked <= ended)
             || is_commanded(view, run, run.began, ended)
