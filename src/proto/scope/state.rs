@@ -303,17 +303,27 @@ impl Transfers<'_> {
         // After a partition, another member may keep a run with the same epoch, whose later state must not tie with this one. That is
         // not checked at once, because both runs may be ending.
         for key in keys.iter().filter(|key| self.table.is_idle(key)) {
-            let own = self.states.held.get(key).filter(|held| held.source.is_none()).map(|held| held.epoch);
-            if self
-                .table
-                .foreign_claims(key)
-                .any(|(_, claim)| claim.state == ClaimState::Running && Some(claim.epoch) == own)
-            {
+            if self.ties_with_run(cx, key) {
                 self.states.drop_held(key);
             }
         }
         self.states.routes.drop_idle(cx.now());
         self.states.senders.drop_idle(cx.now());
+    }
+
+    /// Whether the state that this node holds has the epoch of another run, which is still up on another member.
+    fn ties_with_run(&self, cx: &Context, key: &ChildKey) -> bool {
+        let Some(held) = self.states.held.get(key) else { return false };
+        let is_other_run = |member: InstanceId| match held.source {
+            None => true,
+            Some(_) if cx.lacks(Rule::ReceivedTiesAreDropped) => false,
+            // A stale claim may be that of the run which has made this state. But the node of that run is no longer the owner.
+            Some(source) => member != source && self.table.owner(key) == Some(member),
+        };
+        let mut claims = self.table.foreign_claims(key);
+        claims.any(|(member, claim)| {
+            claim.state == ClaimState::Running && claim.epoch == held.epoch && is_other_run(member)
+        })
     }
 
     /// Ends all transfers from and to a member that is down.

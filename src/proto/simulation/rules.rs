@@ -201,6 +201,8 @@ pub enum Rule {
     LastRunLeaves,
     /// A state survives when its child gets a new record that continues the old one.
     StateFollowsRecord,
+    /// A node drops a state that it has received if the child's owner has another run with the same epoch.
+    ReceivedTiesAreDropped,
     /// The state of a run that has outlived a duplicate with a higher epoch counts as the newest.
     SurvivorHasNewestState,
     /// A leaving node neither sends nor waits for the state of a child that runs on another member.

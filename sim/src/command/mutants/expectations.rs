@@ -150,6 +150,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     ),
     (Rule::LeavesWritePlaceholders, include_str!("../../../regressions/terminate-just-before-a-leave.toml")),
     (Rule::OnlyOwnersAwaitHeldLocks, include_str!("../../../regressions/lock-is-awaited-beside-a-failing-owner.toml")),
+    (Rule::ReceivedTiesAreDropped, include_str!("../../../regressions/received-state-ties-with-a-later-one.toml")),
     (Rule::RefusalExpires, include_str!("../../../regressions/stale-refusal.toml")),
     (Rule::CalledChildrenStart, include_str!("../../../regressions/init-calls-a-sibling.toml")),
     (Rule::LeaseCountsFromSending, include_str!("../../../regressions/store-answers-late-before-a-pause.toml")),

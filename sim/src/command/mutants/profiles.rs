@@ -156,6 +156,7 @@ const SWARM: &[Rule] = &[
     Rule::StateSenderIsAwaited,
     Rule::UnreadableStateIsDropped,
     Rule::StateFollowsRecord,
+    Rule::ReceivedTiesAreDropped,
     Rule::SurvivorHasNewestState,
     Rule::LeaveSkipsLeftoverStates,
     Rule::PausedChildrenAreNotStuck,

@@ -369,3 +369,10 @@ fn a_duplicate_with_the_same_epoch_leaves_no_state_behind() {
         assert_eq!(inherited(&cluster).last(), Some(&last), "{owner}");
     }
 }
+
+/// Goal: the same for a state from a partition that a third node has received, and has never started a run with.
+#[test]
+#[ignore = "slow"]
+fn a_received_state_with_the_same_epoch_is_dropped() {
+    scenario_needs(Rule::ReceivedTiesAreDropped, "received-state-ties-with-a-later-one");
+}
