@@ -433,7 +433,7 @@ pub(super) fn wake_calls_are_understood(evidence: &Evidence<'_>) -> Checked {
     let wake_calls = &evidence.view.cluster.messages.wake_calls_received;
     match wake_calls.iter().find(|wake_call| !wake_call.is_known) {
         Some(ReceivedWakeCall { at, node, .. }) => {
-            Err(Violation::safety("knocks-are-understood", *at, "an older node got a knock").on(*node))
+            Err(Violation::safety("knocks-are-understood", *at, "an older node got a wake call").on(*node))
         }
         None => Ok(Cases::judged(wake_calls.len())),
     }

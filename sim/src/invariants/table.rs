@@ -746,7 +746,7 @@ pub(super) const ROWS: &[Row] = &[
         "messages",
         "knocks-are-bounded",
         messages::wake_calls_are_bounded,
-        "no node has more than 576 open knocks for one kind",
+        "no node has more than 576 open wake calls for one kind",
     )
     .of_nodes(),
     row!(
@@ -754,7 +754,7 @@ pub(super) const ROWS: &[Row] = &[
         "messages",
         "knocks-are-understood",
         messages::wake_calls_are_understood,
-        "no knock is sent to a node of a release without durable messages",
+        "no wake call is sent to a node of a release without durable messages",
     )
     .of_nodes(),
     row!(
