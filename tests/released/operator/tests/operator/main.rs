@@ -11,3 +11,5 @@ mod service;
 mod v0_1_3;
 #[cfg(feature = "v0_1_4")]
 mod v0_1_4;
+#[cfg(feature = "v0_1_5")]
+mod v0_1_5;

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::service::FILES;
 
 /// The fields whose values scripts compare. Of all others, only the type must stay.
-const EXACT: [&str; 12] = [
+const EXACT: [&str; 13] = [
     "condition",
     "event",
     "exit_code",
@@ -22,6 +22,7 @@ const EXACT: [&str; 12] = [
     "total",
     "type",
     "verdict",
+    "wait",
 ];
 
 /// Returns the records of a file that has one on each line.

@@ -104,7 +104,7 @@ async fn the_dump_of_postgres_opens_whole() {
     assert_eq!(row.get::<_, i32>(0), 1);
 }
 
-/// Creates a user with the grants in the manual of 0.1.3 and 0.1.4 and no others, and returns its URL.
+/// Creates a user with the grants in the manuals of 0.1.3 to 0.1.5 and no others, and returns its URL.
 pub(crate) async fn user(client: &Client, schema: &str, url: &str) -> String {
     let grants = format!(
         "CREATE USER {schema} PASSWORD 'secret'; GRANT USAGE ON SCHEMA {schema} TO {schema}; \

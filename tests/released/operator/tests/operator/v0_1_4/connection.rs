@@ -1,13 +1,13 @@
 //! A service's own connection to the database of its store.
 
-use haulout::actor::SqlMessage;
+use haulout::actor::{Actor, SqlMessage};
 use tokio::net::TcpStream;
 use tokio_postgres::{Client, Config, NoTls};
 
-use super::wallets::{SCOPE, Wallet};
+use super::wallets::SCOPE;
 use crate::service::LONG;
 
-pub(super) enum Connection {
+pub(crate) enum Connection {
     Sqlite(rusqlite::Connection),
     Postgres { client: Client, schema: String },
 }
@@ -23,7 +23,7 @@ pub(super) async fn connect(url: &str) -> Client {
 }
 
 impl Connection {
-    pub(super) async fn open(url: &str) -> Connection {
+    pub(crate) async fn open(url: &str) -> Connection {
         if let Some(path) = url.strip_prefix("sqlite:") {
             let connection = rusqlite::Connection::open(path).unwrap();
             connection.busy_timeout(LONG).unwrap();
@@ -52,7 +52,7 @@ impl Connection {
         }
     }
 
-    pub(super) async fn send(&self, message: SqlMessage<Wallet>) {
+    pub(crate) async fn send<A: Actor>(&self, message: SqlMessage<A>) {
         match self {
             Connection::Sqlite(connection) => {
                 let (sql, parameter) = message.to_sqlite().unwrap();

@@ -89,7 +89,7 @@ pub(super) async fn leave_unmoved_messages(url: &str, store: &Store) {
     connection.deposit("ann", 3, "sql-1").await;
     connection.deposit("ann", 50, "sql-2").await;
     connection.deposit("ann", 50, "sql-2").await;
-    connection.send(SqlMessage::new(SCOPE, "bob", Deposit { cents: 8 }).key("typed-1")).await;
+    connection.send(SqlMessage::<Wallet>::new(SCOPE, "bob", Deposit { cents: 8 }).key("typed-1")).await;
     let later = OutsideMessage::json("wallet", "carol", "deposit", r#"{"cents": 9}"#).unwrap().at(future());
     store.messages(CLUSTER, SCOPE).send(later).await.unwrap();
 }
@@ -172,7 +172,7 @@ async fn check_repeats(supervisor: &Supervisor, store: &Store, connection: &Conn
 
     send_with_keys(supervisor, connection).await;
     connection.deposit("ann", 50, "sql-2").await;
-    connection.send(SqlMessage::new(SCOPE, "bob", Deposit { cents: 8 }).key("typed-1")).await;
+    connection.send(SqlMessage::<Wallet>::new(SCOPE, "bob", Deposit { cents: 8 }).key("typed-1")).await;
     await_idle(store).await;
     assert_eq!(books(supervisor, "ann").await, anns_books());
     assert_eq!(books(supervisor, "bob").await.entries, [8]);
@@ -184,7 +184,7 @@ async fn check_new_work(supervisor: &Supervisor, store: &Store, connection: &Con
         assert_eq!(olga.call(Deposit { cents: 1 }).key("new").within(LONG).await, Ok(501));
         olga.send(Deposit { cents: 2 }).key("new").within(LONG).await.unwrap();
         connection.deposit("olga", 4, "new-sql").await;
-        connection.send(SqlMessage::new(SCOPE, "olga", Deposit { cents: 8 }).key("new-typed")).await;
+        connection.send(SqlMessage::<Wallet>::new(SCOPE, "olga", Deposit { cents: 8 }).key("new-typed")).await;
     }
     olga.send(withdraw("new", 16, Trouble::Hangs, 0)).within(LONG).await.unwrap();
     await_idle(store).await;

@@ -1,9 +1,9 @@
 //! What 0.1.4 added for operators, the databases that it has written, and its SQL.
 
-mod connection;
+pub(crate) mod connection;
 mod contents;
 mod dumps;
-mod sql;
+pub(crate) mod sql;
 mod wallets;
 
 use haulout::{Store, Supervisor};

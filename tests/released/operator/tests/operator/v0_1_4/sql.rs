@@ -23,7 +23,7 @@ async fn every_function_and_table_keeps_its_definition_in_an_upgraded_and_in_a_n
 }
 
 /// Creates a role that may use the schema and has one more right, and connects as that.
-async fn connect_with_right(owner: &Client, schema: &str, url: &str, right: &str) -> Client {
+pub(crate) async fn connect_with_right(owner: &Client, schema: &str, url: &str, right: &str) -> Client {
     let grants = format!(
         "CREATE USER {schema} PASSWORD 'secret'; GRANT USAGE ON SCHEMA {schema} TO {schema}; GRANT {right} TO {schema}"
     );
