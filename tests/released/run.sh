@@ -101,6 +101,7 @@ cluster_with() {
   fi
   if has_actors "$version"; then .ci/postgres "$today/mixed-cluster" --transfers "$released/bank" "$today/bank"; fi
   if has_tasks "$version"; then .ci/postgres "$today/mixed-cluster" --payments "$released/wallets" "$today/wallets"; fi
+  if has_waits "$version"; then .ci/postgres "$today/mixed-cluster" --waits "$released/queues" "$today/queues"; fi
   # 0.1.0 has neither calls nor state transfer.
   if [[ $version != 0.1.0 ]]; then "$today/mixed-cluster" --calls "$released/counters" "$today/counters"; fi
 }
@@ -110,12 +111,13 @@ build_services() {
   local tree=$1 name=$2 programs
   shift 2
   case $name in
-    today) programs=(service counters next stored savers bank wallets mixed-cluster) ;;
+    today) programs=(service counters next stored savers bank wallets queues mixed-cluster) ;;
     0.1.0) programs=(service) ;;
     0.1.[12]) programs=(service counters) ;;
     0.1.3) programs=(service counters bank) ;;
+    0.1.4) programs=(service counters bank wallets) ;;
     */plain) programs=(savers) ;;
-    *) programs=(service counters bank wallets) ;;
+    *) programs=(service counters bank wallets queues) ;;
   esac
   cargo build "${as_released[@]}" --manifest-path "$tree/tests/released/Cargo.toml" --package mixed-cluster \
     "${programs[@]/#/--bin=}" "$@"
@@ -157,6 +159,11 @@ has_actors() {
 # Whether a release has tasks, tables, keys and messages from outside.
 has_tasks() {
   [[ $1 != 0.1.[0123] ]]
+}
+
+# Whether a release has tasks that wait for a time or a limit, and dormant actors.
+has_waits() {
+  [[ $1 != 0.1.[01234] ]]
 }
 
 # Calls a function with the version and the tree of each release that the history has.

@@ -10,6 +10,7 @@
 //! on SQLite, and on the PostgreSQL server that `.ci/postgres` starts.
 //! `mixed-cluster --transfers RELEASED TODAYS` does the same with two builds of `bank`, under transfers between actors.
 //! `mixed-cluster --payments RELEASED TODAYS` does the same with two builds of `wallets`, with tasks, rows and keys.
+//! `mixed-cluster --waits RELEASED TODAYS` does the same with two builds of `queues`, with waiting tasks and dormant actors.
 
 mod addresses;
 mod calls;
@@ -26,6 +27,7 @@ mod saves_ledger;
 mod store;
 mod story;
 mod transfers;
+mod waits;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -51,6 +53,9 @@ fn main() -> ExitCode {
         [flag, released, todays] if flag.as_os_str() == "--payments" => {
             play_on_each_database("payments", (released, todays), &dir, &payments::NAMES, payments::play)
         }
+        [flag, released, todays] if flag.as_os_str() == "--waits" => {
+            play_on_each_database("waiting tasks", (released, todays), &dir, &waits::NAMES, waits::play)
+        }
         [released, todays, next] => {
             play(&Builds { released: released.clone(), todays: todays.clone(), next: next.clone() }, &dir)
         }
@@ -61,6 +66,7 @@ fn main() -> ExitCode {
             eprintln!("       mixed-cluster --saves RELEASED TODAYS   two builds of `savers`, under .ci/postgres");
             eprintln!("       mixed-cluster --transfers RELEASED TODAYS   the same with two builds of `bank`");
             eprintln!("       mixed-cluster --payments RELEASED TODAYS    the same with two builds of `wallets`");
+            eprintln!("       mixed-cluster --waits RELEASED TODAYS       the same with two builds of `queues`");
             return ExitCode::from(2);
         }
     };
