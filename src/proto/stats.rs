@@ -490,6 +490,9 @@ metrics_table! {
     stream_backlog_bytes,
     /// Commands, child events and connection events waiting for the protocol loop.
     inputs_waiting,
+    /// How long the longest current block has lasted, in nanoseconds: a child that blocks its thread, or a runtime of the children that
+    /// polls no task at all. A block counts from about 1 s on.
+    blocked_nanos_max,
     /// Calls of this node and its clients that have not ended yet.
     calls_in_flight,
     /// Clients that are connected to this node.
