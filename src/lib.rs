@@ -95,7 +95,8 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! A child is either a value of a type that implements `Child`, or a closure that receives its arguments as bytes
 //! (`ScopeBuilder::kind_fn`). It runs as a separate task on the tokio runtime on which the node was started. The protocol has its own
 //! thread, so a child that blocks its thread delays other tasks on that thread, but never the node. After one second (a few seconds in the
-//! `wan` profile), a warning and [`Event::ChildBlocks`] identify the child.
+//! `wan` profile), a warning and [`Event::ChildBlocks`] identify the child. If the whole runtime is blocked, `Node::lateness` reports that
+//! to a liveness probe.
 //!
 //! A child that fails is restarted on the same node, according to its [`Restart`] policy. After more than `max_restarts` restarts within
 //! `max_restart_window`, it backs off: it waits longer before each restart. Listings show this, and other children are not affected.

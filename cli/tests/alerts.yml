@@ -111,3 +111,24 @@ tests:
         eval_time: 12m
         exp_samples:
           - { labels: '{alertname="HauloutTasksFailing"}', value: 1 }
+  # One short block raises no alert. A lasting one does for as long as it lasts, and so do repeated ones.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_blocked_max_seconds{job="j",node="short"}', values: 0x4 1 0x60 }
+      - { series: 'haulout_blocks_noticed_total{job="j",node="short"}', values: 0x4 1x60 }
+      - { series: 'haulout_blocked_max_seconds{job="j",node="stuck"}', values: 0+60x50 0x15 }
+      - { series: 'haulout_blocks_noticed_total{job="j",node="often"}', values: 0+1x65 }
+    promql_expr_test:
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="HauloutThreadBlocked",node="stuck"}', value: 1 }
+          - { labels: '{alertname="HauloutChildrenBlocking",node="often"}', value: 1 }
+    alert_rule_test:
+      - alertname: HauloutThreadBlocked
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: { job: j, node: stuck, severity: warning }
+            exp_annotations:
+              summary: "A thread of the children on stuck has been blocked for 3000 s. If a child blocks it, the log names the child."
+      - { alertname: HauloutThreadBlocked, eval_time: 52m, exp_alerts: [] }

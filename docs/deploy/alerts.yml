@@ -77,6 +77,19 @@ groups:
         annotations:
           summary: "{{ $value }} handlers of {{ $labels.scope }} hang, and their actors take no requests. See `haulout handlers`."
 
+      - alert: HauloutThreadBlocked
+        expr: haulout_blocked_max_seconds > 10
+        labels: { severity: warning }
+        annotations:
+          summary: "A thread of the children on {{ $labels.node }} has been blocked for {{ $value }} s. If a child blocks it, the log names the child."
+
+      # This also works if the metrics are served by the blocked runtime, so that they can only be scraped between two blocks.
+      - alert: HauloutChildrenBlocking
+        expr: increase(haulout_blocks_noticed_total[10m]) > 2.5
+        labels: { severity: warning }
+        annotations:
+          summary: "Children on {{ $labels.node }} block their thread, repeatedly or for several seconds. The log names them."
+
       - alert: HauloutHandlersPanicking
         expr: sum by (job, scope, kind, request) (increase(haulout_handler_panics_total[10m])) > 0
         labels: { severity: warning }

@@ -67,7 +67,7 @@ spec:
               path: /ready
               port: probes
             periodSeconds: 2
-          livenessProbe: # checks only that the protocol loop is running
+          livenessProbe: # checks only that the protocol loop and the children's runtime are running
             httpGet:
               path: /live
               port: probes

@@ -37,6 +37,7 @@ use super::net::seeds::Seeds;
 use super::observe::activity::ActivityLog;
 use super::observe::health::Health;
 use super::observe::history::Histories;
+use super::observe::runtime_stall::StallDetector;
 use super::rpc::{Dispatcher, LoopRequest, SharedState, Upgrade};
 use super::system::clock::Clock;
 use crate::config::Config;
@@ -63,6 +64,7 @@ struct Driver {
     name: Arc<str>,
     clock: Clock,
     lag: LoopLag,
+    stall_detector: StallDetector,
     config: Config,
     leave_timeout: LeaveTimeout,
     datagrams: Datagrams,
@@ -138,6 +140,7 @@ impl Driver {
                 }
             }
             self.report_blocking_children(now, late.unwrap_or_default());
+            self.stall_detector.check(now, self.tasks.threads().turns());
             self.dispatcher.handlers.running.check(&self.name, now);
 
             // Uses the time that was checked for lateness. A pause right here is noticed in the next turn.

@@ -12,6 +12,7 @@ pub(crate) mod log_writer;
 #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
 pub(crate) mod metrics;
 mod prometheus;
+pub(crate) mod runtime_stall;
 pub(crate) mod snapshot;
 pub(crate) mod tasks;
 pub(crate) mod workers;

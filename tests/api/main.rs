@@ -1,5 +1,6 @@
 //! The public API, as far as it needs no second node.
 
+mod blocked_runtime;
 mod config;
 mod one_node;
 mod specs;

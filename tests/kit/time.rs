@@ -66,6 +66,26 @@ fn a_short_idle_timeout_counts_from_the_first_request() {
     });
 }
 
+/// Goal: neither an idle runtime nor a pause that has ended counts as lateness.
+#[test]
+fn a_node_is_late_only_while_it_is_paused() {
+    seeds(2, async |cluster| {
+        let process = cluster.start(1, accounts).await?.remove(0);
+        let node = process.supervisor().node().clone();
+        for _ in 0..2 {
+            for _ in 0..100 {
+                cluster.advance(millis(130)).await;
+                assert!(node.lateness()? < millis(20));
+            }
+            process.pause();
+            cluster.advance(secs(20)).await;
+            assert!(node.lateness()? > secs(10));
+            process.resume();
+        }
+        Ok(())
+    });
+}
+
 /// The test whose cost `docs/testing.md` gives.
 #[test]
 fn three_nodes_a_crash_and_a_minute() {

@@ -180,12 +180,17 @@ impl Node {
         self.inner.standing.clone()
     }
 
-    /// Returns the lag of the node's event loop. It is close to zero on a healthy node, including an idle one. Returns immediately, even if
-    /// the loop is stuck.
+    /// Returns the lag of the node's event loop, or the time for which the tokio runtime of its children has polled no task, whichever is
+    /// longer. It is close to zero on a healthy node, including an idle one. Returns immediately, even if both are stuck.
     ///
-    /// Use this for a liveness probe, because only a restart fixes a stuck loop. A working loop lags by milliseconds, or more on a busy
-    /// host. A lag of 10 s means that the loop is stuck or that the whole process was paused. Do not restart a node because of its
-    /// [`standing`](Self::standing): a node that has lost all other members is the last one that knows the children.
+    /// Use this for a liveness probe, because only a restart fixes either. A working loop lags by milliseconds, or more on a busy host. A
+    /// result of 10 s means that the loop is stuck, that every thread of the runtime is blocked, or that the whole process was paused. Do
+    /// not restart a node because of its [`standing`](Self::standing): a node that has lost all other members is the last one that knows
+    /// the children.
+    ///
+    /// A busy runtime adds nothing, and neither does one blocked worker of several. The runtime is checked about once a second (every few
+    /// seconds in the `wan` profile), so a block shows after one or two checks, and may be one check longer than reported. tokio does not
+    /// reveal single polls: while it polls only tasks that are not children, up to 61 polls in a row can look like one.
     ///
     /// # Errors
     /// [`Unavailable::NodeGone`] if the node has left, or if its loop has panicked.
@@ -207,7 +212,11 @@ impl Node {
     /// ```
     #[doc(alias = "lag", alias = "liveness", alias = "health")]
     pub fn lateness(&self) -> Result<Duration, Unavailable> {
-        if self.inner.to_loop.is_closed() { Err(Unavailable::NodeGone) } else { Ok(self.inner.lag.lateness()) }
+        let NodeParts { to_loop, lag, stall, .. } = &*self.inner;
+        if to_loop.is_closed() {
+            return Err(Unavailable::NodeGone);
+        }
+        Ok(lag.lateness().max(stall.duration(lag.now())))
     }
 
     /// Returns the node's metrics: its counters since it started, and its current gauges.

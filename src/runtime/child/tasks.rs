@@ -400,6 +400,11 @@ impl Tasks {
         blocking.filter_map(|(run, lasted)| Some((self.runs.get(run)?.ctx.clone(), lasted))).collect()
     }
 
+    /// Returns the threads on which children are polled, as [`blocking`](Self::blocking) last saw them.
+    pub(crate) fn threads(&self) -> &Threads {
+        &self.threads
+    }
+
     /// Returns when [`handle_timeout`](Self::handle_timeout) is due.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         self.deadlines.first().map(|(deadline, _)| *deadline)

@@ -30,6 +30,7 @@ use crate::runtime::net::seeds::Seeds;
 use crate::runtime::observe::activity::ActivityLog;
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
+use crate::runtime::observe::runtime_stall::{Stall, StallDetector};
 use crate::runtime::observe::workers::Workers;
 use crate::runtime::rpc::{Dispatcher, LoopRequest, NodeHandler, NodeServer, SharedState};
 use crate::runtime::sync::{erased, panic_text};
@@ -50,6 +51,7 @@ pub(crate) struct NodeParts {
     pub(crate) instance: InstanceId,
     pub(crate) leave_timeout: LeaveTimeout,
     pub(crate) lag: LoopLag,
+    pub(crate) stall: Arc<Stall>,
     pub(crate) standing: watch::Receiver<Standing>,
     /// The only strong sender. The node leaves when it is dropped.
     pub(crate) to_loop: mpsc::UnboundedSender<LoopRequest>,
@@ -256,6 +258,8 @@ fn assemble(
     let histories = Histories::new(name.clone(), instance, node.wall_time(Time::ZERO));
     let node = SharedState::new(node);
     let lag = LoopLag::start(&clock);
+    let stall_detector = StallDetector::new(user.clone());
+    let stall = stall_detector.stall().clone();
     let calls = Calls::new(instance, rules);
     let bytes_max = options.call_bytes_max;
     let dispatcher = Arc::new(Dispatcher::new(calls, clock.clone(), user, node.view(), to_loop.downgrade(), bytes_max));
@@ -272,6 +276,7 @@ fn assemble(
         node,
         name: name.clone(),
         lag: lag.clone(),
+        stall_detector,
         seeds: Seeds::new(&config, addr),
         stores: Stores::new(clock.clone()),
         clock,
@@ -292,7 +297,7 @@ fn assemble(
         leave_timeout,
         exit: Default::default(),
     };
-    Ok((driver, NodeParts { name, addr, instance, leave_timeout, lag, standing, to_loop, workers, dispatcher }))
+    Ok((driver, NodeParts { name, addr, instance, leave_timeout, lag, stall, standing, to_loop, workers, dispatcher }))
 }
 
 fn log_start(node: &Node, buffer_bytes: usize, wanted: usize) {

@@ -31,6 +31,11 @@ impl LoopLag {
         self.due_at.store(since.as_nanos(), Ordering::Relaxed);
     }
 
+    /// Returns the time on the loop's clock.
+    pub(crate) fn now(&self) -> Time {
+        self.clock.now()
+    }
+
     /// Returns how long the loop has been overdue; zero while it waits.
     pub(crate) fn lateness(&self) -> Duration {
         self.clock.now().since(Time::from_nanos(self.due_at.load(Ordering::Relaxed)))

@@ -126,6 +126,17 @@ impl Threads {
         }
     }
 
+    /// Returns a number that differs from that of the previous check if the poll of a child has begun or ended in between.
+    pub(crate) fn turns(&self) -> u64 {
+        self.seen.iter().map(|seen| seen.turn).fold(0, u64::wrapping_add)
+    }
+
+    /// Returns how long the longest poll that has been reported and still goes on had lasted at the last check.
+    pub(crate) fn longest_block(&self) -> Duration {
+        let reported = self.seen.iter().filter(|seen| !seen.reported.is_zero());
+        reported.map(|seen| self.last_check.since(seen.since)).max().unwrap_or_default()
+    }
+
     /// Returns the runs that block a thread, with a lower bound of the duration. A run is reported again each time the duration doubles.
     pub(crate) fn check(&mut self, now: Time) -> Vec<(RunId, Duration)> {
         if now.since(self.last_check) < CHECK_INTERVAL {
@@ -179,8 +190,11 @@ mod tests {
             assert_eq!(seconds(threads.check(at(11_100))), [(8, 1.1)]);
             assert_eq!(threads.check(at(12_000)), [], "not again before it has doubled");
             assert_eq!(seconds(threads.check(at(12_300))), [(8, 2.3)]);
+            assert_eq!(threads.check(at(13_000)), []);
+            assert_eq!(threads.longest_block(), Duration::from_secs(3));
         });
         assert_eq!(threads.check(at(60_000)), [], "it is over");
+        assert_eq!(threads.longest_block(), Duration::ZERO);
     }
 
     /// Goal: when a nested poll ends, blocking is attributed to the outer child again. Method: one poll inside another.
