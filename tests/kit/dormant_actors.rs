@@ -60,6 +60,40 @@ fn a_crash_leaves_idle_actors_dormant_until_they_are_called() {
     });
 }
 
+#[derive(Serialize, Deserialize)]
+struct Onlooker {}
+
+impl haulout::Child for Onlooker {
+    const KIND: &'static str = "onlooker";
+
+    async fn init(&mut self, ctx: &haulout::ChildContext) -> Result<(), BoxError> {
+        let _ = tokio::time::timeout(secs(3), ctx.child("plain/0").ended()).await;
+        Ok(())
+    }
+
+    async fn run(self, ctx: haulout::ChildContext) -> Result<(), BoxError> {
+        ctx.stopping().await;
+        Ok(())
+    }
+}
+
+/// Goal: a watch starts nothing, although one in an `init` gives priority to a start.
+#[test]
+fn a_watch_in_an_init_leaves_an_actor_dormant() {
+    seeds(1, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 3).await?;
+        cluster.start(1, async |host: Host| Ok(host.scope("s").await?.kind::<Onlooker>().join().await?)).await?;
+        touch_all(&cluster, &client).await?;
+        cluster.node_of("s", "plain/0").crash();
+        cluster.advance(secs(20)).await;
+        client.start_child(ChildSpec::new("onlooker", &Onlooker {})?).await?;
+        cluster.advance(secs(4)).await;
+        assert!(listed(&client).await?.0.contains(&"onlooker".to_owned()));
+        assert_eq!(client.explain("plain/0").await?.child.condition, Condition::Dormant);
+        Ok(())
+    });
+}
+
 #[test]
 fn the_start_of_an_actor_that_was_dormant_for_long_is_no_takeover() {
     seeds(2, async |cluster| {

@@ -21,6 +21,7 @@ mod support;
 mod tables;
 mod tasks;
 mod time;
+mod watches_in_init;
 mod webhooks_example;
 
 const fn secs(seconds: u64) -> std::time::Duration {

@@ -155,6 +155,12 @@ impl Waiters {
         self.watchers.contains_key(key)
     }
 
+    /// Whether a command watches this child, and has not seen it running.
+    fn is_start_watched(&self, key: &ChildKey) -> bool {
+        let mut known = self.watchers.get(key).into_iter().flat_map(OrdMap::values);
+        known.any(|status| !matches!(status, Some(ChildStatus::Running(_))))
+    }
+
     /// The number of watched children.
     pub(super) fn watched_len(&self) -> usize {
         self.watchers.len()

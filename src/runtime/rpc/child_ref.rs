@@ -215,11 +215,16 @@ impl ChildRef {
 
     fn ask(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> PreparedCall {
         // Here and not when it is awaited, which may be in another task.
+        self.note_dependency();
+        let request = self.request(name, body, wants_reply);
+        PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT, is_idempotent: false }
+    }
+
+    /// Reports that the current task is about to wait for this child, if the task is in an `init`.
+    pub(super) fn note_dependency(&self) {
         if let Ok(handle) = &self.handle {
             handle.access.dispatcher.note_dependency(handle.to.scope(), handle.to.id());
         }
-        let request = self.request(name, body, wants_reply);
-        PreparedCall { handle: self.handle.clone(), request, within: CALL_TIMEOUT, is_idempotent: false }
     }
 
     fn request(&self, name: &str, body: Result<Bytes, String>, wants_reply: bool) -> Result<rpc::Request, Undelivered> {

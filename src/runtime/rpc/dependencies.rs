@@ -1,4 +1,4 @@
-//! Detects calls that are made from an `init`, so that the protocol can give the called child a start slot before more of its callers.
+//! Detects that an `init` calls or watches a child, so that the protocol can give that child a start slot before more of those who wait.
 
 use std::cell::Cell;
 use std::future::Future;

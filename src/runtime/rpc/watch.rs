@@ -13,6 +13,8 @@ impl ChildRef {
     /// Watches where the child runs and how it ends, even if it has not been started yet. This costs no messages between nodes while the
     /// child is live. When it ends, each member is queried once.
     ///
+    /// An `init` may watch a sibling until that runs. As for a call, the sibling then does not queue for a start slot behind its watchers.
+    ///
     /// # Example
     /// ```no_run
     /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::WatchError> {
@@ -23,6 +25,8 @@ impl ChildRef {
     /// # }
     /// ```
     pub fn watch(&self) -> ChildWatch {
+        // Also here, because an `init` may leave the waiting to another task.
+        self.note_dependency();
         ChildWatch { child: self.clone(), known: None, asked: None }
     }
 
@@ -82,6 +86,7 @@ impl ChildWatch {
     /// # Errors
     /// [`WatchError`] if the node or client of this handle can't determine the status.
     pub async fn next(&mut self) -> Result<ChildStatus, WatchError> {
+        self.child.note_dependency();
         let ask = || -> BoxCall<_> { Box::pin(self.child.clone().status_after(self.known.clone())) };
         let status = self.asked.get_or_insert_with(ask).await;
         self.asked = None;

@@ -28,7 +28,11 @@ impl Api<'_> {
             cx.reply(request, Reply::Status(Box::new(status)));
             return;
         }
+        let is_running = matches!(known, Some(ChildStatus::Running(_)));
         self.waiters.add_watcher(request, key, known);
+        if !is_running && !self.waiters.is_awaited(key) {
+            self.waiters.begin_reminders(cx, self.table, key);
+        }
         if !self.state.inquiries.contains_key(key) && self.table.live(key).is_none() {
             self.inquire(cx, key);
         }

@@ -5,7 +5,9 @@
 //! caller's if the call comes from a child. Higher levels may use more of the reserve, so a chain of calls always makes progress.
 //! An on-demand child for which only durable messages wait has level 0, and each kind gets a few slots of the reserve for those.
 //!
-//! The same reminders wake a dormant actor.
+//! An `init` that watches a child which is not running counts as a call, because it holds a start slot in the same way.
+//!
+//! The same reminders wake a dormant actor, unless it is only watched.
 //!
 //! A slot of the reserve neither permits a start nor shortens a backoff. The child is asked for like any other.
 
@@ -22,6 +24,7 @@ use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::{Phase, Slot, Table, Wait};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
+use crate::spec::Spec;
 
 /// The delay before the first reminder: most children that are called while they start are up by then.
 const REMINDER_PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -183,11 +186,16 @@ impl Waiters {
     }
 
     /// Returns the level at which this node wants a child; `None` if no call waits for it. `wait_until_running` counts only in an
-    /// `init`, because elsewhere it is the usual end of a batch start, and for an on-demand child, which may be dormant.
+    /// `init`, because elsewhere it is the usual end of a batch start, and for an on-demand child, which may be dormant. A watch
+    /// counts only in an `init`.
     fn level_of(&self, cx: &Context, table: &Table, key: &ChildKey) -> Option<u8> {
-        let waiters = self.for_run.get(key)?;
+        let dependency = self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now());
+        let Some(waiters) = self.for_run.get(key) else {
+            let (dependency, in_init) = dependency?;
+            return (*in_init && self.is_start_watched(key)).then_some(dependency.level);
+        };
         let lookups = waiters.iter().filter_map(|request| self.lookups.get(request));
-        match self.demand.dependencies.get(key).filter(|(dependency, _)| dependency.until > cx.now()) {
+        match dependency {
             // A dependency is wanted at a higher level than its callers, so that they can't use up the reserve that it needs.
             Some((dependency, _)) if !cx.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
             _ => {
@@ -234,6 +242,12 @@ impl Waiters {
             return;
         };
 
+        // A reminder would wake a dormant actor, and watching a child must not start it.
+        let is_actor = |spec: &Spec| spec.is_on_demand() && roster.kinds().is_actor(&spec.kind);
+        if !self.is_awaited(key) && table.live(key).is_some_and(|record| is_actor(&record.value.spec)) {
+            return;
+        }
+
         let holders = table.claims(key).filter(|(_, claim)| claim.is_live()).map(|(instance, _)| instance);
         let hosts: InstanceSet = holders.chain(table.owner(key)).collect();
         for host in hosts.iter() {
@@ -246,7 +260,7 @@ impl Waiters {
         }
 
         // A long wait may mean that this node has missed the idle end of the version that it waits for.
-        if reminder.pause >= DOUBT_PAUSE && !cx.lacks(Rule::CallersCheckTheirVersion) {
+        if reminder.pause >= DOUBT_PAUSE && self.is_awaited(key) && !cx.lacks(Rule::CallersCheckTheirVersion) {
             send_version(cx, table, key);
         }
         self.remind_after(cx, table, key, (reminder.pause * 4).min(REMINDER_PAUSE_MAX));
