@@ -411,7 +411,7 @@ pub enum ApplyError {
         revision: u64,
     },
     /// This revision of the set was already applied with different children, which are kept. Increase the revision whenever the list
-    /// changes.
+    /// changes. A field that the type of the arguments has gained or lost is not a change.
     #[error(
         "revision {revision} of this set was already applied with different children, which are kept: increase the \
          revision whenever the list changes"

@@ -413,7 +413,14 @@ pub struct ChildSpec {
     pub(crate) spec: Spec,
     /// The bytes that follow the plain arguments if they also have a named form, and usually empty otherwise. See `forms`.
     pub(crate) names: Box<[u8]>,
+    /// Set if the spec was created from a typed child.
+    #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime knows the types of children"))]
+    pub(crate) convert: Option<Convert>,
 }
+
+/// Decodes the arguments of another spec as the type of this one, and encodes them again. Returns `None` if they do not decode. It runs
+/// user code, so the protocol loop must not call it.
+pub(crate) type Convert = fn(&ChildSpec) -> Option<ChildSpec>;
 
 impl fmt::Debug for ChildSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -453,7 +460,7 @@ impl ChildSpec {
             max_restart_window: Duration::from_secs(5),
             node_selector: NodeSelector::default(),
         };
-        Ok(ChildSpec { id: id.try_into()?, spec, names: Box::default() })
+        Ok(ChildSpec { id: id.try_into()?, spec, names: Box::default(), convert: None })
     }
 
     /// Creates a child spec from an id and a [`Spec`], such as the saved [`id`](Self::id) and [`spec`](Self::spec) of another one. Both

@@ -131,7 +131,7 @@ impl<'a> Forms<'a> {
     }
 
     /// Whether both are the same arguments. One equal form is enough, because the other form may order a map differently each time.
-    fn are_same(self, other: Forms<'_>) -> bool {
+    pub(crate) fn are_same(self, other: Forms<'_>) -> bool {
         let is_equal = |one: Option<&[u8]>, other: Option<&[u8]>| one.is_some() && one == other;
         is_equal(self.plain, other.plain) || is_equal(self.named, other.named)
     }
@@ -193,7 +193,7 @@ impl ChildSpec {
     pub(crate) fn of_desired(id: ChildId, desired: &Spec) -> Self {
         let spec = desired.shown();
         let end = if spec.args.len() < desired.args.len() { &desired.args[spec.args.len()..] } else { &[] };
-        ChildSpec { id, spec, names: end.into() }
+        ChildSpec { id, spec, names: end.into(), convert: None }
     }
 
     /// Whether this spec is equivalent to the one in the desired state.

@@ -1,6 +1,7 @@
 //! A named set of children, which `Supervisor::apply` makes the only children under that name.
 
 use std::fmt;
+use std::sync::Arc;
 
 use twox_hash::XxHash3_64;
 
@@ -26,7 +27,7 @@ pub struct Revision {
 pub struct ChildSet {
     mark: ChildId,
     revision: Revision,
-    children: Vec<ChildSpec>,
+    children: Arc<Vec<ChildSpec>>,
     /// The indices of `children`, sorted by id.
     order: Vec<u32>,
 }
@@ -58,7 +59,7 @@ impl ChildSet {
 
         let mut scratch = Vec::new();
         let digest = children.iter().map(|child| digest(child, &mut scratch)).fold(0, u64::wrapping_add);
-        Ok(ChildSet { mark, revision: Revision { number: revision, digest }, children, order })
+        Ok(ChildSet { mark, revision: Revision { number: revision, digest }, children: Arc::new(children), order })
     }
 
     /// Returns the id under which the set's revision is stored. No child of the set can have this id.
@@ -74,6 +75,12 @@ impl ChildSet {
     /// Returns the children in the order in which they were given.
     pub fn children(&self) -> &[ChildSpec] {
         &self.children
+    }
+
+    /// Returns the children for a caller that needs them after it has passed the set on.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn shared_children(&self) -> Arc<Vec<ChildSpec>> {
+        self.children.clone()
     }
 
     /// Whether `id` has the set's prefix but is not in the list.

@@ -14,6 +14,7 @@ mod outages_with_tasks;
 mod reports;
 mod runtime;
 mod scripted_tasks;
+mod sets;
 mod status;
 mod store_faults;
 #[path = "../sockets/support/mod.rs"]

@@ -2,12 +2,16 @@
 
 use std::future::IntoFuture;
 
+use tokio::task::coop::consume_budget;
+
 use super::supervisor::Supervisor;
 use crate::error::ApplyError;
 use crate::proto::{Command, Reply};
+use crate::runtime::codec::arguments::versions::{Compared, Relation, as_written_before};
 use crate::runtime::rpc::unexpected;
 use crate::runtime::sync::BoxCall;
 use crate::spec::{Applied, ChildSet, ChildSpec};
+use crate::status::Which;
 
 impl Supervisor {
     /// Makes `children` the only children in the named set: starts missing ones, updates those with a different spec, and terminates the
@@ -17,6 +21,10 @@ impl Supervisor {
     /// whenever the list changes; use a number from the configuration, or the time when it was written. A revision lower than the highest
     /// applied one changes nothing, so an old node that restarts during a rolling update cannot undo the change. Any node can apply the
     /// same revision repeatedly, which restarts listed children that were removed in the meantime.
+    ///
+    /// If another version of the service has applied this revision, the [types of the arguments](crate::Child#how-arguments-may-change) may
+    /// differ. The list is then the same if it is equal in the fields that both versions have, and no child is restarted. The children get
+    /// the values of new fields with the next revision.
     ///
     /// The future resolves when the list is accepted and every participating member knows about the updates and terminations. Once the
     /// command is sent, dropping the future does not cancel it. For large sets, this is faster than one command per child.
@@ -49,7 +57,8 @@ impl Supervisor {
     /// ```
     #[doc(alias = "reconcile")]
     pub fn apply(&self, set: impl AsRef<str>, revision: u64, children: impl IntoIterator<Item = ChildSpec>) -> Apply {
-        Apply { supervisor: self.clone(), set: ChildSet::new(set.as_ref(), revision, children) }
+        let name = set.as_ref();
+        Apply { supervisor: self.clone(), name: name.into(), set: ChildSet::new(name, revision, children) }
     }
 }
 
@@ -58,17 +67,59 @@ impl Supervisor {
 #[must_use = "nothing happens until it is awaited"]
 pub struct Apply {
     supervisor: Supervisor,
+    name: Box<str>,
     set: Result<ChildSet, ApplyError>,
 }
 
 impl Apply {
     async fn call(self) -> Result<Applied, ApplyError> {
         let set = self.set?;
-        match self.supervisor.command(|scope| Command::Apply { scope, set }).await? {
-            Reply::Applied(result) => result,
-            other => Err(unexpected(other).into()),
+        let listed = set.shared_children();
+        match send(&self.supervisor, set).await {
+            Err(ApplyError::SameRevision { revision }) => {
+                apply_as_written_before(&self.supervisor, &self.name, revision, &listed).await
+            }
+            result => result,
         }
     }
+}
+
+async fn send(supervisor: &Supervisor, set: ChildSet) -> Result<Applied, ApplyError> {
+    match supervisor.command(|scope| Command::Apply { scope, set }).await? {
+        Reply::Applied(result) => result,
+        other => Err(unexpected(other).into()),
+    }
+}
+
+/// Applies a list that was refused for its digest once more, with the arguments as another version of the service has written them.
+///
+/// The node compares the digests again, so a list that differs in more than its types is still refused. And because the children keep the
+/// other version's arguments, that version finds nothing to update when it applies the list again.
+async fn apply_as_written_before(
+    supervisor: &Supervisor,
+    name: &str,
+    revision: u64,
+    listed: &[ChildSpec],
+) -> Result<Applied, ApplyError> {
+    let refusal = Err(ApplyError::SameRevision { revision });
+    let held = supervisor.specs(Which::Global).await?;
+    let mut compared = Vec::with_capacity(listed.len());
+    for child in listed {
+        consume_budget().await;
+        let found = held.binary_search_by(|held| held.id().cmp(child.id())).ok();
+        compared.push(Compared::new(child, found.map(|index| &held[index])));
+    }
+
+    let Some(children) = as_written_before(&compared, false) else { return refusal };
+    let result = send(supervisor, ChildSet::new(name, revision, children)?).await;
+    let has_equal = compared.iter().any(|child| child.relation() == Relation::Equal);
+    if result != refusal || !has_equal {
+        return result;
+    }
+
+    // The other version may have updated only some children so far, or its node has failed in the middle.
+    let Some(children) = as_written_before(&compared, true) else { return refusal };
+    send(supervisor, ChildSet::new(name, revision, children)?).await
 }
 
 impl IntoFuture for Apply {

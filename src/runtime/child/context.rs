@@ -63,6 +63,7 @@ use crate::status::reasons::{StartReason, StateStatus, StopReason};
 /// [old-encodings]: crate#further-reading
 /// [call-keys]: crate::manual::actors
 /// [older-keys]: crate::manual::upgrading
+/// [changed-sets]: crate::Supervisor::apply
 ///
 #[doc = include_str!("../../../docs/arguments.md")]
 #[diagnostic::on_unimplemented(

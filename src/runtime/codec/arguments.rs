@@ -8,6 +8,7 @@ mod sorted;
 mod tail;
 #[cfg(test)]
 mod tests;
+pub(crate) mod versions;
 
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -29,6 +30,22 @@ pub(crate) trait Arguments: Serialize + DeserializeOwned + 'static {
 
 /// Returns the spec of a child with these arguments.
 pub(crate) fn write<I, C>(id: I, child: &C) -> Result<ChildSpec, SpecError>
+where
+    I: TryInto<ChildId>,
+    SpecError: From<I::Error>,
+    C: Arguments,
+{
+    let spec = write_forms(id, child)?;
+    Ok(ChildSpec { convert: Some(convert::<C>), ..spec })
+}
+
+/// Returns a spec whose arguments are those of `other`, as this type reads and writes them.
+fn convert<C: Arguments>(other: &ChildSpec) -> Option<ChildSpec> {
+    let child = read::<C>(other.forms()).ok()?;
+    write_forms(other.id(), &child).ok()
+}
+
+fn write_forms<I, C>(id: I, child: &C) -> Result<ChildSpec, SpecError>
 where
     I: TryInto<ChildId>,
     SpecError: From<I::Error>,
