@@ -273,6 +273,7 @@ step_seeds() {
   batch on-demand "$first" 300 || status=$?
   batch messages "$first" 200 || status=$?
   batch plans "$first" 100 || status=$?
+  batch faulty "$first" 200 || status=$?
   # Random runs seldom have commands about one durable child that race this closely.
   timeout 600 target/simulation/haulout-sim batch --scenario sim/regressions/store-terminate-overtakes-an-update.toml \
     --from "$first" --seeds 500 --out target/failed-seeds/racing-commands || status=$?
@@ -284,7 +285,7 @@ step_seeds() {
       --out "target/failed-seeds/$scenario" | tee "target/failed-seeds/$scenario.log" || status=$?
   done
   unused=$(unused_invariants swarm)
-  for profile in gentle store on-demand messages plans "${rare[@]}"; do
+  for profile in gentle store on-demand messages plans faulty "${rare[@]}"; do
     unused=$(comm -12 - <(unused_invariants "$profile") <<<"$unused")
   done
   [[ -z $unused ]] || fail "these invariants checked no case: $unused"

@@ -85,6 +85,7 @@ impl Trio {
                 types: Vec::new(),
                 on_demand_max: Vec::new(),
                 actors: Vec::new(),
+                has_quarantine: true,
                 members_min: 1,
             };
             node.command(trio.now, RequestId(u64::MAX), Command::JoinScope(setup));

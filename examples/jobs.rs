@@ -5,7 +5,8 @@
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use haulout::actor::{Actor, ActorContext, Handle};
@@ -23,8 +24,8 @@ const LATENESS_MAX: Duration = Duration::from_secs(10);
 /// The timeout for reading a probe's request and for writing the response.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The pause before a node that was refused is asked again whether it is ready.
-const READY_RETRY: Duration = Duration::from_millis(100);
+/// The pause between two checks of readiness. A node stops being ready if its version turns out to be unable to start the jobs.
+const READY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The work that the cluster supervises.
 #[derive(Serialize, Deserialize)]
@@ -85,7 +86,7 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     let config = Config::from_env()?;
     let probes = TcpListener::bind((config.bind.ip(), PROBES_PORT))?;
     let node = Node::builder(config).start().await?;
-    let ready = Arc::new(OnceLock::new());
+    let ready = Arc::new(AtomicBool::new(false));
     answer_probes(probes, node.clone(), ready.clone());
 
     let jobs =
@@ -100,12 +101,13 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     };
     let supervisor = scope.join().await?;
 
-    let joining = supervisor.clone();
+    let checked = supervisor.clone();
     tokio::spawn(async move {
-        while joining.ready().await.is_err() {
-            sleep(READY_RETRY).await;
+        loop {
+            let is_ready = checked.ready_for_rollout().await.is_ok();
+            ready.store(is_ready, Ordering::Relaxed);
+            sleep(READY_INTERVAL).await;
         }
-        _ = ready.set(());
     });
     run_until(terminate.recv(), &node).await
 }
@@ -127,10 +129,10 @@ fn variable(name: &str) -> Option<String> {
 
 /// Answers probes on a dedicated thread, which no job can block.
 #[allow(clippy::disallowed_methods, reason = "a job may block every thread that jobs run on")]
-fn answer_probes(listener: TcpListener, node: Node, ready: Arc<OnceLock<()>>) {
+fn answer_probes(listener: TcpListener, node: Node, ready: Arc<AtomicBool>) {
     std::thread::spawn(move || {
         for probe in listener.incoming().flatten() {
-            if let Err(error) = answer(&probe, &node, ready.get().is_some()) {
+            if let Err(error) = answer(&probe, &node, ready.load(Ordering::Relaxed)) {
                 tracing::debug!(%error, "failed to answer a probe");
             }
         }

@@ -5,6 +5,7 @@
 mod admin;
 mod calls;
 mod client;
+mod rollout;
 mod store;
 mod streams;
 
@@ -27,6 +28,7 @@ pub(crate) use calls::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNAUTHORISED};
 #[cfg(feature = "runtime")]
 pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};
+pub use rollout::RolloutError;
 pub use store::{DurabilityError, LoadError, MessageError, SaveError, SendError, StoreError};
 pub use streams::{SendItemError, StreamError};
 

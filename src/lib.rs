@@ -79,6 +79,9 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! [outside]: actor::ActorRef::send
 //! [call-keys]: CallChild::key
 //! [after-a-loss]: manual::failovers#after-a-loss
+//! [failures]: manual::failures#failed-runs
+//! [quarantine]: manual::failures#a-child-that-ends-its-process
+//! [flapping]: manual::failures#a-node-that-keeps-going-down
 //! [failing-store]: StoreStatus
 //! [standing]: Standing
 //! [lost-state]: StateStatus
@@ -299,7 +302,7 @@ pub mod nodes {
     pub use crate::config::host_port::{HostPort, HostPortError};
     pub use crate::config::key::{Key, KeyError};
     pub use crate::config::{ConfigError, Limits, Profile, Security};
-    pub use crate::error::{JoinScopeError, LeaveError, SetKeyringError, StartNodeError};
+    pub use crate::error::{JoinScopeError, LeaveError, RolloutError, SetKeyringError, StartNodeError};
     pub use crate::proto::InstanceId;
     pub use crate::status::{Blocked, MemberInfo, RefusalReason, Standing};
 }

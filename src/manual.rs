@@ -35,6 +35,7 @@ pages! {
     erasing "erasing" tested,
     failovers "failovers",
     failure_detection "failure-detection",
+    failures "failures",
     glossary "glossary",
     guarantees "guarantees",
     kubernetes "kubernetes",

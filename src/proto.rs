@@ -44,6 +44,8 @@ pub use context::NodeParams;
 pub use io::*;
 pub use node::{Node, Size, Unknown};
 pub use rpc::OtherKinds;
+#[cfg(feature = "runtime")]
+pub(crate) use scope::RolloutVerdict;
 #[cfg(feature = "simulation")]
 pub use simulation::nearest;
 pub use simulation::{FaultSites, Rule, Rules, Site};

@@ -286,6 +286,10 @@ pub struct MemberInfo {
     pub place: Arc<str>,
     /// Whether the member is waiting to replace an older member. Until then, it owns only children that no other member can run.
     pub waits_for_place: bool,
+    /// Whether the member's name has gone down twice within 5 minutes, and has not been steady for long enough since. Until then, it owns
+    /// only children that no other member can run.
+    #[serde(default)]
+    pub flapping: bool,
 }
 
 /// Which children `Supervisor::which_children` lists.

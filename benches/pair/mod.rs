@@ -61,6 +61,7 @@ impl Pair {
                 types: Vec::new(),
                 on_demand_max: Vec::new(),
                 actors: Vec::new(),
+                has_quarantine: true,
                 members_min: 1,
             };
             node.command(now, RequestId(1), Command::JoinScope(setup));

@@ -111,6 +111,26 @@ tests:
         eval_time: 12m
         exp_samples:
           - { labels: '{alertname="HauloutTasksFailing"}', value: 1 }
+  # A quarantined child is named once, however many nodes report it.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_child_quarantined{job="j",scope="s",child="p/7",node="a"}', values: _x2 1x5 }
+      - { series: 'haulout_child_quarantined{job="j",scope="s",child="p/7",node="b"}', values: _x2 1x5 }
+      - { series: 'haulout_scope_members_flapping{job="j",scope="s",node="a"}', values: 0x4 1x3 }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="HauloutMemberFlapping"})', eval_time: 4m, exp_samples: [] }
+      - expr: count(ALERTS{alertname="HauloutMemberFlapping",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{}', value: 1 }
+    alert_rule_test:
+      - { alertname: HauloutChildQuarantined, eval_time: 1m, exp_alerts: [] }
+      - alertname: HauloutChildQuarantined
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: j, scope: s, child: p/7, severity: critical }
+            exp_annotations:
+              summary: "p/7 of s crashes its processes, and is quarantined. See `haulout explain`."
   # One short block raises no alert. A lasting one does for as long as it lasts, and so do repeated ones.
   - interval: 1m
     input_series:

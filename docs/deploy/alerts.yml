@@ -56,6 +56,18 @@ groups:
         annotations:
           summary: "{{ $labels.node }} keeps being declared down while it runs. Check it for pauses and packet loss."
 
+      - alert: HauloutMemberFlapping
+        expr: max by (job, scope) (haulout_scope_members_flapping) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} members of {{ $labels.scope }} keep going down, and are reserves until they are steady. See `haulout status`."
+
+      - alert: HauloutChildQuarantined
+        expr: max by (job, scope, child) (haulout_child_quarantined) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.child }} of {{ $labels.scope }} crashes its processes, and is quarantined. See `haulout explain`."
+
       - alert: HauloutChildrenRestarting
         expr: sum by (job, scope) (haulout_scope_children_crash_looping) > 0
         for: 5m

@@ -64,7 +64,7 @@ spec:
               protocol: UDP
             - name: probes
               containerPort: 8080
-          readinessProbe: # the cluster has admitted the node
+          readinessProbe: # ready_for_rollout: the node has joined, and its version can start the children
             httpGet:
               path: /ready
               port: probes

@@ -164,6 +164,7 @@ impl SingleNode {
             types: Vec::new(),
             on_demand_max: Vec::new(),
             actors: Vec::new(),
+            has_quarantine: true,
             members_min: 1,
         };
         harness.call(Command::JoinScope(setup));

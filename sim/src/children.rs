@@ -102,6 +102,19 @@ fn failure(spec: &Spec) -> Option<Plan> {
     })
 }
 
+/// The panic that stands for the end of the whole process.
+const ENDS_PROCESS: &str = "out of memory";
+/// How long a process that a child has ended stays down.
+pub(crate) const RESTARTED_AFTER: Duration = Duration::from_secs(10);
+
+/// Returns the plan of a child with the word `ends-process:MILLISECONDS`. With 0 it does so in `init`.
+fn end_of_process(spec: &Spec) -> Option<Plan> {
+    Some(match word(spec, "ends-process:")?.parse().ok()? {
+        0 => Plan { start: Start::Panics(ENDS_PROCESS.into()), ..Plan::default() },
+        millis => Plan::ending(Range::millis(millis, millis), Outcome::Panic(ENDS_PROCESS.into())),
+    })
+}
+
 /// A function that chooses the plan of a run. If it returns `None`, the plans by arguments and by kind apply.
 pub type Planner = Box<dyn FnMut(NodeIdx, &StartChild, &mut Random) -> Option<Plan>>;
 
@@ -115,6 +128,8 @@ pub struct Children {
     default: Plan,
     /// Nodes on which every start currently fails.
     lacking: BTreeSet<NodeIdx>,
+    /// Whether the children that would end their process have been repaired.
+    spares_processes: bool,
     /// Arguments that do not decode on a node.
     misread: BTreeSet<(NodeIdx, Vec<u8>)>,
     /// The longest abort delay of any run so far.
@@ -136,6 +151,7 @@ impl Children {
             by_kind: BTreeMap::new(),
             default: Plan::default(),
             lacking: BTreeSet::new(),
+            spares_processes: false,
             misread: BTreeSet::new(),
             abort_delay_max: Duration::ZERO,
             hand_over: false,
@@ -214,13 +230,19 @@ impl Children {
         self.planner = Some(Box::new(planner));
     }
 
-    /// Sets whether a host lacks something that children need. While it does, every start on it fails.
+    /// Sets whether a host lacks something that children need. While it does, every start on it fails, or the run just after it
+    /// if the child has the word `connects:run`.
     pub fn lack(&mut self, node: NodeIdx, lacks: bool) {
         if lacks {
             self.lacking.insert(node);
         } else {
             self.lacking.remove(&node);
         }
+    }
+
+    /// Repairs the children that end their process, from their next run on.
+    pub(crate) fn spare_processes(&mut self) {
+        self.spares_processes = true;
     }
 
     /// Makes these arguments undecodable on a node, as if its version of the service did not know them.
@@ -249,7 +271,14 @@ impl Children {
     /// Returns the plan of a run that an injected fault or a word in its arguments makes fail.
     fn forced_failure(&self, node: NodeIdx, start: &StartChild) -> Option<Plan> {
         if self.lacking.contains(&node) {
-            return Some(Plan::failing("the host lacks something"));
+            let error = "the host lacks something";
+            return Some(match word(&start.spec, "connects:") {
+                Some("run") => Plan::ending(Range::millis(20, 100), Outcome::Error(error.into())),
+                _ => Plan::failing(error),
+            });
+        }
+        if let Some(plan) = end_of_process(&start.spec).filter(|_| !self.spares_processes) {
+            return Some(plan);
         }
         if self.is_misread(node, &start.spec) {
             return Some(Plan::declining(MISREAD));
@@ -376,6 +405,15 @@ impl SimulatedRun {
         self.phase = Phase::Starting(ChildEvent::Started);
         self.due = Some(now + rest);
         self.due
+    }
+
+    /// Whether the step that is due ends the whole process.
+    pub(crate) fn ends_process(&self, now: Time) -> bool {
+        let (Phase::Starting(ChildEvent::Exited(outcome)) | Phase::Running(outcome)) = &self.phase else {
+            return false;
+        };
+        let is_due = self.due.is_some_and(|due| due <= now);
+        is_due && matches!(outcome, Outcome::Panic(text) if **text == *ENDS_PROCESS)
     }
 
     /// Makes a run that has started panic now.

@@ -56,7 +56,7 @@ use crate::base::trace::{At, Digest, Trace};
 use crate::checker::history::History;
 use crate::checker::journal::Journal;
 use crate::checker::message_log::MessageLog;
-use crate::children::Children;
+use crate::children::{Children, RESTARTED_AFTER};
 use crate::network::Network;
 use crate::streams::{End, Heard, Host, Later, Step, Streams, World};
 
@@ -130,6 +130,8 @@ pub struct Cluster {
     watches: Vec<Watch>,
     init_calls: Vec<InitCall>,
     pub(crate) operator: workload::operator::Operator,
+    /// The processes that one of their children has ended.
+    pub(crate) ended_by_children: Vec<InstanceId>,
     children_reply: bool,
     /// The size of every reply, if a script has chosen one.
     reply_bytes: Option<usize>,
@@ -219,6 +221,8 @@ enum Scheduled {
     /// A call from an `init` begins or, if `true`, times out.
     InitCall(NodeIdx, u32, usize, bool),
     Store(Box<store::StoreEvent>),
+    /// An orchestrator restarts the process that a child has ended.
+    Restart(NodeIdx),
     /// A shared processor is free.
     Turn,
 }
@@ -266,6 +270,7 @@ impl Cluster {
             watches: Vec::new(),
             init_calls: Vec::new(),
             operator: workload::operator::Operator::default(),
+            ended_by_children: Vec::new(),
             children_reply: false,
             reply_bytes: None,
             replies_of_the_down: Vec::new(),
@@ -423,6 +428,8 @@ impl Cluster {
             Scheduled::Call(node, boot, due) => self.feed(node, boot, Input::Call(due)),
             Scheduled::InitCall(node, boot, number, is_late) => self.feed(node, boot, Input::InitCall(number, is_late)),
             Scheduled::Store(event) => self.store_event(*event),
+            Scheduled::Restart(node) if self.state(node) == NodeState::Down => self.restart(node),
+            Scheduled::Restart(_) => {}
             Scheduled::Turn => self.processor_turns(),
         }
         true
@@ -521,6 +528,12 @@ impl Cluster {
                 }
             }
             Input::Child(run) => {
+                if process.run_mut(run).is_some_and(|simulated| simulated.ends_process(now)) {
+                    self.ended_by_children.push(process.instance);
+                    self.crash(at);
+                    self.queue.push(now + RESTARTED_AFTER, Scheduled::Restart(at));
+                    return;
+                }
                 let Some(event) = self.child_steps(at, boot, run) else { return };
                 self.take(at, boot, Input::Report(run, event));
                 return;

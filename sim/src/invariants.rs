@@ -202,6 +202,9 @@ pub fn judge(
     if settled.is_ok() {
         // Jobs may still end and nodes may still leave. Only the lasting state counts.
         cluster.run_for(bounds.aftermath);
+        if cluster.await_end_of_blame(core) {
+            cluster.run_for(bounds.aftermath);
+        }
         settled = converge(cluster);
     }
     if settled.is_ok() {

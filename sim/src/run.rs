@@ -226,6 +226,9 @@ impl<'a> Runner<'a> {
 
         // Jobs may still end and nodes may still leave. Only the lasting state counts.
         self.cluster.run_for(self.bounds.aftermath);
+        if self.cluster.await_end_of_blame(&self.core) {
+            self.cluster.run_for(self.bounds.aftermath);
+        }
         self.core.retain(|&node| self.cluster.state(node) == NodeState::Up);
         let children = self.converge()?;
 
@@ -285,6 +288,7 @@ impl<'a> Runner<'a> {
         for (kind, _) in calm {
             self.cluster.children().plan_kind(kind, children::Plan::default());
         }
+        self.cluster.children().spare_processes();
         self.cluster.set_save_interval(None);
         if self.scenario.has_messages() {
             self.cluster.correct_store_clock();

@@ -72,6 +72,8 @@ pub enum Verdict {
     NameConflict,
     /// The child is exclusive, and the member has no lease in the store.
     NoLease,
+    /// It could run the child, but is a reserve because it is [flapping](crate::MemberInfo::flapping).
+    Flapping,
 }
 
 impl fmt::Display for Verdict {
@@ -90,6 +92,7 @@ impl fmt::Display for Verdict {
             Verdict::NotSettled => "has not settled yet",
             Verdict::NameConflict => "has the name of another live member",
             Verdict::NoLease => "has no lease in the store",
+            Verdict::Flapping => "is a reserve, because it keeps going down",
         })
     }
 }

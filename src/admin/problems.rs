@@ -44,7 +44,7 @@ pub enum ProblemKind {
     Store,
     /// A member is [lost](ScopeStatus::lost_members).
     MemberLost,
-    /// A live member does not answer, can't start a kind, or has the name of another.
+    /// A live member does not answer, can't start a kind, is flapping, or has the name of another.
     Member,
     /// A node or a client keeps being refused, for example because its key differs.
     Refused,
@@ -194,6 +194,9 @@ impl ScopeStatus {
         let own = self.members.iter().filter_map(|member| match (&member.report, &member.info.name) {
             // It stops taking requests just before it is gone.
             (Report::Silent, _) if member.info.draining && member.children.is_empty() => None,
+            (_, name) if member.info.flapping => {
+                Some(format!("{name} keeps going down, so it is a reserve until it is steady: check its host"))
+            }
             (Report::Silent, name) => Some(format!("{name} does not answer: it is paused, overloaded or cut off")),
             (Report::Answered(report), name) if report.kinds_declined > 0 && !report.has_store_problem => {
                 Some(format!("{name} can't start a kind that others run: see its log"))

@@ -208,7 +208,7 @@ fn write_rounded(f: &mut fmt::Formatter<'_>, duration: Duration) -> fmt::Result 
 }
 
 impl MemberStatus {
-    /// Returns its state in a word or two: `up`, `drained`, `leaving`, `joining`, `standby` or `not answering`.
+    /// Returns its state in a word or two: `up`, `drained`, `leaving`, `joining`, `standby`, `flapping` or `not answering`.
     pub fn state(&self) -> &'static str {
         match &self.info {
             // At the end of its leave, a node takes no more requests.
@@ -217,6 +217,7 @@ impl MemberStatus {
             info if info.drained => "drained",
             info if info.draining => "leaving",
             info if !info.settled => "joining",
+            info if info.flapping => "flapping",
             info if info.waits_for_place => "standby",
             _ => "up",
         }

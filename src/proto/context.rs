@@ -101,6 +101,7 @@ pub(crate) struct Context {
     is_lingering: bool,
     is_drained: bool,
     leave_stage: i8,
+    trying_scope: Option<ScopeId>,
 }
 
 impl Context {
@@ -148,6 +149,7 @@ impl Context {
             is_lingering: false,
             is_drained: false,
             leave_stage: i8::MAX,
+            trying_scope: None,
         })
     }
 }
@@ -353,6 +355,15 @@ impl Context {
 
     pub(crate) fn budget_mut(&mut self) -> &mut StartBudget {
         &mut self.budget
+    }
+
+    /// Returns the scope whose suspects this process is trying. If two scopes did so at once, a crash would count against both.
+    pub(crate) fn trying_scope(&self) -> Option<ScopeId> {
+        self.trying_scope
+    }
+
+    pub(crate) fn set_trying_scope(&mut self, scope: Option<ScopeId>) {
+        self.trying_scope = scope;
     }
 
     /// Whether this node is leaving, and gives its children away.

@@ -19,6 +19,7 @@ pub mod seen;
 pub mod trie;
 
 pub use bucket_map::{BucketMap, Key};
+pub(crate) use capabilities::HostBlame;
 pub use capabilities::{Capabilities, Capability, StoreLabel};
 pub use comparison::Comparison;
 pub use placeholders::EntryName;

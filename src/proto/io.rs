@@ -310,6 +310,8 @@ pub struct ScopeSetup {
     pub on_demand_max: Vec<(Kind, usize)>,
     /// The kinds that are actors, which may be dormant, each with its idle timeout.
     pub actors: Vec<(Kind, Duration)>,
+    /// Whether children that may have ended a process are tried apart, and quarantined.
+    pub has_quarantine: bool,
 }
 
 /// The reply to a [`Command`].

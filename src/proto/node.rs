@@ -22,9 +22,12 @@ use super::joining::member_gate::MemberGate;
 use super::joining::member_tables::MemberTables;
 use super::joining::status::{self, StatusReporter};
 use super::rpc::{MarkState, OtherKinds, RunMark};
+#[cfg(feature = "runtime")]
+use super::scope::Rollout;
 use super::scope::Scope;
 use super::store;
 use super::store::outside_messages::{AcceptedKind, OutsideStatus};
+use super::wire::evidence::Release;
 use super::wire::{Message, Purpose};
 use super::{
     ChildEvent, Command, ConnId, Epoch, Identity, InstanceId, Lookup, Loss, Output, Page, Reply, RequestId, Rule,
@@ -235,7 +238,7 @@ impl Node {
             Command::SetKeyring { keys } => Reply::KeyringSet(auth::set_keyring(cx, &keys)),
             Command::Drain { is_drained } => draining::set(cx, scopes, is_drained),
             Command::Restart { scope, id } => Reply::Restarting(match scopes.get_mut(&scope) {
-                Some(scope) => scope.runner().restart_on_request(cx, &ChildKey::new(id)),
+                Some(scope) => scope.restart_on_request(cx, &ChildKey::new(id)),
                 None => Err("its node has not joined the scope"),
             }),
             Command::Leave { timeout } => {
@@ -335,6 +338,16 @@ impl Node {
         self.before_input(now);
         if let Some(mut durability) = self.scopes.get_mut(&scope).and_then(Scope::durability) {
             durability.note_outside(&self.cx, OutsideStatus::Waiting);
+        }
+        self.after_input();
+    }
+
+    /// Notes that a task of an actor is due. If the actor is a suspect, it starts without a wait, because tasks that crash their process
+    /// are retried by their own rules.
+    pub fn handle_due_task(&mut self, now: Time, scope: ScopeId, id: ChildId) {
+        self.before_input(now);
+        if let Some(scope) = self.scopes.get_mut(&scope) {
+            scope.evidence().release(&mut self.cx, &ChildKey::new(id), Release::Work);
         }
         self.after_input();
     }
@@ -653,6 +666,28 @@ impl Node {
         Some(self.settled_scope(scope)?.explanation(&self.cx, &ChildKey::new(id.clone())))
     }
 
+    /// Whether a child is tried apart or held back, because it may have ended a process.
+    pub fn is_suspect(&self, scope: ScopeId, id: &ChildId) -> bool {
+        self.scopes.get(&scope).is_some_and(|scope| scope.is_suspect(&ChildKey::new(id.clone())))
+    }
+
+    /// Returns up to `max` children that are known to end their process.
+    pub fn quarantined(&self, scope: ScopeId, max: usize) -> Vec<ChildId> {
+        self.scopes.get(&scope).into_iter().flat_map(Scope::quarantined).take(max).cloned().collect()
+    }
+
+    /// Begins to find out whether a rolling update may go on. Returns `None` if this node does not have the newest of several versions.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn rollout(&self, scope: ScopeId) -> Option<Rollout> {
+        self.settled_scope(scope)?.rollout(self.cx.now())
+    }
+
+    /// Adds the children of the next page to a rollout. Returns whether it needs more.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn continue_rollout(&self, scope: ScopeId, rollout: &mut Rollout, max: usize) -> bool {
+        self.settled_scope(scope).is_some_and(|scope| rollout.add_page(&self.cx, scope.table(), max))
+    }
+
     /// Returns the spec of a child as it is replicated.
     pub fn spec(&self, scope: ScopeId, id: &ChildId) -> Option<Arc<Spec>> {
         let record = self.settled_scope(scope)?.table().live(&ChildKey::new(id.clone()))?;
@@ -734,6 +769,16 @@ impl Node {
             && self.scopes.values().all(|scope| scope.is_settled() && scope.table().unstable_len() == 0)
             && self.scopes.values().all(|scope| !scope.runner_state().is_unfit_for_store())
             && self.scopes.values().all(|scope| !scope.runner_state().is_passing_actors_on())
+    }
+
+    /// Whether blame on a child or on this node is about to end or to be tested, so that children may move although nothing else happens.
+    pub fn has_pending_blame(&self) -> bool {
+        self.scopes.values().any(Scope::has_pending_blame)
+    }
+
+    /// Whether a child does not run because it may end its process.
+    pub fn holds_suspects(&self) -> bool {
+        self.scopes.values().any(Scope::holds_suspects)
     }
 
     /// Returns the fill level of every table and queue.

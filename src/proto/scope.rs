@@ -7,6 +7,7 @@
 //! | `table` | the records, the claims and the local state of each child |
 //! | `roster` | the members, and which of them may own children |
 //! | `placement` | the owner of each child |
+//! | `evidence` | who is to blame when members go down: the children that are tried apart, and whether this node is flapping |
 //! | `sync` | anti-entropy and settling |
 //! | `state` | the transfer of handed-over state |
 //! | `waiters` | the commands that wait for a child |
@@ -27,10 +28,11 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::context::Context;
-use super::crdt::{ChildKey, ClaimState, MemberRecord, StoreLabel};
+use super::crdt::{Capability, ChildKey, ClaimState, MemberRecord, StoreLabel};
 use super::stats::nanos;
 use super::store::StoreSetup;
 use super::wire::ScopeMessage;
+use super::wire::evidence::Release;
 use super::{
     ChildEvent, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
 };
@@ -63,6 +65,7 @@ mod compat;
 mod delivery;
 mod desired;
 mod durability;
+mod evidence;
 mod placement;
 mod roster;
 mod routing;
@@ -77,10 +80,13 @@ mod timers;
 mod waiters;
 
 use api::{Api, ApiState, Listing};
+#[cfg(feature = "runtime")]
+pub(crate) use api::{Rollout, RolloutVerdict};
 use compat::Downgrade;
 use delivery::{Delivery, DeliveryState};
 use desired::{Declarations, Writer};
 use durability::{Durability, DurabilityState};
+use evidence::{Evidence, EvidenceState};
 use placement::Placement;
 use roster::Roster;
 use runner::{Runner, RunnerState};
@@ -97,6 +103,7 @@ pub(crate) struct Scope {
     table: Table,
     roster: Roster,
     placement: Placement,
+    evidence: EvidenceState,
     sync: SyncState,
     states: States,
     waiters: Waiters,
@@ -151,6 +158,11 @@ impl Scope {
     pub(crate) fn able_members(&self) -> Vec<InstanceId> {
         let able = self.roster.iter().filter(|(_, member)| member.is_candidate() && member.is_store_working());
         able.map(|(instance, _)| instance).collect()
+    }
+
+    pub(crate) fn evidence(&mut self) -> Evidence<'_> {
+        let Scope { evidence, table, roster, placement, .. } = self;
+        Evidence { state: evidence, table, roster, placement }
     }
 
     pub(crate) fn syncer(&mut self) -> Syncer<'_> {
@@ -220,7 +232,11 @@ impl Scope {
         };
 
         let declarations = Declarations::new(id, setup.children);
-        if !record.add_capabilities(cx.capabilities(), declarations.startup().hash()) {
+        let mut capabilities = cx.capabilities();
+        if !setup.has_quarantine {
+            capabilities = capabilities.without(Capability::Quarantine);
+        }
+        if !record.add_capabilities(capabilities, declarations.startup().hash()) {
             line!(
                 SCOPE,
                 [scope = setup.name.clone()],
@@ -238,6 +254,7 @@ impl Scope {
             table: Table::new(id, setup.name.into(), me, cx.rules()),
             roster: Roster::new(id, me),
             placement: Placement::new(cx.rules()),
+            evidence: EvidenceState::default(),
             sync: SyncState::new(cx.now(), setup.members_min),
             states: States::default(),
             waiters: Waiters::default(),
@@ -294,6 +311,8 @@ impl Scope {
         }
 
         cx.admission_mut().note_settled();
+        // A node that is flapping must say so before it may own children, or they would move to it once more.
+        self.evidence().begin_steady_period(cx);
         let joined = self.table.owned_replica().top() + 1;
         let place = self.roster.first_place(cx, &self.table);
         self.roster.change_me(cx, &mut self.table, |record| {
@@ -316,10 +335,11 @@ impl Scope {
 
     /// Acts on everything that has changed since the last call.
     pub(crate) fn reconcile_dirty(&mut self, cx: &mut Context) {
+        self.publish_host_blame(cx);
         self.refresh_members(cx);
-        self.runner().recheck_broken_kinds(cx);
         let mut visits = 0_usize;
         loop {
+            self.evidence().plan_trials(cx);
             self.placement.place_groups(&mut self.table, &self.roster);
             self.table.order_dirty();
             while let Some(key) = self.table.pop_dirty() {
@@ -327,6 +347,12 @@ impl Scope {
                 debug_assert!(visits / 1_000 <= self.table.records_len() + 1_000, "{key:?} is reconciled without end");
                 self.runner().reconcile(cx, &key);
                 self.api().child_changed(cx, &key);
+                self.evidence().note_reconciled(&key);
+            }
+            // A suspect may have to wait, or belong elsewhere, so its round must not ask before that is known.
+            self.evidence().plan_trials(cx);
+            if self.table.has_dirty() {
+                continue;
             }
             // With no member to ask, a child starts or ends right here, which marks it again.
             self.runner().ask_more(cx);
@@ -337,6 +363,14 @@ impl Scope {
         self.runner().permissions().watch_progress(cx);
     }
 
+    /// Publishes for which kinds this node blames its host, if that has changed.
+    fn publish_host_blame(&mut self, cx: &mut Context) {
+        if self.runner.take_blame_change() {
+            let runner = &self.runner;
+            self.roster.change_me(cx, &mut self.table, |record| record.set_host_blame(|kind| runner.host_blame(kind)));
+        }
+    }
+
     /// Acts on the changes of member records since the last call.
     fn refresh_members(&mut self, cx: &mut Context) {
         let Some(changed) = &self.roster.refresh(cx) else { return };
@@ -344,6 +378,7 @@ impl Scope {
         writer.compare_lists(cx);
         downgrade.members_changed(cx, &mut writer);
 
+        self.evidence().members_changed(cx);
         self.placement.mark_held_for_node(&mut self.table);
         let actor_change = self.roster.refresh_actors();
         let actors = self.placement.owners(&self.table, &self.roster).affected_by(actor_change);
@@ -395,6 +430,7 @@ impl Scope {
     /// Introduces this node to a member that has become active.
     pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
         self.send_member_record(cx, member);
+        self.evidence().member_up(member.instance);
         self.syncer().exchange_status(cx, member);
         self.runner().permissions().member_up(cx, member);
         if cx.is_small() {
@@ -406,12 +442,14 @@ impl Scope {
         self.roster.send_me(cx, &self.table, to);
     }
 
-    /// Removes members that are down, with their claims.
-    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) {
+    /// Removes members that are down, with their claims. Returns the processes whose crashes are blamed on children of this scope.
+    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) -> Vec<InstanceId> {
         self.roster.note_departures(cx, down);
         let released: OrdSet<_> =
             down.iter().copied().filter(|member| self.listing().has_released_runs(*member)).collect();
-        for (key, record) in self.table.forget_members(cx, down) {
+        let owned = self.table.forget_members(cx, down);
+        let blamed = self.evidence().members_down(cx, down, &owned);
+        for (key, record) in owned {
             match key.child() {
                 Some(_) => self.owned_removed(cx, &key, &record),
                 None => self.remove_member(cx, key.instance(), released.contains(&key.instance())),
@@ -424,7 +462,59 @@ impl Scope {
             self.syncer().member_down(cx, instance);
             self.transfers().member_down(cx, instance);
         }
+        // On the last member, a round starts its child right below, unless the child is held back before.
+        self.evidence().plan_trials(cx);
         self.runner().members_down(cx, down);
+        blamed
+    }
+
+    /// Ends the run or the backoff of a child, or grants a suspect one trial.
+    ///
+    /// # Errors
+    /// The reason why it would not start again, or has no run here.
+    pub(crate) fn restart_on_request(&mut self, cx: &mut Context, key: &ChildKey) -> Result<(), &'static str> {
+        if self.placement.is_held_as_suspect(key) {
+            self.evidence().release(cx, key, Release::Operator);
+            return Ok(());
+        }
+        self.runner().restart_on_request(cx, key)
+    }
+
+    /// Lets the suspects start for which durable messages are due. Messages that crash their receiver are retried by their own rules.
+    fn release_receivers(&mut self, cx: &mut Context) {
+        let Some(wakes) = self.store.as_ref().and_then(|store| store.wakes.as_ref()) else { return };
+        let waking = self.placement.trials().filter(|(key, _)| wakes.is_waking(key));
+        let receivers: Vec<ChildKey> = waking.map(|(key, _)| key.clone()).collect();
+        for key in &receivers {
+            self.evidence().release(cx, key, Release::Work);
+        }
+    }
+
+    /// Whether a child is tried apart or held back, because it may have ended a process.
+    pub(crate) fn is_suspect(&self, key: &ChildKey) -> bool {
+        self.placement.trial(key).is_some()
+    }
+
+    /// Whether such a child is held back.
+    pub(crate) fn holds_suspects(&self) -> bool {
+        self.placement.trials().any(|(_, trial)| trial.hold.is_some())
+    }
+
+    /// Returns the quarantined children.
+    pub(crate) fn quarantined(&self) -> impl Iterator<Item = &ChildId> {
+        self.placement.trials().filter(|(_, trial)| trial.is_quarantined).map(|(key, _)| key.id())
+    }
+
+    /// Whether blame is about to end or to be tested, so that children may move although nothing else happens.
+    pub(crate) fn has_pending_blame(&self) -> bool {
+        self.evidence.is_pending(&self.placement) || self.runner.has_pending_test()
+    }
+
+    /// Returns how far this node's version of the service has come in a rolling update, before the children are looked at.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn rollout(&self, now: Time) -> Option<Rollout> {
+        let me = self.roster.get(self.table.me())?;
+        Rollout::begin(&self.roster, me, self.evidence.has_lost_other_version(now, &me.record.version))
     }
 
     fn remove_member(&mut self, cx: &mut Context, instance: InstanceId, has_released_runs: bool) {
@@ -496,7 +586,7 @@ impl Scope {
         });
     }
 
-    /// Returns the metrics of the scope. The cost does not depend on the number of children.
+    /// Returns the metrics of the scope. The cost does not depend on the number of children, except for suspects.
     pub(crate) fn stats(&self, now: Time) -> ScopeStats {
         let count = |activity| self.table.count(activity) as u64;
         let lasted = |since: Option<Time>| since.map_or(0, |since| nanos(now.since(since)));
@@ -525,6 +615,9 @@ impl Scope {
             messages_unmoved,
             unmoved_nanos_max: nanos(unmoved_for),
             kinds_declined: self.runner.broken_kinds_len() as u64,
+            children_suspected: self.placement.trials().count() as u64,
+            children_quarantined: self.quarantined().count() as u64,
+            members_flapping: self.roster.iter().filter(|(_, member)| member.is_flapping).count() as u64,
             orphan_nanos_max: lasted(self.runner.longest_downtime_since()),
             records: (self.table.records_len() + self.table.owned_len()) as u64,
             writers_seen: seen.iter().map(|seen| seen.len() as u64).sum(),

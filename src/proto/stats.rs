@@ -566,6 +566,12 @@ metrics_table! {
     children_dormant,
     /// Kinds of children that fail to start on this node although other members run them. This node leaves them to those members.
     kinds_declined,
+    /// Children of the whole scope that were running in several crashes, and are tried apart or held back for that reason.
+    children_suspected,
+    /// Those of them that are known to end their process.
+    children_quarantined,
+    /// Members that are reserves because they keep going down.
+    members_flapping,
     /// 1 while the requests of this node to the scope's store are failing, and otherwise 0.
     store_failing,
     /// 1 for an hour after this node has found that the database has lost confirmed commits, and otherwise 0.

@@ -3,6 +3,7 @@
 //! Messages are encoded with postcard. Messages about a scope follow a [`Message::Scope`] that names it.
 
 pub(crate) mod delta;
+pub mod evidence;
 pub(crate) mod state_chunks;
 pub mod values;
 
@@ -17,6 +18,7 @@ use smallvec::SmallVec;
 
 use self::delta::DELTA_TAG;
 pub use self::delta::Delta;
+use self::evidence::{DownReport, SuspectReport};
 use self::state_chunks::{Chunk, Receipt};
 use super::crdt::comparison::SeenStep;
 use super::crdt::replica::{Record, Span};
@@ -365,6 +367,10 @@ pub enum ScopeMessage {
     },
     /// Start this actor although no call may wait for it: it is in use, or may have work. Sent only to members that have it as an actor.
     Offer(ChildKey),
+    /// Members have gone down. Sent only to members with the capability `Evidence`.
+    Downs(Vec<DownReport>),
+    /// These children may have ended processes. Sent only to members with the capability `Quarantine`.
+    Suspects(Vec<SuspectReport>),
 }
 
 /// What a member knows about a watched child.

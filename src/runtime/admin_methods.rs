@@ -195,7 +195,8 @@ macro_rules! admin_methods {
             }
 
             /// Restarts a child without changing its spec. It returns when the run has been told to stop, with
-            /// [`StopReason::Restart`](crate::StopReason::Restart). A child that waits for a restart starts at once.
+            /// [`StopReason::Restart`](crate::StopReason::Restart). A child that waits for a restart starts at once, and one that is
+            /// [quarantined](crate::manual::failures) gets one trial.
             ///
             /// The next run gets the state that this one hands over. It starts on the child's owner, so a
             /// [staying](ChildSpec::staying) child may move.

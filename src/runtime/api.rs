@@ -4,6 +4,7 @@ pub(crate) mod actors;
 pub(crate) mod apply;
 pub(crate) mod node;
 pub(crate) mod or_update;
+mod rollout;
 pub(crate) mod scope_builder;
 pub(crate) mod send_to_actor;
 pub(crate) mod supervisor;

@@ -17,6 +17,7 @@ mod scripted_tasks;
 mod sets;
 mod status;
 mod store_faults;
+mod supervision;
 #[path = "../sockets/support/mod.rs"]
 mod support;
 mod tables;

@@ -44,7 +44,7 @@ fn reply(result: Result<u64, CallError>) -> Reply {
 }
 
 async fn ready(bank: Bank) -> StatusCode {
-    match tokio::time::timeout(Duration::from_millis(500), bank.ready()).await {
+    match tokio::time::timeout(Duration::from_millis(500), bank.ready_for_rollout()).await {
         Ok(Ok(())) => StatusCode::OK,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use haulout::proto::{InstanceId, ScopeId, Time};
+use haulout::proto::{InstanceId, Node, ScopeId, Time};
 use haulout::{ChildId, ChildInfo, ChildState, Event};
 
 use crate::checker::journal::Run;
@@ -18,6 +18,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// At most this many nodes are asked for listings. Equal root hashes imply equal listings, except for what a node adds locally.
 const LISTINGS_COMPARED_MAX: usize = 16;
+
+/// How long blame may last after the last fault: the longest pause of a quarantined child, its wait for a second node, and its trial.
+const BLAME_MAX: Duration = Duration::from_secs(45 * 60);
 
 /// The children that all nodes agree on, by scope.
 pub type Listings = BTreeMap<ScopeId, Vec<ChildInfo>>;
@@ -111,6 +114,8 @@ impl Cluster {
     /// # Errors
     /// Returns what was still pending.
     pub fn converge_core(&mut self, core: &[NodeIdx], bounds: &Bounds) -> Result<Listings, Pending> {
+        // A suspect may be held for minutes, which is no lack of progress.
+        self.run_while_any(core, Node::holds_suspects);
         let from = self.now();
         let mut best = None;
         let mut progressed = from;
@@ -133,6 +138,21 @@ impl Cluster {
             if is_over(from) && is_over(self.silence_ends(core)) {
                 return Err(pending);
             }
+            self.run_for(CHECK_INTERVAL);
+        }
+    }
+
+    /// Runs until no child is a suspect, no node is a reserve, and every host that has failed has tested itself. Children move when each of
+    /// these ends. Returns whether any was still to come.
+    pub(crate) fn await_end_of_blame(&mut self, core: &[NodeIdx]) -> bool {
+        let from = self.now();
+        self.run_while_any(core, Node::has_pending_blame);
+        self.now() > from
+    }
+
+    fn run_while_any(&mut self, core: &[NodeIdx], condition: fn(&Node) -> bool) {
+        let deadline = self.now() + BLAME_MAX;
+        while self.now() < deadline && core.iter().any(|&node| self.node(node).is_some_and(condition)) {
             self.run_for(CHECK_INTERVAL);
         }
     }

@@ -68,10 +68,14 @@ impl Run {
         self.ending == Some(Ending::Exited(Outcome::Success))
     }
 
+    /// Whether it ended with an error or a panic.
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self.ending, Some(Ending::Exited(Outcome::Error(_) | Outcome::Panic(_))))
+    }
+
     /// Whether its `init` failed.
     pub fn failed_to_start(&self) -> bool {
-        let has_failed = matches!(self.ending, Some(Ending::Exited(Outcome::Error(_) | Outcome::Panic(_))));
-        has_failed && self.started.is_none()
+        self.has_failed() && self.started.is_none()
     }
 
     /// Whether it ended in a way that its restart policy never restarts, on any node.
@@ -170,9 +174,9 @@ impl Journal {
         self.unprepared.insert((by, kind));
     }
 
-    /// Returns the instances on which starts have failed, with the kinds of those children.
+    /// Returns the instances on which runs have failed, with the kinds of those children.
     pub(crate) fn failing(&self) -> BTreeSet<(InstanceId, &Kind)> {
-        let runs = self.runs.iter().filter(|run| run.failed_to_start()).map(|run| (run.instance, &run.spec.kind));
+        let runs = self.runs.iter().filter(|run| run.has_failed()).map(|run| (run.instance, &run.spec.kind));
         runs.chain(self.unprepared.iter().map(|(by, kind)| (*by, kind))).collect()
     }
 

@@ -63,6 +63,7 @@ impl Cluster {
                 types: self.types(&kinds),
                 on_demand_max: self.on_demand_max(&kinds, max),
                 actors: actors.clone().unwrap_or_default(),
+                has_quarantine: true,
                 members_min: 1,
             };
             let join = self.join_command(node, setup);

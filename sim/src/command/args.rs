@@ -31,7 +31,8 @@ pub(crate) struct Given {
     duration: Option<Duration>,
     /// The mix of faults: swarm (at least three kinds of fault), gentle (planned changes and mild loss), storm (most faults, often),
     /// rest (only those given with `--fault`), store (a cluster with a store, and its faults), on-demand (on-demand children and streams),
-    /// plans (an operator plans, drains and restarts) or messages (durable messages and alarms) [default: swarm].
+    /// plans (an operator plans, drains and restarts), faulty (one child or host is) or messages (durable messages and alarms)
+    /// [default: swarm].
     #[arg(long, value_parser = profile_named, conflicts_with = "scenario")]
     profile: Option<Mix>,
     /// The timings of failure detection: local, lan or wan [default: random, or the scenario's].
@@ -55,6 +56,7 @@ pub(crate) enum Mix {
     Store,
     OnDemand,
     Plans,
+    Faulty,
     Messages,
 }
 
@@ -65,6 +67,7 @@ impl Mix {
             Mix::Store => "store".into(),
             Mix::OnDemand => "on-demand".into(),
             Mix::Plans => "plans".into(),
+            Mix::Faulty => "faulty".into(),
             Mix::Messages => "messages".into(),
         }
     }
@@ -110,6 +113,7 @@ impl Given {
                     Some(Mix::Store) => draw.store_scenario(),
                     Some(Mix::OnDemand) => draw.on_demand_scenario(),
                     Some(Mix::Plans) => draw.plans_scenario(),
+                    Some(Mix::Faulty) => draw.faulty_scenario(),
                     Some(Mix::Messages) => draw.messages_scenario(),
                     Some(Mix::Plain(_)) | None => draw.scenario(),
                 }
@@ -144,6 +148,7 @@ impl Given {
             (None, Some(Mix::Store)) => self.draw(seed).store_options(),
             (None, Some(Mix::OnDemand)) => self.draw(seed).on_demand_options(),
             (None, Some(Mix::Plans)) => self.draw(seed).plans_options(),
+            (None, Some(Mix::Faulty)) => self.draw(seed).faulty_options(),
             (None, Some(Mix::Messages)) => self.draw(seed).messages_options(),
             (None, Some(Mix::Plain(_)) | None) => self.draw(seed).options(),
         }
@@ -224,7 +229,8 @@ pub(crate) fn read(path: &Path) -> Result<Scenario, Wrong> {
 }
 
 fn profile_named(text: &str) -> Result<Mix, String> {
-    let all = Profile::ALL.into_iter().map(Mix::Plain).chain([Mix::Store, Mix::OnDemand, Mix::Plans, Mix::Messages]);
+    let others = [Mix::Store, Mix::OnDemand, Mix::Plans, Mix::Faulty, Mix::Messages];
+    let all = Profile::ALL.into_iter().map(Mix::Plain).chain(others);
     let named = all.clone().find(|mix| mix.name() == text);
     named.ok_or_else(|| format!("expected one of {}", all.map(Mix::name).collect::<Vec<_>>().join(", ")))
 }

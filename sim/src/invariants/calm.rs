@@ -11,7 +11,7 @@ use crate::checker::time_bounds::Bounds;
 use crate::cluster::Cluster;
 
 /// Retries overcome this loss in time.
-const MILD_LOSS: f64 = 0.02;
+pub(super) const MILD_LOSS: f64 = 0.02;
 
 /// The periods from each fault or crash until the nodes have caught up.
 pub(super) struct Disturbances {
@@ -62,18 +62,22 @@ fn first_start(periods: &[RangeInclusive<Time>]) -> Time {
     periods.iter().map(|period| *period.start()).min().unwrap_or(END)
 }
 
-/// Returns the faults of the network, a process or the store. Mild loss, joins, leaves and crashes do not count. Fault sites, nodes of
-/// 0.1.0 and a store that not all nodes have count for the whole run.
-fn fault_periods(cluster: &Cluster) -> Vec<RangeInclusive<Time>> {
-    let history = cluster.history();
-    let has_outsider =
-        cluster.has_store() && history.lives.iter().any(|life| cluster.lease_of(life.instance).is_none());
+/// Whether a run has fault sites, nodes of 0.1.0, or a store that not all nodes have.
+pub(super) fn is_faulty_throughout(cluster: &Cluster) -> bool {
+    let lives = &cluster.history().lives;
+    let has_outsider = cluster.has_store() && lives.iter().any(|life| cluster.lease_of(life.instance).is_none());
     let options = cluster.options();
     let has_sites = ![FaultSites::default(), FaultSites::seeded(options.seed)].contains(&options.fault_sites);
-    if has_outsider || has_sites || cluster.has_first_release() {
+    has_outsider || has_sites || cluster.has_first_release()
+}
+
+/// Returns the faults of the network, a process or the store. Mild loss, joins, leaves and crashes do not count.
+fn fault_periods(cluster: &Cluster) -> Vec<RangeInclusive<Time>> {
+    if is_faulty_throughout(cluster) {
         return vec![Time::ZERO..=END];
     }
 
+    let history = cluster.history();
     let mut periods = Vec::new();
     for fault in &history.faults {
         let end = match (fault.kind, fault.to) {

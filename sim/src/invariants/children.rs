@@ -1,5 +1,6 @@
 //! Invariants about children: where and how often they run, how they are supervised, and what reaches them.
 
+pub(super) mod blame;
 pub(super) mod failed_starts;
 pub(super) mod groups;
 pub(super) mod init_calls;

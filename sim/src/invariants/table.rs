@@ -1,8 +1,8 @@
 //! The table of all invariants that are checked from evidence, with their names, statements and checks.
 
 use super::children::{
-    failed_starts, groups, init_calls, leave_stages, node_wait, overlap, placement, rpc, start_reasons, state_transfer,
-    supervision, watches,
+    blame, failed_starts, groups, init_calls, leave_stages, node_wait, overlap, placement, rpc, start_reasons,
+    state_transfer, supervision, watches,
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
@@ -133,6 +133,34 @@ pub(super) const ROWS: &[Row] = &[
         "failing-moves-on",
         failed_starts::failing_starts_move_on,
         "a child whose starts fail on one node is tried on another node that runs children of its kind",
+    ),
+    row!(
+        Safety,
+        "supervision",
+        "failing-runs-move-on",
+        blame::failing_runs_move_on,
+        "a child whose runs keep failing on one host is tried on another within 2 minutes, if its kind works there",
+    ),
+    row!(
+        Safety,
+        "supervision",
+        "faulty-children-stay",
+        blame::faulty_children_stay,
+        "a child that fails on every node is tried on two, comes back to the first, and interrupts no other child",
+    ),
+    row!(
+        Safety,
+        "supervision",
+        "killers-are-contained",
+        blame::killers_are_contained,
+        "a child that ends its process ends at most 10 in 5 minutes, and never the last one of three or more",
+    ),
+    row!(
+        Safety,
+        "supervision",
+        "flapping-nodes-rest",
+        blame::flapping_nodes_rest,
+        "a node that has gone down twice starts no child for about a minute, unless half of the nodes have gone down with it",
     ),
     row!(
         Safety,

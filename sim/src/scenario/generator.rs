@@ -5,6 +5,7 @@
 //! nodes. It uses a model of which nodes are up when.
 
 mod fault_patterns;
+mod faulty;
 mod long_runs;
 mod messages;
 mod network;

@@ -19,6 +19,7 @@ mod calls {
 /// Membership, failure detection and authentication.
 mod cluster {
     pub(crate) mod crashes;
+    pub(crate) mod evidence;
     pub(crate) mod joining;
     pub(crate) mod membership;
     pub(crate) mod overload;

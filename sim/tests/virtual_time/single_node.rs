@@ -70,6 +70,7 @@ impl SingleNode {
             types: Vec::new(),
             on_demand_max: Vec::new(),
             actors: Vec::new(),
+            has_quarantine: true,
             members_min: 1,
         };
         single.node.command(single.now, RequestId(1), Command::JoinScope(setup));

@@ -29,6 +29,32 @@ impl Time {
     }
 }
 
+/// When something happened, which may be before the origin of this node's clock: another node has reported it with its age.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Past {
+    noted: Time,
+    before: Duration,
+}
+
+impl Past {
+    pub(crate) fn at(now: Time) -> Self {
+        Past::ago(now, Duration::ZERO)
+    }
+
+    pub(crate) fn ago(now: Time, age: Duration) -> Self {
+        Past { noted: now, before: age }
+    }
+
+    pub(crate) fn age(self, now: Time) -> Duration {
+        now.since(self.noted).saturating_add(self.before)
+    }
+
+    /// Returns when it has this age, or a time that has passed if it had that age when it was reported.
+    pub(crate) fn after(self, age: Duration) -> Time {
+        self.noted + age.saturating_sub(self.before)
+    }
+}
+
 impl Add<Duration> for Time {
     type Output = Time;
 

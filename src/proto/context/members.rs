@@ -17,6 +17,8 @@ use crate::status::{Event, Standing};
 /// How long commands wait for the cluster to admit this node. A predecessor with the same name must be declared down first, and firewalls
 /// are sometimes opened late.
 const SHUT_OUT_MAX: Duration = Duration::from_secs(30);
+/// How long it may take until a member that is silent since its watch connection closed is declared down.
+const DOWN_AFTER_HANG_UP: Duration = Duration::from_secs(30);
 
 /// What this node tracks about a member, apart from its membership.
 #[derive(Debug, Default)]
@@ -27,6 +29,8 @@ pub(crate) struct Peer {
     pub(crate) table_asked: Option<Time>,
     /// When it became active.
     up_since: Time,
+    /// When its watch connection closed, unless it has been found alive since.
+    pub(crate) hung_up: Option<Time>,
 }
 
 #[derive(Debug)]
@@ -38,6 +42,8 @@ pub(super) struct Members {
     round_trip: RoundTrip,
     /// The members that were found to have crashed, until the scopes are notified that they are down.
     crashed: OrdSet<InstanceId>,
+    /// The members that went down after their watch connections had closed, for as long.
+    hung_up: OrdSet<InstanceId>,
     admission: Admission,
     standing: Standing,
     last_refusal: Option<Event>,
@@ -53,6 +59,7 @@ impl Members {
             unanswered: Silence::default(),
             round_trip: RoundTrip::default(),
             crashed: OrdSet::new(),
+            hung_up: OrdSet::new(),
             admission,
             standing: Standing::Looking,
             last_refusal: None,
@@ -117,7 +124,10 @@ impl Context {
 
     /// Drops what was tracked about a member that is down.
     pub(crate) fn member_down(&mut self, member: InstanceId) {
-        self.members.peers.remove(&member);
+        let hung_up = self.members.peers.remove(&member).and_then(|peer| peer.hung_up);
+        if hung_up.is_some_and(|at| self.now().since(at) <= DOWN_AFTER_HANG_UP) {
+            self.members.hung_up.insert(member);
+        }
         self.members.unanswered.forget(member);
         self.outbox().readers.remove(&member);
     }
@@ -131,8 +141,15 @@ impl Context {
         self.members.crashed.contains(&member)
     }
 
+    /// Whether a member that has just gone down had closed its watch connection. Its process has then probably ended, even if its port
+    /// does not refuse: the network of a container disappears with it.
+    pub(crate) fn has_hung_up(&self, member: InstanceId) -> bool {
+        self.members.hung_up.contains(&member)
+    }
+
     pub(crate) fn clear_crashed(&mut self) {
         self.members.crashed.clear();
+        self.members.hung_up.clear();
     }
 }
 

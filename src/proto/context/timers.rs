@@ -97,6 +97,12 @@ pub(crate) enum ScopeTimer {
     Offers,
     /// Removes the dormant actors whose idle timeout has passed.
     Expiry,
+    /// Reviews the trials of the children that may have ended a process.
+    Suspects,
+    /// This node may have been steady for long enough to stop being a reserve.
+    Steady,
+    /// Follows the children that this node has passed on, and tests whether it has recovered.
+    Fitness,
 }
 
 impl Timer {

@@ -25,6 +25,12 @@ const ACTORS: &str = "actors=";
 const TYPES: &str = "types=";
 /// The part that is 1 while a leaving member waits for the work of its runs.
 const LINGERS: &str = "lingers=";
+/// The part that is 1 while a member is flapping: its name has gone down repeatedly, and has not been steady for long enough since.
+const FLAPS: &str = "flaps=";
+/// The part with the kinds for which a member blames its own host, in the form of [`LOADS`].
+const BLAMED: &str = "blamed=";
+/// The same for those of them of which a child has failed on the member and then worked on another.
+const CONFIRMED: &str = "confirmed=";
 /// The bytes that other parts leave for those that must fit.
 const SPARE_BYTES: usize = 64;
 /// A hash of the member's list of start-up children, if it has any.
@@ -66,11 +72,15 @@ pub enum Capability {
     WakeCalls,
     /// Regards a member that lingers as the owner of the on-demand children that no other member may own.
     Lingering,
+    /// Exchanges evidence of downs, regards a flapping member as a reserve, and spreads a group regardless of its declines.
+    Evidence,
+    /// Tries children apart that may have ended a process. A node lacks it if the user has turned the quarantine off.
+    Quarantine,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::Lingering;
+    const LAST: Capability = Capability::Quarantine;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
@@ -135,6 +145,16 @@ pub struct StoreLabel {
     pub is_failing: bool,
 }
 
+/// Whether a member blames its own host for the failures of a kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum HostBlame {
+    None,
+    /// Several children fail there, none works there, and the kind works elsewhere.
+    Suspected,
+    /// A child that has failed there has worked on another member since.
+    Confirmed,
+}
+
 /// The labels that a record must have left for the capabilities and the store of a member.
 pub(crate) const LABELS_FOR_STORE: usize = 4;
 /// The bytes that it must have left for them.
@@ -176,6 +196,36 @@ impl MemberRecord {
     /// Returns the value that [`set_lingering`](Self::set_lingering) has set.
     pub(crate) fn is_lingering(&self) -> bool {
         self.part(LINGERS) == Some("1")
+    }
+
+    /// Publishes whether the member is flapping, if there is room for that.
+    pub(crate) fn set_flapping(&mut self, is_flapping: bool) {
+        if is_flapping != self.is_flapping() {
+            self.set_part_if_room(FLAPS, if is_flapping { "1" } else { "0" });
+        }
+    }
+
+    /// Returns the value that [`set_flapping`](Self::set_flapping) has set.
+    pub(crate) fn is_flapping(&self) -> bool {
+        self.part(FLAPS) == Some("1")
+    }
+
+    /// Publishes what the member has concluded from the failures of each of its kinds, if there is room for that.
+    pub(crate) fn set_host_blame(&mut self, blame: impl Fn(&Kind) -> HostBlame) {
+        self.set_kinds_part(BLAMED, |kind| blame(kind) >= HostBlame::Suspected);
+        self.set_kinds_part(CONFIRMED, |kind| blame(kind) == HostBlame::Confirmed);
+    }
+
+    /// Returns the value that [`set_host_blame`](Self::set_host_blame) has set for a kind.
+    pub(crate) fn host_blame(&self, kind: &Kind) -> HostBlame {
+        let is_in = |part| self.kinds_in(part).any(|listed| listed == kind);
+        if is_in(CONFIRMED) {
+            HostBlame::Confirmed
+        } else if is_in(BLAMED) {
+            HostBlame::Suspected
+        } else {
+            HostBlame::None
+        }
     }
 
     /// Returns the member's store.
@@ -421,10 +471,14 @@ mod tests {
             record.set_store(store);
             record.set_drained(is_set);
             record.set_lingering(is_set);
+            record.set_flapping(is_set);
+            let blame = if is_set { HostBlame::Confirmed } else { HostBlame::Suspected };
+            record.set_host_blame(|kind| if *kind == kinds[4] { blame } else { HostBlame::None });
             record.set_loading_kinds(|kind| kinds[..2].contains(kind) || is_set && *kind == kinds[4]);
             record.set_types(&[vec![kinds[3].clone(), kinds[0].clone()], vec![kinds[1].clone()]]);
             assert_eq!((record.store(), record.is_drained()), (Some(store), is_set));
-            assert_eq!(record.is_lingering(), is_set);
+            assert_eq!((record.is_lingering(), record.is_flapping()), (is_set, is_set));
+            assert_eq!((record.host_blame(&kinds[0]), record.host_blame(&kinds[4])), (HostBlame::None, blame));
             assert_eq!(record.loading_kinds().count(), 2 + usize::from(is_set));
             assert_eq!((record.types(), record.capabilities()), (Some(vec![3, 1, 2, 3, 4]), Capabilities::ALL));
         }

@@ -238,7 +238,12 @@ impl CrashDetector {
 
         match verdict {
             Conclusion::Open => return None,
-            Conclusion::Alive => cx.count().looks_alive += 1,
+            Conclusion::Alive => {
+                cx.count().looks_alive += 1;
+                if let Some(peer) = cx.known_peer(suspect.instance) {
+                    peer.hung_up = None;
+                }
+            }
             Conclusion::Unclear => cx.count().looks_unclear += 1,
             Conclusion::Reported | Conclusion::Crashed => {}
         }

@@ -241,8 +241,12 @@ impl Node {
             cx.connections().close_gone(member);
         }
 
+        let mut blamed = Vec::new();
         for scope in self.scopes.values_mut() {
-            scope.members_down(cx, down);
+            blamed.extend(scope.members_down(cx, down));
+        }
+        for scope in self.scopes.values_mut() {
+            scope.evidence().blame_children(cx, &blamed);
         }
         cx.clear_crashed();
         down.clear();
@@ -396,6 +400,10 @@ impl Node {
 
         if ended.was_open {
             cx.count().watches_lost += 1;
+            let now = cx.now();
+            if let Some(peer) = cx.known_peer(ended.peer) {
+                peer.hung_up = Some(now);
+            }
             if let Some(member) = cx.membership().identity_of(ended.peer) {
                 let crashed = self.crashes.check(cx, member, None);
                 self.declare_crashed(crashed);

@@ -70,10 +70,11 @@ impl Pauses {
     /// Handles a sign that this node may have been declared down. If a pause was the cause, the others have taken its children over, so
     /// they are stopped without waiting for a comparison of states.
     pub(super) fn handle_declared_down(&mut self, cx: &mut Context, scopes: &mut Scopes) {
-        if let Some(pause) = self.last.take()
-            && pause.explains_down(cx)
-            && !cx.lacks(Rule::PauseEndsRuns)
-        {
+        let Some(pause) = self.last.take().filter(|pause| pause.explains_down(cx)) else { return };
+        for scope in scopes.values_mut() {
+            scope.evidence().note_stall(cx);
+        }
+        if !cx.lacks(Rule::PauseEndsRuns) {
             for scope in scopes.values_mut() {
                 scope.runner().stop_taken_over(cx, pause.from);
             }

@@ -88,6 +88,7 @@ pub(crate) fn setup(name: &str) -> ScopeSetup {
         children: Vec::new(),
         on_demand_max: Vec::new(),
         actors: Vec::new(),
+        has_quarantine: true,
     }
 }
 

@@ -59,14 +59,7 @@ pub fn spread(
     is_barred: impl Fn(usize, usize) -> bool,
 ) -> Vec<Option<usize>> {
     let count = children.len() as u64;
-    let weights: u64 = members.iter().map(|member| u64::from(member.weight.max(1))).sum();
-    let place = |member: &&Candidate| {
-        let weight = u64::from(member.weight.max(1));
-        let share = count * weight / weights;
-        let has_rest = !(count * weight).is_multiple_of(weights);
-        Place { name_hash: member.name_hash, weight, share, has_rest, taken: 0 }
-    };
-    let mut places: Vec<Place> = members.iter().map(place).collect();
+    let mut places = places(count, members);
     let mut left_over = count - places.iter().map(|place| place.share).sum::<u64>();
     let mut owners = vec![None; children.len()];
 
@@ -89,6 +82,50 @@ pub fn spread(
         }
     }
 
+    place_rest(children, &mut places, &mut owners, is_barred);
+    owners
+}
+
+/// Like [`spread`], but a bar moves only its own child. The children are spread as if there were none, and then each that is barred
+/// from its member goes to the one with the lowest load.
+pub fn spread_and_pass_on(
+    children: &[KeyHash],
+    members: &[&Candidate],
+    is_barred: impl Fn(usize, usize) -> bool,
+) -> Vec<Option<usize>> {
+    let mut owners = spread(children, members, |_, _| false);
+    let mut places = places(children.len() as u64, members);
+    for (child, owner) in owners.iter_mut().enumerate() {
+        let Some(at) = *owner else { continue };
+        // The member keeps its load. Otherwise one that has declined its own children would get those that others decline.
+        places[at].taken += 1;
+        if is_barred(child, at) {
+            *owner = None;
+        }
+    }
+    place_rest(children, &mut places, &mut owners, is_barred);
+    owners
+}
+
+/// Returns the places of the members in a group of `count` children, all empty.
+fn places(count: u64, members: &[&Candidate]) -> Vec<Place> {
+    let weights: u64 = members.iter().map(|member| u64::from(member.weight.max(1))).sum();
+    let place = |member: &&Candidate| {
+        let weight = u64::from(member.weight.max(1));
+        let share = count * weight / weights;
+        let has_rest = !(count * weight).is_multiple_of(weights);
+        Place { name_hash: member.name_hash, weight, share, has_rest, taken: 0 }
+    };
+    members.iter().map(place).collect()
+}
+
+/// Gives each child without an owner to the member with the lowest load for its weight, among those that it is not barred from.
+fn place_rest(
+    children: &[KeyHash],
+    places: &mut [Place],
+    owners: &mut [Option<usize>],
+    is_barred: impl Fn(usize, usize) -> bool,
+) {
     for child in 0..children.len() {
         if owners[child].is_none() {
             let open = places.iter().enumerate().filter(|(at, _)| !is_barred(child, *at));
@@ -99,7 +136,6 @@ pub fn spread(
             }
         }
     }
-    owners
 }
 
 #[cfg(test)]

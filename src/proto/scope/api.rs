@@ -22,11 +22,15 @@ mod call_routing;
 mod inspection;
 mod listing;
 mod on_demand;
+#[cfg(feature = "runtime")]
+mod rollout;
 mod search;
 mod watch;
 
 pub(crate) use listing::Listing;
 use on_demand::Unmerged;
+#[cfg(feature = "runtime")]
+pub(crate) use rollout::{Rollout, RolloutVerdict};
 use search::{Purpose, Search};
 use watch::Inquiry;
 

@@ -4,7 +4,7 @@
 
 use super::roster::Roster;
 use super::table::{Local, Table};
-use crate::proto::base::ordered::OrdSet;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement::{self as rendezvous, Candidate};
 use crate::proto::{Dot, InstanceId, Rules};
@@ -15,10 +15,12 @@ mod dormancy;
 mod groups;
 mod node_wait;
 mod staying;
+mod trials;
 mod verdicts;
 
 use groups::Groups;
 use node_wait::NodeWaits;
+pub(crate) use trials::{Hold, Trial};
 
 /// See the module.
 #[derive(Debug)]
@@ -28,6 +30,8 @@ pub(crate) struct Placement {
     node_waits: NodeWaits,
     /// Children that this node owns and that stay on another member.
     staying: OrdSet<ChildKey>,
+    /// The children that may have ended a process, whose owners do not follow from the usual order.
+    trials: OrdMap<ChildKey, Trial>,
 }
 
 /// Answers questions about placement without changing it.
@@ -41,6 +45,9 @@ pub(crate) struct Owners<'a> {
 impl Owners<'_> {
     /// Computes the owner of a child, ignoring its group.
     pub(super) fn find(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
+        if let Some(owner) = self.trial_owner(key) {
+            return Some(owner);
+        }
         self.find_staying(key, spec, version).or_else(|| self.find_lingering(key, spec, version))
     }
 
@@ -62,12 +69,12 @@ impl Owners<'_> {
         let decliners = self.table.decliners(key, version);
         let may_own = |instance| self.roster.is_eligible(instance, spec) && !decliners.contains(instance);
         if spec.node_wait().is_some() {
-            let all = self.roster.iter().filter(|(_, member)| member.is_candidate());
-            return rendezvous::owner_among(
-                key.hash(),
-                all.map(|(instance, member)| (&member.by_name, instance)),
-                may_own,
-            );
+            let first_of = |is_flapping: bool| {
+                let all = self.roster.iter().filter(|(_, member)| member.is_candidate());
+                let some = all.filter(|(_, member)| member.is_flapping == is_flapping);
+                rendezvous::owner_among(key.hash(), some.map(|(instance, member)| (&member.by_name, instance)), may_own)
+            };
+            return first_of(false).or_else(|| first_of(true));
         }
         self.roster.candidates().into_iter().find_map(|candidates| {
             rendezvous::owner_among(
@@ -132,7 +139,13 @@ impl Owners<'_> {
 
 impl Placement {
     pub(super) fn new(rules: Rules) -> Self {
-        Placement { rules, groups: Groups::default(), node_waits: NodeWaits::default(), staying: OrdSet::new() }
+        Placement {
+            rules,
+            groups: Groups::default(),
+            node_waits: NodeWaits::default(),
+            staying: OrdSet::new(),
+            trials: OrdMap::new(),
+        }
     }
 
     pub(super) fn owners<'a>(&'a self, table: &'a Table, roster: &'a Roster) -> Owners<'a> {
@@ -165,7 +178,7 @@ impl Placement {
     ) {
         let present = || changed.iter().filter_map(|instance| roster.get(*instance));
         let challengers: Vec<&Candidate> = present()
-            .filter(|member| member.is_candidate() && !member.is_reserve)
+            .filter(|member| member.is_candidate() && !member.is_reserve())
             .map(|member| &member.candidate)
             .collect();
         // A reserve loses a child to any other member that can run it.
@@ -173,7 +186,7 @@ impl Placement {
         let has_reserve = !reserve.is_empty();
         // So does a member that lingers.
         let has_stopgap = has_reserve || roster.lingering().next().is_some();
-        let is_stopgap = |owner| roster.get(owner).is_some_and(|member| member.is_reserve || member.is_lingering);
+        let is_stopgap = |owner| roster.get(owner).is_some_and(|member| member.is_reserve() || member.is_lingering);
         let is_unchanged = |owner: &InstanceId| !(changed.contains(owner) || has_stopgap && is_stopgap(*owner));
         let has_deferred = has_deferred || present().any(|member| member.record.draining);
 
@@ -214,6 +227,6 @@ impl Placement {
 
     /// Whether this node holds a child back or leaves it on another member, so that its claims matter here.
     pub(super) fn follows(&self, key: &ChildKey) -> bool {
-        self.staying.contains(key) || self.is_held_for_node(key)
+        self.staying.contains(key) || self.is_held_for_node(key) || self.trials.contains_key(key)
     }
 }

@@ -355,11 +355,15 @@ impl Roster {
             let lingering = self.members.iter().filter(|(_, member)| member.is_lingering);
             self.dirty_members.extend(lingering.map(|(instance, _)| *instance));
         }
+        // Groups with declines are spread in another way.
+        if before.has(Capability::Evidence) != capabilities.has(Capability::Evidence) {
+            self.dirty_members.insert(instance);
+        }
         self.has_staged_leave = self.members.values().any(|member| member.leave_stage.is_some());
 
         let member = self.members.get(&instance).filter(|member| member.is_candidate());
         let listed =
-            |is_reserve| member.filter(|member| member.is_reserve == is_reserve).map(|member| &member.candidate);
+            |is_reserve| member.filter(|member| member.is_reserve() == is_reserve).map(|member| &member.candidate);
         let candidates_changed = self.candidates.set(instance, listed(false));
         let reserve_changed = self.reserve.set(instance, listed(true));
         if candidates_changed || reserve_changed || affects_placement {
@@ -375,6 +379,7 @@ impl Roster {
         }
         self.resolve_names(cx);
         self.resolve_places(cx);
+        self.resolve_flapping();
         self.kinds.compare_types(self.members.values());
         self.has_changed = false;
         Some(std::mem::take(&mut self.dirty_members))
@@ -389,6 +394,27 @@ impl Roster {
             ActorChange::Writers
         } else {
             ActorChange::None
+        }
+    }
+
+    /// Decides which of the members that say that they flap are reserves. None is beside an older member, which would compute other
+    /// owners, or if they are most of the candidates, because the rest could not carry all children.
+    fn resolve_flapping(&mut self) {
+        let flaps = |member: &Member| member.says_it_flaps && member.is_candidate();
+        let flapping = self.members.values().filter(|member| flaps(member)).count();
+        let candidates = self.candidates.0.len() + self.reserve.0.len();
+        let are_reserves = self.capabilities.has(Capability::Evidence) && 2 * flapping <= candidates;
+
+        let mut changed = Vec::new();
+        for (instance, member) in self.members.iter_mut() {
+            let is_flapping = are_reserves && flaps(member);
+            if member.is_flapping != is_flapping {
+                member.is_flapping = is_flapping;
+                changed.push(*instance);
+            }
+        }
+        for instance in changed {
+            self.member_changed(instance, true);
         }
     }
 

@@ -111,6 +111,11 @@ impl Scope {
                 self.runner().claims().tell_caller(cx, from, &key);
             }
             ScopeMessage::Offer(key) => self.runner().handle_offer(cx, &key),
+            ScopeMessage::Downs(reports) => {
+                let is_settled = self.is_settled();
+                self.evidence().merge_downs(cx, reports, is_settled);
+            }
+            ScopeMessage::Suspects(reports) => self.evidence().merge_suspects(cx, reports),
         }
     }
 
@@ -128,6 +133,7 @@ impl Scope {
         self.api.unmerged.note(&self.table, &ask.key, ask.version);
         self.delivery().handle_ack(cx, from, &ask.key, ask.version);
         self.reconcile_dirty(cx);
+        self.evidence().note_ask(cx, from, &ask.key);
         self.runner().handle_ask(cx, from, ask);
     }
 
@@ -152,6 +158,9 @@ impl Scope {
     }
 
     fn handle_exchange(&mut self, cx: &mut Context, from: Identity, step: Exchange) {
+        if matches!(step, Exchange::Pull { .. }) {
+            self.evidence().note_pull(cx, from.instance);
+        }
         let is_valid = match self.syncer().handle_step(cx, from, step) {
             Handled::Done { is_valid } => is_valid,
             Handled::Spans { desired, owned, is_last } => {

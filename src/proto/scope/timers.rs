@@ -59,6 +59,12 @@ impl Scope {
             ScopeTimer::Grace => self.runner().check_graces(cx),
             ScopeTimer::Offers => self.runner().repeat_offers(cx),
             ScopeTimer::Expiry => self.runner().expire_dormant(cx),
+            ScopeTimer::Suspects => {
+                self.release_receivers(cx);
+                self.evidence().review_trials(cx);
+            }
+            ScopeTimer::Steady => self.evidence().review_flapping(cx),
+            ScopeTimer::Fitness => self.runner().review_fitness(cx),
             ScopeTimer::Store => {
                 if let Some(mut durability) = self.durability() {
                     durability.handle_timer(cx);
@@ -75,9 +81,11 @@ impl Scope {
         let (downgrade, mut writer) = self.downgrade();
         downgrade.rewrite_some(cx, &mut writer);
         self.waiters.demand_mut().expire(cx.now(), &mut self.table);
+        self.evidence.expire(cx.now());
         self.runner().expire_offers(cx.now());
         self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
+        self.runner().kinds().expire_verdicts(cx.now());
         self.runner().kinds().continue_trials();
         self.runner().remove_unreadable(cx);
         if let Some(mut durability) = self.durability() {

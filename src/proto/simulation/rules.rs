@@ -248,6 +248,29 @@ pub enum Rule {
     TroubleStays,
     /// If all nodes have declined a child, those on which it failed to start withdraw their refusal.
     LastTakesBack,
+    /// A child whose runs keep failing after their start moves too, if its kind works on another node.
+    FailingRunsMove,
+    /// A node withdraws its decline of a child that has also failed on the next one.
+    FaultyChildrenReturn,
+    /// A node that has passed children on takes one back from time to time, to find out whether it has recovered.
+    HostsTestThemselves,
+    /// A group is spread regardless of declines, so that a decline moves only its own child.
+    DeclinesMoveNoSibling,
+
+    // Crashes and downs
+
+    /// Children that were running when two processes ended are tried apart, and the one that is left waits between its trials.
+    KillersAreQuarantined,
+    /// A start that was only asked for counts as a run on the process that ends.
+    AsksAreEvidence,
+    /// On the only live member, suspects wait for a second one.
+    LoneSurvivorsWait,
+    /// Members send their evidence to those that join or ask.
+    EvidenceIsPassedOn,
+    /// A name that has gone down twice is a reserve until it has been steady for a while.
+    FlappingNodesAreReserves,
+    /// A down that half of the members share does not count against them.
+    SharedDownsDoNotCount,
 
     // Commands
 

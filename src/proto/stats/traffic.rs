@@ -68,6 +68,8 @@ impl ScopeMessage {
             | ScopeMessage::Succeed
             | ScopeMessage::Wanted(..)
             | ScopeMessage::Offer(..)
+            | ScopeMessage::Downs(_)
+            | ScopeMessage::Suspects(_)
             | ScopeMessage::Absent { .. } => Topic::Handover,
             ScopeMessage::Put(..)
             | ScopeMessage::PutDirect(..)

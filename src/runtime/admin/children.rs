@@ -7,7 +7,9 @@ use std::sync::Arc;
 use super::answers::{Answer, Answers, PART_MAX};
 use super::handle::Admin;
 use super::requests::{Explain, Find, GetFailures, ListMembers, Member, Part, Survey};
-use crate::admin::{ChildSummary, Condition, Counts, Explanation, Failures, MemberStatus, Report, ScopeStatus};
+use crate::admin::{
+    ChildSummary, Condition, Counts, Explanation, Failures, MemberStatus, Report, ScopeStatus, Verdict,
+};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::sort::sort_by;
 use crate::proto::{Node, Page, ScopeId};
@@ -148,12 +150,19 @@ impl Answers<'_> {
         self.part(found, left_out, next).await
     }
 
-    pub(super) async fn explain(&self, Explain { scope, id, reads_dormant }: Explain) -> Answer<Option<Explanation>> {
+    pub(super) async fn explain(&self, request: Explain) -> Answer<Option<Explanation>> {
+        let Explain { scope, id, reads_dormant, reads_flapping } = request;
         let explanation = self.read(move |node| node.explanation(scope, &id)).await?;
         let Some(mut explanation) = explanation.filter(|found| is_readable(&found.child, reads_dormant)) else {
             return Ok(None);
         };
-        let Explanation { child, summary, not_running, since, .. } = &mut explanation;
+        let Explanation { child, summary, not_running, since, candidates } = &mut explanation;
+        // An asker older than 0.1.6 can't decode this verdict.
+        for candidate in candidates.iter_mut().filter(|candidate| candidate.verdict == Verdict::Flapping) {
+            if reads_flapping != Some(true) {
+                candidate.verdict = Verdict::Eligible;
+            }
+        }
         if self.may_be_failing(std::slice::from_ref(child)).await? {
             let request = GetFailures { scope, id: Some(child.info.id.clone()) };
             let reported = self.collect_failures(request, child.info.node.as_deref()).await?;

@@ -231,7 +231,7 @@ impl Admin {
     }
 
     pub(in crate::runtime) async fn explain(&self, id: ChildId) -> Result<Explanation, AdminError> {
-        let request = Explain { scope: self.access.scope, id, reads_dormant: Some(true) };
+        let request = Explain { scope: self.access.scope, id, reads_dormant: Some(true), reads_flapping: Some(true) };
         let explanation = self.ask_home(request.clone()).await?.ok_or(AdminError::NotFound)?;
         // Only the owner knows what a start waits for.
         let Some(NotRunning::Pending { node }) = &explanation.not_running else { return Ok(explanation) };

@@ -60,7 +60,8 @@ requests! {
     "metrics" GetMetrics {} -> String, by metrics;
     "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize>, reads_dormant: Option<bool> } -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;
-    "explain" Explain { scope: ScopeId, id: ChildId, reads_dormant: Option<bool> } -> Option<Explanation>, by explain;
+    "explain" Explain { scope: ScopeId, id: ChildId, reads_dormant: Option<bool>, reads_flapping: Option<bool> }
+        -> Option<Explanation>, by explain;
     /// The recent failures of one child on that node, or of all.
     "failures" GetFailures { scope: ScopeId, id: Option<ChildId> } -> Vec<(ChildId, Failures)>, by failures;
     "busiest" GetBusiest { scope: ScopeId, limit: usize } -> BusyChildren, by busiest;

@@ -58,6 +58,7 @@ impl ScopeBuilder {
             members_min: 1,
             on_demand_max: Vec::new(),
             actors: Vec::new(),
+            has_quarantine: true,
         };
         ScopeBuilder {
             node,
@@ -401,6 +402,24 @@ impl ScopeBuilder {
     /// update.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.setup.version = version.into();
+        self
+    }
+
+    /// Sets whether a child that keeps ending its process is found and [quarantined](crate::manual::failures). Default: `true`.
+    ///
+    /// The quarantine is on only while every member of the scope has it on. Without it, failover carries such a child to one node after
+    /// another. Turn it off only if that is better for you than any wait after two crashes in a row.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(node: haulout::Node) -> Result<(), haulout::JoinScopeError> {
+    /// let supervisor = node.scope("mail").quarantine(false).join().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "poison")]
+    pub fn quarantine(mut self, is_on: bool) -> Self {
+        self.setup.has_quarantine = is_on;
         self
     }
 

@@ -10,7 +10,10 @@ use tokio::task::coop::consume_budget;
 
 use super::node::Node;
 use super::or_update::StartOrUpdate;
-use crate::error::{SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError};
+use super::rollout::RolloutCheck;
+use crate::error::{
+    RolloutError, SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError,
+};
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
 use crate::runtime::admin::Admin;
 use crate::runtime::rpc::{Access, CallEach, ChildRef, Dispatcher, PEEKED_MAX, Request, unexpected};
@@ -40,6 +43,7 @@ struct Inner {
     /// Holds the events since the join, for the first caller of `events`.
     first_events: Mutex<Option<broadcast::Receiver<Event>>>,
     members: watch::Receiver<Vec<MemberInfo>>,
+    rollout: RolloutCheck,
 }
 
 /// The result of [`start_child`](Supervisor::start_child): whether the child is new.
@@ -61,7 +65,8 @@ impl Supervisor {
         members: watch::Receiver<Vec<MemberInfo>>,
     ) -> Self {
         let first_events = Mutex::new(Some(events));
-        Supervisor { inner: Arc::new(Inner { node, scope, name, events: source, first_events, members }) }
+        let rollout = RolloutCheck::default();
+        Supervisor { inner: Arc::new(Inner { node, scope, name, events: source, first_events, members, rollout }) }
     }
 
     /// Returns the name of the scope.
@@ -76,8 +81,8 @@ impl Supervisor {
 
     /// Waits until this node has been admitted to its cluster and has settled in this scope.
     ///
-    /// Until then, the node runs no children and commands wait. Once ready, it stays ready. Use this for a readiness probe, with your own
-    /// timeout.
+    /// Until then, the node runs no children and commands wait. Once ready, it stays ready. For a readiness probe, see
+    /// [`ready_for_rollout`](Self::ready_for_rollout), which also considers the children.
     ///
     /// With actors or durable messages, it also stays pending while the database lacks their tables or the rights on them, so that a
     /// rollout stops. The log says what is missing, and children run meanwhile.
@@ -102,6 +107,36 @@ impl Supervisor {
             Reply::Ready => Ok(()),
             other => Err(unexpected(other)),
         }
+    }
+
+    /// Like [`ready`](Self::ready), but also stops a rolling update whose new [version](crate::ScopeBuilder::version) can't start the
+    /// children. Call it for each readiness probe, with your own timeout.
+    ///
+    /// It differs from `ready` only on the nodes of the newest of several versions. The first of them is ready at once, so that it gets
+    /// the children of one old node. The others wait until each kind has run on the new version for 5 s, and at most for 2 minutes. If
+    /// an old node was stopped before the first new one started, that one waits too. One faulty child does not fail the check, and
+    /// neither does a kind that fails on the older version as well. See [the manual](crate::manual::deployments).
+    ///
+    /// During an update, a call may read all children of the scope. Otherwise it costs as little as `ready`.
+    ///
+    /// # Errors
+    /// [`RolloutError::CannotStart`] while this version fails to start a kind that an older one runs, even if the node was ready before.
+    /// [`RolloutError::Unavailable`] if `ready` fails.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # async fn example(supervisor: haulout::Supervisor) -> u16 {
+    /// match tokio::time::timeout(Duration::from_millis(500), supervisor.ready_for_rollout()).await {
+    ///     Ok(Ok(())) => 200,
+    ///     _ => 503,
+    /// }
+    /// # }
+    /// ```
+    #[doc(alias = "readiness")]
+    pub async fn ready_for_rollout(&self) -> Result<(), RolloutError> {
+        self.ready().await?;
+        self.inner.rollout.run(self.dispatcher(), self.inner.scope).await
     }
 
     /// Starts a child on the node that placement chooses.

@@ -154,6 +154,10 @@ impl<'a> LoopAccess<'a> {
         self.0.node.write().handle_sent(self.0.clock.now(), scope);
     }
 
+    pub(crate) fn note_due_task(self, scope: ScopeId, id: ChildId) {
+        self.0.node.write().handle_due_task(self.0.clock.now(), scope, id);
+    }
+
     pub(crate) fn state_check(self, scope: ScopeId, id: &ChildId) -> Option<CheckState> {
         self.0.state_check(scope, id)
     }

@@ -7,7 +7,7 @@ use crate::proto::rpc::InboxLoad;
 use crate::proto::store::messages::to_system_time;
 use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::child::kinds::CheckState;
-use crate::runtime::observe::snapshot::Snapshot;
+use crate::runtime::observe::snapshot::{QUARANTINED_MAX, Quarantined, Snapshot};
 use crate::runtime::observe::tasks::{Clocks, STORED_MAX};
 use crate::spec::{ChildId, Kind, is_actor_of};
 use crate::status::Event;
@@ -28,7 +28,11 @@ impl Driver {
     pub(super) fn snapshot(&mut self) -> Snapshot {
         let names = Vec::from_iter(self.scopes.iter().map(|(scope, parts)| (*scope, parts.name.clone())));
         let mut scopes = Vec::new();
+        let mut quarantined = Vec::new();
         for (scope, name) in names {
+            for id in self.node.read().quarantined(scope, QUARANTINED_MAX) {
+                quarantined.push(Quarantined { scope: name.clone(), child: id.to_string() });
+            }
             if let Some((stats, _)) = self.measure_scope(scope) {
                 scopes.push((name, stats));
             }
@@ -49,7 +53,8 @@ impl Driver {
             (self.inputs.requests.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;
 
         let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
-        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers: self.dispatcher.handlers.totals() }
+        let handlers = self.dispatcher.handlers.totals();
+        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers, quarantined }
     }
 
     /// Returns the gauges of a scope, and its inboxes that are behind.

@@ -28,6 +28,21 @@ pub(crate) const HANDLER_COUNTERS: [(&str, &str); 4] = [
 pub(crate) const HANDLER_HISTOGRAM: (&str, &str) =
     ("haulout_handler_duration_seconds", "How long handlers have run, whatever their outcome.");
 
+/// The gauge with the labels `scope` and `child`, so that an alert can name the child.
+pub(crate) const QUARANTINE_GAUGE: (&str, &str) = (
+    "haulout_child_quarantined",
+    "1 for each child that is quarantined because it ends its process, up to 16 in a scope.",
+);
+/// How many children of a scope get that gauge. Each is a time series of its own.
+pub(crate) const QUARANTINED_MAX: usize = 16;
+
+/// A child that is quarantined.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Quarantined {
+    pub(crate) scope: Arc<str>,
+    pub(crate) child: String,
+}
+
 /// All metrics at one moment. `Display` writes them in the text format of Prometheus.
 pub(crate) struct Snapshot {
     pub(crate) node: Arc<str>,
@@ -35,4 +50,5 @@ pub(crate) struct Snapshot {
     pub(crate) scopes: Vec<(Arc<str>, ScopeStats)>,
     pub(crate) histograms: [Durations; 2],
     pub(crate) handlers: Vec<(Labels, Totals)>,
+    pub(crate) quarantined: Vec<Quarantined>,
 }

@@ -197,6 +197,7 @@ impl Cluster {
                 types: Vec::new(),
                 on_demand_max: Vec::new(),
                 actors: Vec::new(),
+                has_quarantine: true,
                 members_min: 1,
             }),
         )

@@ -86,10 +86,6 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
     (Rule::DiallersAreHeard, "as without DatagramsBeforeJoin; a node that visits its seeds first does not need it"),
     (Rule::FewAreTried, "a host that can start no child briefly interrupts more of them when it joins"),
     (
-        Rule::TroubleStays,
-        "a child that can't start anywhere is tried on one node after another, and is down either way",
-    ),
-    (
         Rule::AbsencesAreTold,
         "of two nodes that are restarted at once, the first to return may start a child of the other, which costs one more move",
     ),

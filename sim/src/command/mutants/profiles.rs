@@ -6,11 +6,12 @@ use haulout_sim::scenario::Profile;
 use crate::command::args::Mix;
 
 /// The rules that each profile tries. Every rule is in exactly one list.
-pub(super) const PROFILES: [(Mix, &[Rule]); 5] = [
+pub(super) const PROFILES: [(Mix, &[Rule]); 6] = [
     (Mix::Plain(Profile::Swarm), SWARM),
     (Mix::Store, STORE),
     (Mix::OnDemand, ON_DEMAND),
     (Mix::Plans, PLANS),
+    (Mix::Faulty, FAULTY),
     (Mix::Messages, MESSAGES),
 ];
 
@@ -97,7 +98,6 @@ const SWARM: &[Rule] = &[
     Rule::EndedHoldsItsPlace,
     Rule::FailingIsDeclined,
     Rule::FewAreTried,
-    Rule::TroubleStays,
     Rule::LastTakesBack,
     Rule::AppliedInTurn,
     Rule::ReadBeforeAsked,
@@ -257,6 +257,21 @@ const ON_DEMAND: &[Rule] = &[
 
 /// Rules for what operators do.
 const PLANS: &[Rule] = &[Rule::PlansKeepStayingChildren, Rule::DrainedNodesAreNotAwaited, Rule::RestartNeedsOwner];
+
+/// Rules about a faulty child or host.
+const FAULTY: &[Rule] = &[
+    Rule::TroubleStays,
+    Rule::FailingRunsMove,
+    Rule::FaultyChildrenReturn,
+    Rule::HostsTestThemselves,
+    Rule::DeclinesMoveNoSibling,
+    Rule::KillersAreQuarantined,
+    Rule::AsksAreEvidence,
+    Rule::LoneSurvivorsWait,
+    Rule::EvidenceIsPassedOn,
+    Rule::FlappingNodesAreReserves,
+    Rule::SharedDownsDoNotCount,
+];
 
 /// Rules for durable messages, alarms, the rows of actors and messages from outside.
 const MESSAGES: &[Rule] = &[

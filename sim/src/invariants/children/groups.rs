@@ -18,7 +18,7 @@ fn fit(one: &Spec, other: &Spec) -> bool {
 }
 
 /// Returns where the children of each group run. Groups that can't be checked from outside are left out: those with a child that does
-/// not run, can't move or has failed somewhere, and those whose children do not match or are too many.
+/// not run, can't move, was declined, or is exclusive and has failed somewhere, and those whose children do not match or are too many.
 fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a str, BTreeMap<&'a ChildId, &'a Run>> {
     let Some(converged) = evidence.converged else { return BTreeMap::new() };
     let runs = evidence.view.journal.runs();
@@ -34,7 +34,9 @@ fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a s
         }
     }
     let failing: BTreeSet<_> = evidence.view.journal.failing().into_iter().map(|(_, kind)| kind).collect();
-    let is_odd = |run: &&Run| run.ending == Some(Ending::Declined) || failing.contains(&run.spec.kind);
+    let is_odd = |run: &&Run| {
+        run.ending == Some(Ending::Declined) || run.spec.is_exclusive() && failing.contains(&run.spec.kind)
+    };
     unclear.extend(runs.iter().filter(is_odd).filter_map(|run| run.spec.group()));
 
     let mut groups: BTreeMap<&str, BTreeMap<&ChildId, &Run>> = BTreeMap::new();

@@ -93,8 +93,7 @@ struct Runs<'a> {
     /// Whether there are nodes of 0.1.0, which run no child that has options.
     is_mixed: bool,
     asked: BTreeMap<&'a ChildId, Vec<&'a Spec>>,
-    /// Where starts of a kind have failed. Such a member may leave its children to others, and takes them back only after a child that
-    /// had to start anyway has started there.
+    /// Where runs of a kind have failed. Such a member takes its children back after a test, for which it stops no exclusive one.
     failing: BTreeSet<(InstanceId, &'a Kind)>,
     alive: BTreeMap<&'a ChildId, &'a Run>,
     declined: BTreeMap<&'a ChildId, Vec<(&'a Run, &'a MemberInfo)>>,
@@ -165,7 +164,9 @@ fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
             }
 
             let may_refuse = |member: &MemberInfo| {
-                member.instance != run.instance && runs.failing.contains(&(member.instance, &run.spec.kind))
+                run.spec.is_exclusive()
+                    && member.instance != run.instance
+                    && runs.failing.contains(&(member.instance, &run.spec.kind))
             };
             let owner = |life: Vec<&MemberInfo>| {
                 members.owner(&child.id, has_home(&run.spec), &life, |member| is_able(&run.spec, member))
@@ -216,7 +217,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Takes a snapshot of a scope that has converged to these children. It leaves out children that placement alone does not decide:
-    /// those that never move, were declined, belong to a kind whose starts have failed somewhere, or belong to a group, where a few
+    /// those that never move, were declined, are exclusive and of a kind that has failed somewhere, or belong to a group, where a few
     /// more move.
     pub fn of(view: &View<'_>, core: &[NodeIdx], children: &[ChildInfo]) -> Self {
         let runs = view.journal.runs();
@@ -224,7 +225,8 @@ impl Snapshot {
         let failing: BTreeSet<&Kind> = view.journal.failing().into_iter().map(|(_, kind)| kind).collect();
         let is_mixed = view.cluster.has_first_release();
         let is_odd = |spec: &Spec| spec.group().is_some() || is_mixed && has_options(spec);
-        let is_exempt = |run: &&Run| stays(run) || failing.contains(&run.spec.kind) || is_odd(&run.spec);
+        let may_be_left = |spec: &Spec| spec.is_exclusive() && failing.contains(&spec.kind);
+        let is_exempt = |run: &&Run| stays(run) || may_be_left(&run.spec) || is_odd(&run.spec);
         let exempt: BTreeSet<&ChildId> = runs.iter().filter(is_exempt).map(|run| &run.id).collect();
 
         let members = core.first().map_or(Vec::new(), |&node| view.members(node).to_vec());

@@ -84,3 +84,34 @@ fn the_last_node_withdraws_its_decline() {
         runs_once(&mut cluster, &id, "")
     });
 }
+
+/// Goal: children that connect only after their start do not stay on a host without a route. Method: a scenario.
+#[test]
+fn runs_that_keep_failing_on_one_host_move() {
+    scenario_needs(Rule::FailingRunsMove, "runs-fail-on-one-host");
+}
+
+/// Goal: such a host gets its share back when it is repaired, although no child has to start. Method: a broken host joins, and is
+/// repaired.
+#[test]
+fn a_repaired_host_finds_that_out() {
+    needs(Rule::HostsTestThemselves, |rules| {
+        let mut cluster = joined_by_a_broken_host(rules);
+        cluster.children().plan_with(|_, _, _| None);
+        cluster.run_for(secs(100));
+        let on_c = cluster.journal().runs().iter().filter(|run| run.node == C && run.is_running()).count();
+        if on_c > 3 { Ok(()) } else { Err(format!("{on_c} children run on it")) }
+    });
+}
+
+/// Goal: a faulty child leaves its group even. Method: a scenario.
+#[test]
+fn a_child_that_has_failed_on_two_nodes_returns_to_the_first() {
+    scenario_needs(Rule::FaultyChildrenReturn, "child-fails-on-every-node");
+}
+
+/// Goal: it interrupts no sibling either. Method: the same scenario.
+#[test]
+fn a_decline_moves_only_its_own_child() {
+    scenario_needs(Rule::DeclinesMoveNoSibling, "child-fails-on-every-node");
+}

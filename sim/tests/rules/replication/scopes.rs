@@ -54,6 +54,7 @@ fn add_one_of_three(cluster: &mut Cluster, name: &str) {
         types: Vec::new(),
         on_demand_max: Vec::new(),
         actors: Vec::new(),
+        has_quarantine: true,
         members_min: 3,
     };
     let _ = cluster.send(node, Command::JoinScope(setup));

@@ -9,6 +9,7 @@ use haulout::proto::crdt::replica::{Record, Span};
 use haulout::proto::crdt::trie::Sums;
 use haulout::proto::crdt::{Capabilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
 use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
+use haulout::proto::wire::evidence::{Batch, Down, DownCause, DownReport, Release, SuspectReport, Suspicion};
 use haulout::proto::wire::{
     Answer, Ask, Delta, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Snap,
     Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
@@ -242,7 +243,38 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("Receipt::Complete", receipt(Receipt::Complete)),
         ("ScopeMessage::DelIdle", ScopeMessage::DelIdle { key: key(), dot: plain().dot, birth: 3 }),
         ("ScopeMessage::Offer", ScopeMessage::Offer(key())),
+        ("ScopeMessage::Downs", down(DownCause::Node)),
+        ("DownCause::Returned", down(DownCause::Returned)),
+        ("DownCause::Child", down(DownCause::Child)),
+        ("DownCause::Shared", down(DownCause::Shared)),
+        ("DownCause::Leave", down(DownCause::Leave)),
+        ("ScopeMessage::Suspects", suspect(Release::None)),
+        ("Release::Operator", suspect(Release::Operator)),
+        ("Release::Work", suspect(Release::Work)),
     ]
+}
+
+fn down(cause: DownCause) -> ScopeMessage {
+    let down =
+        Down { instance: identity(3).instance, name: 4, service: 5, cause, clock: 6, children: vec![key().hash()] };
+    ScopeMessage::Downs(vec![DownReport { down, ago: Duration::from_millis(1_500) }])
+}
+
+fn suspect(release: Release) -> ScopeMessage {
+    let suspicion = Suspicion {
+        crashes: 4,
+        is_confirmed: true,
+        convictions: 1,
+        release,
+        batch: Batch { crashed: identity(3).instance, index: 2 },
+        last_name: 5,
+        first_clock: 6,
+        version: dot(7),
+        services: vec![8],
+        trial: Duration::from_secs(30),
+    };
+    let tried = Some((identity(2).instance, Duration::from_secs(2)));
+    ScopeMessage::Suspects(vec![SuspectReport { key: key(), suspicion, crashed_ago: Duration::from_secs(9), tried }])
 }
 
 fn chunk(chunk: Chunk) -> ScopeMessage {

@@ -9,7 +9,7 @@ use crate::admin::{Candidate, ChildSummary, Condition, Explanation, Plan, Planne
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState};
-use crate::proto::scope::placement::Owners;
+use crate::proto::scope::placement::{Owners, Trial};
 use crate::proto::scope::runner::LocalWait;
 use crate::proto::scope::table::{Entry, Phase, has_run};
 use crate::proto::{InstanceId, Page, Rule};
@@ -24,7 +24,9 @@ impl Listing<'_> {
 
     fn summary(self, cx: &Context, key: &ChildKey, entry: &Entry) -> Option<ChildSummary> {
         let run = best(entry.claims());
-        let info = self.info(cx.now(), key, entry, run)?;
+        let mut info = self.info(cx.now(), key, entry, run)?;
+        let trial = self.0.placement.trial(key);
+        let as_suspect = trial.and_then(Trial::reason);
         let owner = entry.child()?.owner();
         let record = entry.live();
         let mut running = entry.claims().filter(|(_, claim)| claim.state == ClaimState::Running).map(|(node, _)| node);
@@ -32,6 +34,11 @@ impl Listing<'_> {
         let (condition, other) = match (run, record) {
             (_, None) => (Condition::Stopping, None),
             _ if second.is_some() => (Condition::Doubled, second),
+            _ if as_suspect.is_some() => {
+                info.last_error = as_suspect.map(Arc::from);
+                let is_quarantined = trial.is_some_and(|trial| trial.is_quarantined);
+                (if is_quarantined { Condition::Failing } else { Condition::Waiting }, None)
+            }
             (Some((instance, claim)), Some(record)) => {
                 let next = owner.filter(|owner| *owner != instance && !self.stays_on(instance, &record.value.spec));
                 match condition_of(cx, claim, &record.value.spec, next.is_some()) {
@@ -77,8 +84,11 @@ impl Listing<'_> {
 
         let candidates = record.map(|record| self.0.verdicts(key, record)).unwrap_or_default();
         let LocalWait { detail, since_ms } = wait;
+        let trial = self.0.placement.trial(key);
+        let as_suspect = trial.and_then(|trial| describe_trial(cx, trial, &child));
         let summary = match (&not_running, record, detail) {
             (_, None, _) => "it was terminated, and its last run has not ended yet".into(),
+            _ if as_suspect.is_some() => as_suspect?,
             (Some(why @ NotRunning::Pending { .. }), _, Some(detail)) => format!("{why}, {detail}"),
             (Some(NotRunning::Unplaced(_)), ..) if child.obstacle.is_some() => child.reason()?,
             (Some(why), ..) => why.to_string(),
@@ -182,6 +192,23 @@ fn condition_of(cx: &Context, claim: &Claim, spec: &Spec, has_other_owner: bool)
         _ if claim.epoch.run > 1 && claim.restarts == 0 => Condition::Moving,
         _ => Condition::Starting,
     }
+}
+
+/// Says why a suspect waits, or why it runs where it does.
+fn describe_trial(cx: &Context, trial: &Trial, child: &ChildSummary) -> Option<String> {
+    let node = child.info.node.as_deref()?;
+    Some(match (trial.reason(), trial.wait_left(cx.now())) {
+        (Some(reason), Some(left)) => format!("{reason}; its next trial begins in at most {} s", left.as_secs() + 1),
+        (Some(reason), None) if trial.hold.is_none() => format!("{reason} on {node}"),
+        (Some(reason), None) => reason,
+        (None, _) if child.condition == Condition::Running => {
+            format!(
+                "it runs on {node}, apart from other suspects, because {} processes have crashed while it ran",
+                trial.crashes
+            )
+        }
+        (None, _) => return None,
+    })
 }
 
 /// Says why a child that is running is on its node.

@@ -76,8 +76,10 @@ impl Listing<'_> {
         let record = entry.live();
         let child = entry.child()?;
         let spec = record.map(|record| &record.value.spec).or_else(|| entry.run().map(Run::spec))?;
+        let held = if claim.is_none() { self.held_suspect(key) } else { None };
         let state = match (claim, child.owner()) {
             (Some((_, claim)), _) => state_of(claim),
+            (None, _) if held.is_some() => ChildState::Backoff,
             (None, _) if self.0.is_dormant(key) => ChildState::Dormant,
             (None, Some(_)) if record.is_some() => {
                 self.0.awaited(now, key).map_or(ChildState::Pending, |(node, _)| ChildState::WaitingForNode(node))
@@ -86,6 +88,9 @@ impl Listing<'_> {
         };
 
         let (node, claim) = claim.unzip();
+        let (owner, why_held) = held.unzip();
+        let node = node.or(owner);
+        let last_error = claim.and_then(|claim| claim.last_error.as_ref()).map(|error| error.as_str().into());
         Some(ChildInfo {
             id: key.id().clone(),
             kind: spec.kind.clone(),
@@ -94,9 +99,15 @@ impl Listing<'_> {
             epoch: claim.map_or(Epoch::default(), |claim| claim.epoch),
             since: claim.and_then(|claim| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(claim.since_ms))),
             restarts: claim.map_or(0, |claim| claim.restarts),
-            last_error: claim.and_then(|claim| claim.last_error.as_ref()).map(|error| error.as_str().into()),
+            last_error: last_error.or(why_held),
             stays: spec.stays(),
         })
+    }
+
+    /// Returns the owner of a suspect that has to wait, and why it has to. It is shown as backing off, which every version can decode.
+    fn held_suspect(self, key: &ChildKey) -> Option<(InstanceId, Arc<str>)> {
+        let trial = self.0.placement.trial(key).filter(|trial| trial.hold.is_some())?;
+        Some((trial.owner, trial.reason()?.into()))
     }
 
     /// Returns where a child runs.
@@ -171,6 +182,10 @@ impl Listing<'_> {
         let Owners { table, roster, .. } = self.0;
         let record = table.live(key)?;
         let Some((instance, claim)) = best(table.claims(key)) else {
+            if let Some((owner, reason)) = self.held_suspect(key) {
+                let node = roster.display_name(owner);
+                return Some(NotRunning::Backoff { node, restarts: 0, last_error: Some(reason) });
+            }
             return Some(match (self.0.awaited(now, key), table.owner(key)) {
                 (Some((node, until)), _) => NotRunning::WaitingForNode { node, left: until.since(now) },
                 (None, Some(owner)) => NotRunning::Pending { node: roster.display_name(owner) },

@@ -13,9 +13,9 @@ use crate::error::SpecError;
 use crate::logging::line;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::crdt::{Capability, ChildKey, Desired, Record};
 use crate::proto::placement::Candidate;
-use crate::proto::placement::spreading::spread;
+use crate::proto::placement::spreading::{spread, spread_and_pass_on};
 use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::Table;
 use crate::proto::{Dot, InstanceId, Rule};
@@ -190,9 +190,28 @@ impl Owners<'_> {
         let hashes: Vec<_> = children.iter().map(|(key, _)| key.hash()).collect();
         let decliners: Vec<InstanceSet> =
             children.iter().map(|(key, version)| self.table.decliners(key, *version)).collect();
-        let owners = spread(&hashes, &candidates, |child, member| decliners[child].contains(instances[member]));
-        let owners = owners.into_iter().map(|owner| owner.map(|member| instances[member]));
-        children.iter().map(|(key, _)| key.clone()).zip(owners).collect()
+        let is_barred = |child: usize, member: usize| decliners[child].contains(instances[member]);
+        // Older members spread the group around its declines, which moves other children too. All must compute the same owners.
+        let keeps_siblings = self.roster.capabilities().has(Capability::Evidence)
+            && !self.placement.rules.lacks(Rule::DeclinesMoveNoSibling);
+        let members = if keeps_siblings {
+            spread_and_pass_on(&hashes, &candidates, is_barred)
+        } else {
+            spread(&hashes, &candidates, is_barred)
+        };
+
+        let mut owners = Vec::with_capacity(children.len());
+        for ((key, version), member) in children.iter().zip(members) {
+            let owner = match (self.trial_owner(key), member) {
+                (Some(owner), _) => Some(owner),
+                (None, Some(member)) => Some(instances[member]),
+                // All candidates have declined it, but a reserve may not have.
+                (None, None) if keeps_siblings => self.find(key, &first.value.spec, *version),
+                (None, None) => None,
+            };
+            owners.push((key.clone(), owner));
+        }
+        owners
     }
 
     /// Whether a child is spread with a group, so that its owner does not follow from its own record.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::{Owners, Placement};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::time::Past;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, MemberRecord, Record};
 use crate::proto::placement::{self as rendezvous, Candidate};
@@ -29,15 +30,7 @@ const ABSENT_MAX: usize = 256;
 struct Absent {
     record: Arc<MemberRecord>,
     candidate: Candidate,
-    /// When it was recorded here, and how long it had been gone by then. That may be longer than this node's clock has run.
-    noted: Time,
-    before: Duration,
-}
-
-impl Absent {
-    fn duration(&self, now: Time) -> Duration {
-        now.since(self.noted) + self.before
-    }
+    since: Past,
 }
 
 /// The wait of a child that this node holds back.
@@ -62,11 +55,12 @@ pub(super) struct NodeWaits {
 
 impl NodeWaits {
     fn add_absent(&mut self, now: Time, record: Arc<MemberRecord>, before: Duration) {
-        self.absent.retain(|_, other| other.duration(now) < NODE_WAIT_MAX);
-        self.absent.insert(record.name.clone(), Absent { candidate: by_name(&record), record, noted: now, before });
+        self.absent.retain(|_, other| other.since.age(now) < NODE_WAIT_MAX);
+        self.absent
+            .insert(record.name.clone(), Absent { candidate: by_name(&record), record, since: Past::ago(now, before) });
         if self.absent.len() > ABSENT_MAX {
             let oldest =
-                self.absent.iter().max_by_key(|(_, absent)| absent.duration(now)).map(|(name, _)| name.clone());
+                self.absent.iter().max_by_key(|(_, absent)| absent.since.age(now)).map(|(name, _)| name.clone());
             if let Some(name) = oldest {
                 self.absent.remove(&name);
             }
@@ -80,6 +74,7 @@ impl NodeWaits {
             present.filter(|member| member.is_candidate()).map(|member| &member.by_name).collect();
         let is_unsure = |key: &&ChildKey| {
             let owner = table.owner(key).filter(|owner| !changed.contains(owner)).and_then(|owner| roster.get(owner));
+            let owner = owner.filter(|owner| !owner.is_flapping);
             owner.is_none_or(|owner| {
                 challengers.iter().any(|challenger| rendezvous::beats(key.hash(), challenger, &owner.by_name))
             })
@@ -103,6 +98,11 @@ impl<'a> Owners<'a> {
             return None;
         }
 
+        // The node of a suspect would only be the next to crash.
+        if self.placement.trial(key).is_some() {
+            return None;
+        }
+
         let record = self.table.live(key).filter(|record| has_run(record) && !waits.expired.contains(key))?;
         let spec = &record.value.spec;
         let wait = spec.node_wait()?;
@@ -114,7 +114,7 @@ impl<'a> Owners<'a> {
                 && rendezvous::beats(key.hash(), candidate, &owner.by_name)
         };
         let absent = |absent: &'a Absent| {
-            let until = absent.noted + wait.saturating_sub(absent.before);
+            let until = absent.since.after(wait);
             if until <= now {
                 return None;
             }
@@ -171,7 +171,7 @@ impl<'a> Owners<'a> {
             return;
         }
         for absent in self.placement.node_waits.absent.values() {
-            let ago = absent.duration(cx.now());
+            let ago = absent.since.age(cx.now());
             if ago < NODE_WAIT_MAX && !self.roster.has_candidate_named(&absent.record.name) {
                 cx.send_on_stream(to, self.table.scope(), ScopeMessage::Absent { record: absent.record.clone(), ago });
             }

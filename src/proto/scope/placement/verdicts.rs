@@ -48,7 +48,9 @@ impl Owners<'_> {
             let verdict = match self.obstacle(key, record, instance) {
                 Some(obstacle) => obstacle,
                 None if is_owner => Verdict::Owner,
-                None if member.is_reserve && !is_by_name => Verdict::WaitsForPlace,
+                None if member.is_flapping => Verdict::Flapping,
+                None if self.trial_owner(key).is_some() => Verdict::Eligible,
+                None if member.lacks_place && !is_by_name => Verdict::WaitsForPlace,
                 None if is_before_owner && self.is_spread(key, spec) => Verdict::GroupShareTaken,
                 None => Verdict::Eligible,
             };

@@ -45,7 +45,7 @@ impl Roster {
         }
 
         for (instance, member) in &roster.members {
-            let list = if member.is_reserve { &mut roster.reserve } else { &mut roster.candidates };
+            let list = if member.is_reserve() { &mut roster.reserve } else { &mut roster.candidates };
             list.set(*instance, member.is_candidate().then_some(&member.candidate));
         }
         Ok(roster)
@@ -71,7 +71,7 @@ impl Roster {
         let mut place: Arc<str> = if is_undrained { model.candidate.name.clone() } else { name.into() };
         for _ in 0..assumed.len() {
             let holds =
-                |member: &&Member| member.is_candidate() && !member.is_reserve && member.candidate.name == place;
+                |member: &&Member| member.is_candidate() && !member.lacks_place && member.candidate.name == place;
             let Some(holder) = assumed.members.values().find(holds) else { break };
             place = holder.record.name.clone();
         }
@@ -85,7 +85,8 @@ impl Roster {
             candidate: Candidate::new(place, weight),
             by_name: Candidate::new(name, weight),
             is_shadowed: false,
-            is_reserve: false,
+            lacks_place: false,
+            is_flapping: false,
             is_drained: false,
             is_lingering: false,
             ..model.clone()

@@ -41,6 +41,11 @@ impl Roster {
         }
     }
 
+    /// Returns how a member that went down recently has ended.
+    pub(crate) fn end_of(&self, instance: InstanceId) -> Option<RunEnd> {
+        self.departed(instance).map(|departed| departed.end)
+    }
+
     /// Enforces the limit, after the claims of the departed members have been handled.
     pub(crate) fn trim_departures(&mut self) {
         self.departures.truncate(DEPARTED_MAX);
@@ -50,7 +55,7 @@ impl Roster {
     pub(crate) fn ended_run(&self, cx: &Context, node: InstanceId) -> PreviousRun {
         let end = match cx.membership().identity_of(node) {
             Some(_) => RunEnd::Stopped,
-            None => self.departed(node).map_or(RunEnd::Silent, |departed| departed.end),
+            None => self.end_of(node).unwrap_or(RunEnd::Silent),
         };
         PreviousRun { node, end }
     }

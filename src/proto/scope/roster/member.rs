@@ -30,8 +30,12 @@ pub(crate) struct Member {
     pub(crate) by_name: Candidate,
     /// Whether another live member has its name and joined earlier.
     pub(crate) is_shadowed: bool,
-    /// Whether it waits for a place, and owns only what no other member can run.
-    pub(crate) is_reserve: bool,
+    /// Whether it waits for a place, and is a reserve for that reason.
+    pub(crate) lacks_place: bool,
+    /// Whether its record says that it keeps going down.
+    pub(super) says_it_flaps: bool,
+    /// Whether it is a reserve for that reason.
+    pub(crate) is_flapping: bool,
     /// Whether it is draining on request, and not because it leaves.
     pub(crate) is_drained: bool,
     /// Whether it is leaving, and waits for the work of its runs.
@@ -81,7 +85,9 @@ impl Member {
             candidate,
             by_name: by_name(record),
             is_shadowed: false,
-            is_reserve: old.map_or(record.place() == Some(""), |old| old.is_reserve),
+            lacks_place: old.map_or(record.place() == Some(""), |old| old.lacks_place),
+            says_it_flaps: record.is_flapping(),
+            is_flapping: old.is_some_and(|old| old.is_flapping),
             is_drained: record.is_drained(),
             is_lingering: record.is_lingering() && record.settled && record.draining && !record.left,
             serial,
@@ -102,6 +108,11 @@ impl Member {
     /// Whether it may own children at all.
     pub(crate) fn is_candidate(&self) -> bool {
         is_staying(&self.record) && !self.is_shadowed
+    }
+
+    /// Whether it owns only what no other member can run.
+    pub(crate) fn is_reserve(&self) -> bool {
+        self.lacks_place || self.is_flapping
     }
 
     /// Whether it may own children of this spec.
@@ -163,7 +174,8 @@ impl Member {
             drained: self.is_drained,
             left: record.left,
             place: self.candidate.name.clone(),
-            waits_for_place: self.is_reserve,
+            waits_for_place: self.lacks_place,
+            flapping: self.is_flapping,
         }
     }
 }

@@ -113,8 +113,8 @@ impl Roster {
         self.capabilities.knows_options()
     }
 
-    fn is_me_reserve(&self) -> bool {
-        self.get(self.me).is_some_and(|me| me.is_reserve)
+    fn lacks_place(&self) -> bool {
+        self.get(self.me).is_some_and(|me| me.lacks_place)
     }
 
     /// Returns a member as a placement candidate, before conflicts between places are resolved.
@@ -136,11 +136,11 @@ impl Roster {
             let first = ranked.iter().filter(|(since, _)| since.is_some()).min().map(|(_, first)| *first);
             for (since, instance) in ranked {
                 let is_later = since.is_some() && first != Some(instance);
-                self.set_reserve(instance, uses_places && (is_later || place.is_empty()));
+                self.set_lacks_place(instance, uses_places && (is_later || place.is_empty()));
             }
         }
 
-        if !self.is_me_reserve() {
+        if !self.lacks_place() {
             self.succession.displaced_until = None;
         } else if self.succession.waits_until.is_none() && self.succession.displaced_until.is_none() {
             self.succession.displaced_until = Some(cx.now() + DISPLACED_MAX);
@@ -148,11 +148,11 @@ impl Roster {
         }
     }
 
-    fn set_reserve(&mut self, instance: InstanceId, is_reserve: bool) {
+    fn set_lacks_place(&mut self, instance: InstanceId, lacks_place: bool) {
         let Some(candidate) = self.get(instance).map(|member| self.candidate_of(&member.record)) else { return };
         let Some(member) = self.members.get_mut(&instance) else { return };
-        if member.is_reserve != is_reserve || member.candidate != candidate {
-            member.is_reserve = is_reserve;
+        if member.lacks_place != lacks_place || member.candidate != candidate {
+            member.lacks_place = lacks_place;
             member.candidate = candidate;
             self.member_changed(instance, true);
         }
@@ -166,7 +166,7 @@ impl Roster {
 
     /// Whether a member of another version has a place to give.
     fn has_older(&self) -> bool {
-        self.of_other_versions().any(|member| member.holds_since().is_some() && !member.is_reserve)
+        self.of_other_versions().any(|member| member.holds_since().is_some() && !member.lacks_place)
     }
 
     /// Returns the place that this node takes if it is given none; `None` for its own name. If another member holds that name, that
@@ -217,7 +217,7 @@ impl Roster {
             cx.now() < until && self.uses_places() && self.has_older() && !self.could_run_more(table)
         });
         self.succession.displaced_until = None;
-        let takes_place = !waits && (self.is_me_reserve() || self.succession.waits_until.is_some());
+        let takes_place = !waits && (self.lacks_place() || self.succession.waits_until.is_some());
         if waits {
             cx.set_scope_timer(self.scope, CHECK_INTERVAL, Wakeup::Settle, ScopeTimer::Place);
         } else if takes_place {

@@ -56,9 +56,6 @@ impl Runner<'_> {
         if !is_marked && self.follows_claims_on(cx, child) {
             self.table.mark(child);
         }
-        if claim.state == ClaimState::Running {
-            self.kinds().note_running_elsewhere(cx.now(), child);
-        }
     }
 
     /// Whether the claims of other members on a child can matter to this node.

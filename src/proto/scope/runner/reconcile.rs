@@ -47,6 +47,8 @@ enum Yield {
     NotOwner,
     Unplaced,
     WaitsForNode,
+    /// It may end its process, and is not to be tried yet.
+    Suspect,
     StaysElsewhere,
     /// It is an actor that nothing has asked for.
     NotWanted,
@@ -95,6 +97,7 @@ impl Runner<'_> {
             _ if child.owner().is_none() => Action::Yield(Yield::Unplaced),
             _ if !is_owner => Action::Yield(Yield::NotOwner),
             _ if self.placement.is_held_for_node(key) => Action::Yield(Yield::WaitsForNode),
+            _ if self.placement.is_held_as_suspect(key) => Action::Yield(Yield::Suspect),
             _ if self.owners().stays_elsewhere(key, spec, record.dot) => Action::Yield(Yield::StaysElsewhere),
             (_, Local::Waiting(round)) if round.version != record.dot => Action::RestartRound,
             (_, Local::Waiting(_)) => Action::Wait,
@@ -300,7 +303,7 @@ impl Runner<'_> {
             Action::Yield(_) => matches!(child.local(), Local::Idle(_)),
             Action::Stop(_) => matches!(child.local(), Local::Active(run) if run.phase() == Phase::Stopping),
             Action::TakeOver => {
-                let may_defer = record.is_some_and(|record| self.may_defer(&record.value.spec));
+                let may_defer = record.is_some_and(|record| self.may_defer(key, &record.value.spec));
                 self.state.preparations.contains(key) || may_defer && self.table.is_claimed_elsewhere(key)
             }
             Action::Forget | Action::RestartRound | Action::StartRecorded | Action::Adopt(_) => false,

@@ -9,19 +9,26 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::{Phase, Wait};
 use crate::proto::{Rule, RunId, Wakeup};
-use crate::status::Event;
 use crate::status::reasons::StartReason;
+use crate::status::{Event, Outcome};
 
 /// How often a backoff is extended while this node catches up after it was declared down.
 const RESYNC_RETRY: Duration = Duration::from_millis(100);
 
 impl Runner<'_> {
     /// Restarts a child that has exited: at once while that is rare, otherwise after a backoff.
-    pub(super) fn restart(&mut self, cx: &mut Context, key: &ChildKey) {
-        if self.decline_if_unfit(cx, key) {
+    pub(super) fn restart(&mut self, cx: &mut Context, key: &ChildKey, outcome: &Outcome) {
+        // The run of an actor ends with the failure of a handler, which says more about that request than about this node.
+        let is_actor = self.table.run(key).is_some_and(|run| self.roster.kinds().is_actor(&run.spec().kind));
+        let has_failed = outcome.error().is_some() && !is_actor && !cx.lacks(Rule::FailingRunsMove);
+        let is_declined = if has_failed { self.decline_if_failing(cx, key) } else { self.decline_if_unfit(cx, key) };
+        if is_declined {
             return;
         }
         let Some(run) = self.table.run_mut(key) else { return };
+        if !has_failed {
+            run.end_failures();
+        }
         let window = run.spec().max_restart_window;
         let max_restarts = run.spec().max_restarts;
         let started = run.started();

@@ -287,13 +287,10 @@ impl Runner<'_> {
         cx.count().orphan_nanos += nanos(downtime);
         let epoch = run.epoch();
         let spec = run.spec().clone();
-        if let Some(history) = run.past_mut() {
-            history.failed_starts = 0;
-        }
         self.table.set_phase(key, Phase::Running, cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
         self.claims().write_claim(cx, key, ClaimState::Running);
-        self.kinds().kind_works(cx, &spec.kind);
+        self.kinds().note_started(cx, key, &spec.kind);
         self.table.mark(key);
     }
 
@@ -363,7 +360,7 @@ impl Runner<'_> {
             Phase::Running if is_leaving && !is_done => self.end_run(cx, key),
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
             Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),
-            Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key),
+            Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key, &outcome),
             Phase::Waiting(_) => debug_assert!(false, "a child that waits has no run"),
         }
     }

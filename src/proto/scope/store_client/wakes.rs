@@ -140,6 +140,11 @@ impl Wakes {
         self.overdue
     }
 
+    /// Whether a wake call to a child is under way.
+    pub(crate) fn is_waking(&self, key: &ChildKey) -> bool {
+        self.wake_calls.is_open(key)
+    }
+
     pub(crate) fn unmoved(&self) -> (u64, Duration) {
         self.unmoved
     }

@@ -126,6 +126,7 @@ pub(crate) struct Run {
     may_lack_state: bool,
     /// The level of the call for which it has taken room under the limit of on-demand children.
     room: Option<u8>,
+    was_up: bool,
     /// Whether the child can end as idle: it is on demand, or has an idle timeout.
     may_idle: bool,
     is_stopped_as_idle: bool,
@@ -172,8 +173,8 @@ pub(crate) struct History {
     pub(crate) recent: VecDeque<Time>,
     /// Consecutive backoffs.
     pub(crate) backoffs: u32,
-    /// Consecutive failed starts.
-    pub(crate) failed_starts: u32,
+    /// How many runs in a row have failed before they had worked, and when the first of them did.
+    failures: Option<(u32, Time)>,
     /// Whether the current start is failing because of a state that has been dropped since.
     pub(crate) has_dropped_state: bool,
     /// The number of a later run that ended while this one continued.
@@ -213,6 +214,7 @@ impl Run {
             discards_state: false,
             may_lack_state: false,
             room: None,
+            was_up: false,
             is_stopped_as_idle: false,
             is_replaced_without_work: false,
             may_have_ended_elsewhere: false,
@@ -316,9 +318,33 @@ impl Run {
         self.history.as_ref()?.last_error.as_ref()
     }
 
-    /// Whether its last start failed and it waits for the next one.
+    /// Whether its last run failed and it waits for the next one.
     pub(crate) fn is_failing(&self) -> bool {
-        self.phase.is_waiting() && self.history.as_ref().is_some_and(|history| history.failed_starts > 0)
+        self.phase.is_waiting() && self.failures() > 0
+    }
+
+    /// Returns how many runs in a row have failed.
+    pub(crate) fn failures(&self) -> u32 {
+        self.past().and_then(|history| history.failures).map_or(0, |(count, _)| count)
+    }
+
+    /// Counts a failed run, which begins a new row if it `has_worked` before. Returns the length of the row, and when it began.
+    pub(crate) fn count_failure(&mut self, now: Time, has_worked: bool) -> (u32, Time) {
+        let failures = &mut self.history().failures;
+        let (count, since) = failures.filter(|_| !has_worked).unwrap_or((0, now));
+        *failures.insert((count.saturating_add(1), since))
+    }
+
+    /// Ends the row of failures.
+    pub(crate) fn end_failures(&mut self) {
+        if let Some(history) = self.past_mut() {
+            history.failures = None;
+        }
+    }
+
+    /// Whether `init` has returned in any run of the child since it came to this node.
+    pub(crate) fn was_up(&self) -> bool {
+        self.was_up
     }
 
     pub(crate) fn duplicate_since(&self) -> Option<Time> {
@@ -407,6 +433,7 @@ impl Run {
 
     /// Records that the child has run, which outdates any earlier state.
     pub(crate) fn note_up(&mut self) {
+        self.was_up = true;
         self.may_lack_state = false;
     }
 }

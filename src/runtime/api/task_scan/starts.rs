@@ -79,6 +79,18 @@ impl Starter {
         None
     }
 
+    /// Keeps the quarantine from holding back an actor with a due task. Tasks that crash their process are retried by their own rules.
+    async fn exempt_if_suspect(&self, actor: &ChildId) {
+        let scope = self.access.scope;
+        let dispatcher = &self.access.dispatcher;
+        let id = actor.clone();
+        if dispatcher.read(move |node| node.is_suspect(scope, &id)).await == Ok(true) {
+            let id = actor.clone();
+            // If the node is gone, the start fails next.
+            _ = dispatcher.in_loop(move |access| access.note_due_task(scope, id)).await;
+        }
+    }
+
     async fn start(self, actor: ChildId, start: Start) {
         let Ok(spec) = (self.kind.spec)(actor.as_bytes()) else { return };
         if start.is_for_owner {
@@ -89,6 +101,7 @@ impl Starter {
                 return;
             }
         }
+        self.exempt_if_suspect(&actor).await;
         let result = self.access.clone().on_demand(spec).send(StartActor {}).await;
         self.kind.tickets.drop_unclaimed(&actor);
         // Any other failure is left to the next scan.

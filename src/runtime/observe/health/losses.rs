@@ -86,6 +86,7 @@ mod tests {
             left,
             place,
             waits_for_place,
+            flapping: false,
         }
     }
 

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::record::Tests;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
@@ -21,7 +22,13 @@ impl Runner<'_> {
     /// Declines a child until its kind works here.
     pub(in super::super) fn decline_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(record) = self.table.record(key) else { return };
-        self.state.fitness.of(&record.value.spec.kind).declined.insert(key.clone());
+        let record = self.state.fitness.of(&record.value.spec.kind);
+        if !record.needs_tests() {
+            // The pause before the first test counts from here.
+            record.tests = Tests { last: cx.now(), ..Tests::default() };
+        }
+        record.declined.insert(key.clone());
+        self.kinds().set_review_timer(cx);
         match self.table.run(key) {
             Some(_) => self.decline_run(cx, key, error),
             None => self.kinds().decline_idle(cx, key, &error),
@@ -132,7 +139,7 @@ impl Kinds<'_> {
     /// Withdraws a decline because of failed starts, if every eligible member has declined the child: it must keep being tried somewhere.
     /// Not while it runs elsewhere, because then its preparation has failed here and would fail again and again.
     pub(in super::super) fn withdraw_last_decline(&mut self, cx: &mut Context, key: &ChildKey) {
-        let has_declined = self.state.fitness.kinds.values().any(|health| health.declined.contains(key));
+        let has_declined = self.state.fitness.kinds.values().any(|record| record.declined.contains(key));
         // The opposite of the condition for declining, or the two would alternate forever within one input. A missing owner is not
         // enough: a child in a group has none until a reserve has taken a place.
         let is_last = || {
@@ -147,7 +154,7 @@ impl Kinds<'_> {
 
     /// Marks the children without an owner that this node has declined, because the member that could have taken them may be gone.
     pub(crate) fn mark_declined_without_owner(&mut self) {
-        let declined = self.state.fitness.kinds.values().flat_map(|health| &health.declined);
+        let declined = self.state.fitness.kinds.values().flat_map(|record| &record.declined);
         let unplaced: Vec<ChildKey> = declined.filter(|key| self.table.owner(key).is_none()).cloned().collect();
         self.table.mark_all(unplaced);
     }
@@ -162,8 +169,8 @@ impl Kinds<'_> {
     }
 
     pub(super) fn withdraw_decline(&mut self, cx: &mut Context, key: &ChildKey) {
-        for health in self.state.fitness.kinds.values_mut() {
-            health.declined.remove(key);
+        for record in self.state.fitness.kinds.values_mut() {
+            record.declined.remove(key);
         }
         let was_declined = self.table.set_declined(&OwnedKey::claim(key, self.table.me()), false);
         if was_declined {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Broken, Cause, Course};
+use super::{Blame, Cause, Course, Record};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
@@ -65,7 +65,7 @@ impl Runner<'_> {
         if self.state.fitness.cause(&run.spec().kind) != Some(Cause::Store) {
             return false;
         }
-        self.decline_of_broken(cx, key)
+        self.pass_on(cx, key)
     }
 
     /// Acts on a change of this node's requests, or of what the members say about theirs.
@@ -144,7 +144,7 @@ impl Runner<'_> {
         error.truncate(end);
         let error = Arc::<str>::from(error);
         for kind in new {
-            self.mark_broken(cx, kind, Broken { error: error.clone(), cause: Cause::Store });
+            self.blame_host(cx, kind, Blame { error: error.clone(), cause: Cause::Store });
         }
         for key in self.table.unstable() {
             if self.table.run(&key).is_some_and(|run| run.phase().is_waiting()) {
@@ -245,8 +245,7 @@ impl Kinds<'_> {
             [scope = self.table.scope_name()],
             info!(scope = &*scope, "loads and saves work again, so this node takes its share")
         );
-        let is_broken =
-            |health: &super::KindHealth| health.broken.as_ref().is_some_and(|broken| broken.cause == Cause::Store);
+        let is_broken = |record: &Record| record.blame.as_ref().is_some_and(|blame| blame.cause == Cause::Store);
         for kind in self.state.fitness.kinds_where(is_broken) {
             self.restore(cx, &kind, false);
         }

@@ -198,8 +198,8 @@ impl Runner<'_> {
             return false;
         }
 
-        // Reconciliation holds the child back for its node.
-        if self.owners().awaited(cx.now(), key).is_some() {
+        // Reconciliation holds the child back: for its node, or because it may end this process.
+        if self.owners().awaited(cx.now(), key).is_some() || self.placement.is_held_as_suspect(key) {
             self.table.mark(key);
             return false;
         }

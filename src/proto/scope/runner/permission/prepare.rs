@@ -153,7 +153,7 @@ impl Runner<'_> {
                     [id = key.id().clone(), error = error.clone()],
                     warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't start here, so it stays where it runs; see its error")
                 );
-                self.decline_for_now(cx, key, error.clone());
+                self.decline_unprepared(cx, key, error.clone());
                 cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
             }
             Some(_) => self.table.mark(key),

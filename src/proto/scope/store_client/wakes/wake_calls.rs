@@ -98,6 +98,10 @@ impl WakeCalls {
         self.room(cx, group) >= limit(group) / 8
     }
 
+    pub(super) fn is_open(&self, key: &ChildKey) -> bool {
+        self.open.contains_key(key)
+    }
+
     /// Makes a wake call, or notes that an open wake call has to be repeated. Returns the wake call if its group has no room.
     pub(super) fn try_wake(
         &mut self,

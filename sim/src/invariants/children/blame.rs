@@ -1,0 +1,215 @@
+//! One faulty child or host harms nothing else. These invariants judge runs in which that is the only trouble, because any other fault may
+//! add evidence or hide it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use haulout::proto::{InstanceId, Time};
+use haulout::{ChildId, Restart};
+
+use crate::NodeIdx;
+use crate::base::trace::At;
+use crate::checker::history::{FaultKind, Life, LifeEnd};
+use crate::checker::journal::{Ending, Run};
+use crate::checker::scope_view::View;
+use crate::checker::verdict::Violation;
+use crate::children::word;
+use crate::invariants::calm::{MILD_LOSS, first_fault, is_faulty_throughout};
+use crate::invariants::{Cases, Checked, END, Evidence};
+
+/// The period in which crashes are counted, and how many it may have beside 50 children.
+const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
+const CRASHES_MAX: usize = 10;
+/// How long a child may keep failing on one host. The others must work for 30 s, and its next failure may be a backoff later.
+const FAILING_MAX: Duration = Duration::from_secs(120);
+/// How long a process must live for the others to know it as a settled member.
+const SETTLED_WITHIN: Duration = Duration::from_secs(4);
+/// The longest gap between two downs that make a reserve, and the shortest time as one, each with a margin.
+const DOWNS_WITHIN: Duration = Duration::from_secs(4 * 60);
+const RESERVE_FOR: Duration = Duration::from_secs(55);
+/// How long the news of a reserve may take to reach a start that is under way.
+const HEARD_WITHIN: Duration = Duration::from_secs(1);
+
+fn crashes<'a>(view: &'a View<'_>) -> impl Iterator<Item = (&'a Life, Time)> + Clone {
+    let ended = view.history.lives.iter().filter(|life| life.end.is_some_and(|end| end != LifeEnd::Left));
+    ended.filter_map(|life| Some((life, life.to?)))
+}
+
+fn live_at(view: &View<'_>, at: Time) -> usize {
+    view.history.lives.iter().filter(|life| life.from <= at && life.to.is_none_or(|to| to > at)).count()
+}
+
+/// Whether every node can run every child, and no child has failed. Then only the rules under test keep a child from a node.
+fn is_uniform(view: &View<'_>) -> bool {
+    let members = view.cluster.up().into_iter().flat_map(|node| view.members(node));
+    let kinds: BTreeSet<_> = members.map(|member| (&member.kinds, &member.labels, &member.version)).collect();
+    let has_trouble = |run: &Run| run.has_failed() || run.ending == Some(Ending::Declined);
+    kinds.len() == 1 && !view.journal.runs().iter().any(has_trouble)
+}
+
+/// With three nodes or more, a child that ends its process never ends the last one, and only a few in any five minutes.
+pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let is_killer = |run: &&Run| word(&run.spec, "ends-process:").is_some();
+    let killers: BTreeSet<&ChildId> = view.journal.runs().iter().filter(is_killer).map(|run| &run.id).collect();
+    let (Some(killer), Some(first)) = (killers.first(), crashes(view).map(|(_, at)| at).min()) else {
+        return Ok(Cases::default());
+    };
+    let has_other_crashes = crashes(view).any(|(life, _)| !view.cluster.ended_by_children.contains(&life.instance));
+    let has_leaves = view.history.lives.iter().any(|life| life.end == Some(LifeEnd::Left));
+    let has_other_trouble = killers.len() > 1 || has_other_crashes || has_leaves || first_fault(view.cluster) < END;
+    if has_other_trouble || live_at(view, first) < 2 {
+        return Ok(Cases::excused(1));
+    }
+
+    let children: BTreeSet<&ChildId> = view.journal.runs().iter().map(|run| &run.id).collect();
+    // Each crash halves the suspects at least.
+    let allowed = CRASHES_MAX + children.len().div_ceil(51).next_power_of_two().ilog2() as usize;
+    for (life, at) in crashes(view) {
+        let recent = crashes(view).filter(|(_, other)| *other <= at && at.since(*other) < CRASH_WINDOW).count();
+        let detail = if live_at(view, at) == 0 {
+            format!("{killer} has ended the last process")
+        } else if recent > allowed {
+            format!("{killer} has ended {recent} processes in five minutes")
+        } else {
+            continue;
+        };
+        return Err(Violation::safety("killers-are-contained", at, detail).on(life.node).of(killer));
+    }
+    Ok(Cases::judged(1))
+}
+
+/// A child whose runs keep failing on one host is tried on another, if its kind works there.
+pub(in crate::invariants) fn failing_runs_move_on(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let mut by_child: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
+    for run in view.journal.runs() {
+        by_child.entry(&run.id).or_default().push(run);
+    }
+
+    let mut cases = Cases::default();
+    for (id, runs) in by_child {
+        let first = runs[0];
+        let fails_there = |run: &&&Run| run.instance == first.instance && run.started.is_some() && run.has_failed();
+        let Some(last) = runs.iter().take_while(fails_there).skip(2).last() else { continue };
+        let is_brief = |run: &&Run| run.ended.is_some_and(|ended| ended.since(run.began) < Duration::from_secs(1));
+        let works_elsewhere = |run: &Run| {
+            let is_alike = run.spec.kind == first.spec.kind && run.spec.node_selector == first.spec.node_selector;
+            let is_up = run.began <= first.began + HEARD_WITHIN && run.ended.is_none_or(|ended| ended > last.began);
+            is_alike && is_up && run.instance != first.instance
+        };
+        let is_judged = first_fault(view.cluster) > last.began
+            && !first.spec.is_on_demand()
+            && runs.iter().take_while(fails_there).all(is_brief)
+            && view.journal.runs().iter().any(works_elsewhere);
+        cases.judges(!is_judged);
+        if is_judged && last.began.since(first.began) > FAILING_MAX {
+            let detail =
+                format!("the runs of {id} have failed on one host since {}, while others worked", At(first.began));
+            return Err(Violation::safety("failing-runs-move-on", last.began, detail).on(last.node).of(id));
+        }
+    }
+    Ok(cases)
+}
+
+/// A child that fails on every node is tried on two, comes back to the first, and interrupts no other child.
+pub(in crate::invariants) fn faulty_children_stay(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let is_faulty = |run: &&Run| word(&run.spec, "fails:").is_some() && !run.spec.is_on_demand();
+    let (faulty, others): (Vec<&Run>, Vec<&Run>) = view.journal.runs().iter().partition(is_faulty);
+    let (Some(first), Some(last)) = (faulty.first(), faulty.last()) else { return Ok(Cases::default()) };
+    let from = first.began + HEARD_WITHIN;
+    let is_meanwhile = |at: Time| (from..=last.began).contains(&at);
+    let has_changes = view.history.lives.iter().any(|life| life.from + SETTLED_WITHIN > from || life.to.is_some())
+        || view.history.calls.iter().any(|call| is_meanwhile(call.called));
+    let has_other_trouble = faulty.iter().any(|run| run.id != first.id || run.spec.restart == Restart::Temporary)
+        || others.iter().any(|run| run.has_failed())
+        || first_fault(view.cluster) < END;
+    if has_changes || has_other_trouble || last.began.since(first.began) < FAILING_MAX {
+        return Ok(Cases::excused(1));
+    }
+
+    let nodes: BTreeSet<NodeIdx> = faulty.iter().map(|run| run.node).collect();
+    let interrupted = others.iter().find(|run| run.signalled.is_some_and(is_meanwhile));
+    let detail = match interrupted {
+        _ if nodes.len() > 2 => format!("{} was tried on {} nodes", first.id, nodes.len()),
+        _ if last.node != first.node => format!("{} has not come back from its second node", first.id),
+        Some(sibling) => format!("{} was stopped while only {} was failing", sibling.id, first.id),
+        None => return Ok(Cases::judged(1)),
+    };
+    Err(Violation::safety("faulty-children-stay", last.began, detail).of(&first.id))
+}
+
+/// Returns the times at which a node has come back after a down, each with its process.
+fn returns(view: &View<'_>, node: NodeIdx) -> Vec<(Time, InstanceId)> {
+    let lives = view.history.lives.iter().filter(|life| life.node == node);
+    let mut returns = Vec::new();
+    for (before, life) in lives.clone().zip(lives.clone().skip(1)) {
+        let had_settled = before.to.is_some_and(|to| to.since(before.from) >= SETTLED_WITHIN);
+        if had_settled && before.end == Some(LifeEnd::Crashed) {
+            returns.push((life.from, life.instance));
+        }
+    }
+    if returns.is_empty() {
+        let is_own =
+            |instance: &InstanceId| lives.clone().count() == 1 && lives.clone().any(|life| life.instance == *instance);
+        returns.extend(view.history.renewals.iter().filter(|(_, instance)| is_own(instance)));
+    }
+    returns
+}
+
+/// A node that has gone down twice starts no child for a while. That is not so if half of the nodes have gone down with it.
+pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let mut hit: BTreeSet<NodeIdx> =
+        view.history.lives.iter().filter(|life| life.to.is_some()).map(|life| life.node).collect();
+    let mut has_other_trouble = is_faulty_throughout(view.cluster) || view.cluster.has_store() || !is_uniform(view);
+    for fault in &view.history.faults {
+        match fault.kind {
+            FaultKind::Paused(node) => _ = hit.insert(node),
+            FaultKind::Loss(loss) if loss <= MILD_LOSS => {}
+            _ => has_other_trouble = true,
+        }
+    }
+    let Some(&node) = hit.first() else { return Ok(Cases::default()) };
+    let returns = returns(view, node);
+    let mut cases = Cases::default();
+    for (&(earlier, _), &(back, instance)) in returns.iter().zip(returns.iter().skip(1)) {
+        let nodes = view.history.lives.iter().filter(|life| life.from + SETTLED_WITHIN < earlier).map(|life| life.node);
+        let nodes: BTreeSet<NodeIdx> = nodes.collect();
+        let is_alone = hit.len() == 1 && nodes.len() >= 3;
+        let is_shared =
+            2 * hit.len() >= nodes.len() && hit.iter().all(|other| crashes_of(view, *other) == crashes_of(view, node));
+        let is_judged =
+            !has_other_trouble && back.since(earlier) < DOWNS_WITHIN && view.cluster.ended_by_children.is_empty();
+        cases.judges(!is_judged || !is_alone && !is_shared);
+
+        let began =
+            |run: &&Run| run.instance == instance && (back + HEARD_WITHIN..back + RESERVE_FOR).contains(&run.began);
+        let is_rested = |run: &Run| run.instance == instance && run.began.since(back) >= RESERVE_FOR;
+        let first_run = view.journal.runs().iter().find(|run| run.instance == instance && run.began >= back);
+        let is_early = |run: &&Run| view.history.renewals.is_empty() && run.began < back + RESERVE_FOR;
+        let early = view.journal.runs().iter().find(began).or(first_run.filter(is_early));
+        let detail = if is_judged
+            && is_alone
+            && let Some(run) = early
+        {
+            format!("{} has started there although the node had just gone down twice", run.id)
+        } else if is_judged && is_shared && is_idle_after(view, back) && first_run.is_some_and(is_rested) {
+            "it was a reserve although half of the nodes had gone down with it".to_owned()
+        } else {
+            continue;
+        };
+        return Err(Violation::safety("flapping-nodes-rest", back, detail).on(node));
+    }
+    Ok(cases)
+}
+
+fn crashes_of(view: &View<'_>, node: NodeIdx) -> Vec<Time> {
+    crashes(view).filter(|(life, _)| life.node == node).map(|(_, at)| at).collect()
+}
+
+/// Whether no command has come after this time, which might have given a node its first child.
+fn is_idle_after(view: &View<'_>, since: Time) -> bool {
+    view.history.calls.iter().all(|call| call.called <= since + SETTLED_WITHIN)
+}

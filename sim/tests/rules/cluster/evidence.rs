@@ -1,0 +1,66 @@
+//! Children that end their process, and nodes that keep going down.
+
+use haulout::proto::{Rule, Rules};
+use haulout_sim::{Cluster, NodeIdx};
+
+use crate::support::*;
+
+/// Goal: a child that ends its process does not end all. Method: a scenario with three nodes, in which it does so in its `init`.
+#[test]
+fn a_child_that_ends_its_process_is_quarantined() {
+    scenario_needs(Rule::KillersAreQuarantined, "child-ends-its-process");
+}
+
+/// Goal: it is found although its claim is never sent. Method: as above.
+#[test]
+fn a_start_that_was_only_asked_for_counts() {
+    scenario_needs(Rule::AsksAreEvidence, "child-ends-its-process");
+}
+
+/// Goal: it does not end the last process. Method: as above.
+#[test]
+fn suspects_wait_for_a_second_node() {
+    scenario_needs(Rule::LoneSurvivorsWait, "child-ends-its-process");
+}
+
+/// Goal: the processes that replace the crashed ones know of it. Method: as above.
+#[test]
+fn new_members_learn_the_evidence() {
+    scenario_needs(Rule::EvidenceIsPassedOn, "child-ends-its-process");
+}
+
+/// Goal: a node that keeps crashing does not take its children back each time. Method: a scenario.
+#[test]
+fn a_node_that_keeps_crashing_is_a_reserve() {
+    scenario_needs(Rule::FlappingNodesAreReserves, "node-keeps-crashing");
+}
+
+/// Returns four nodes with 20 children, of which these have crashed together twice and are back.
+fn crashed_twice(rules: Rules, nodes: &[NodeIdx]) -> Cluster {
+    let mut cluster = cluster(rules, &["a", "b", "c", "d"]);
+    for number in 0..20 {
+        run_child(&mut cluster, A, spec(&format!("child-{number}"), ""));
+    }
+    for _ in 0..2 {
+        cluster.run_for(secs(15));
+        for &node in nodes {
+            cluster.crash(node);
+        }
+        cluster.run_for(secs(5));
+        for &node in nodes {
+            cluster.restart(node);
+        }
+    }
+    cluster.run_for(secs(5));
+    cluster
+}
+
+/// Goal: downs that half of the nodes share are not their fault. Method: two of four crash together, twice.
+#[test]
+fn shared_downs_make_no_reserve() {
+    needs(Rule::SharedDownsDoNotCount, |rules| {
+        let cluster = crashed_twice(rules, &[C, NodeIdx(3)]);
+        let has_children = cluster.journal().runs().iter().any(|run| run.node == C && run.is_running());
+        if has_children { Ok(()) } else { Err("c has got no children back".into()) }
+    });
+}

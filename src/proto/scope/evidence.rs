@@ -1,0 +1,99 @@
+//! Who is to blame when members go down: a child, the node, or neither.
+//!
+//! A child can end its process, for example by using up its memory. Failover would carry it to one node after another, until none is
+//! left and all children are lost. And a node that keeps stalling or crashing would take its children back each time. One down looks the
+//! same in both cases, and like an ordinary fault. So a node changes nothing after one, and only remembers it (`downs`, `asks`).
+//!
+//! | what follows | blamed | consequence |
+//! |---|---|---|
+//! | a process with another name ends, and has children of the first | those children (`accusation`) | they are tried apart (`trials`) |
+//! | the same name goes down again | the node (`flapping`) | it is a reserve for a while |
+//! | half of the members go down together | neither | none |
+//!
+//! Every member draws these conclusions from what it sees, and passes its evidence on where another could lack it (`reports`). All of it
+//! expires. It only affects which member owns a child and when that member asks for it, so no start is unsafe because two members disagree.
+
+use std::time::Duration;
+
+use super::placement::Placement;
+use super::roster::Roster;
+use super::table::Table;
+use crate::proto::base::ordered::OrdSet;
+use crate::proto::context::Context;
+use crate::proto::crdt::{Capability, ChildKey};
+use crate::proto::{InstanceId, Rule, Time};
+
+mod accusation;
+mod asks;
+mod downs;
+mod flapping;
+mod reports;
+mod suspects;
+mod trials;
+
+use asks::RecentAsks;
+use downs::Downs;
+use flapping::Flapping;
+use suspects::Suspects;
+
+/// Two crashes that are further apart than this have nothing to do with each other. It allows for a caller that repeats a fatal request
+/// after 30 s, and a child that then takes 20 s to use up its memory.
+const RELATED_WITHIN: Duration = Duration::from_secs(60);
+
+/// What a node remembers about downs and their causes. It is empty, apart from the latest asks, while no member has gone down.
+#[derive(Debug, Default)]
+pub(crate) struct EvidenceState {
+    asks: RecentAsks,
+    downs: Downs,
+    flapping: Flapping,
+    suspects: Suspects,
+    /// The members that are sent the evidence as soon as their records show that they can read it.
+    uninformed: OrdSet<InstanceId>,
+}
+
+impl EvidenceState {
+    /// Whether a child is a suspect or this node is flapping, so that children may move when that ends.
+    pub(crate) fn is_pending(&self, placement: &Placement) -> bool {
+        placement.trials().next().is_some() || self.flapping.is_on()
+    }
+
+    /// Forgets the downs that are too old to matter.
+    pub(crate) fn expire(&mut self, now: Time) {
+        self.downs.expire(now);
+    }
+
+    /// Whether another version of the service has lost a member lately, so that a deploy may have stopped an old node already.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn has_lost_other_version(&self, now: Time, version: &str) -> bool {
+        self.downs.has_other_service(now, downs::hash(version))
+    }
+}
+
+/// [`EvidenceState`] with the parts that it reads and changes. It starts and stops nothing.
+pub(crate) struct Evidence<'a> {
+    pub(super) state: &'a mut EvidenceState,
+    pub(super) table: &'a mut Table,
+    pub(super) roster: &'a mut Roster,
+    pub(super) placement: &'a mut Placement,
+}
+
+impl Evidence<'_> {
+    /// Whether all members try suspects apart. If one did not, it would compute other owners.
+    fn has_quarantine(&self, cx: &Context) -> bool {
+        self.roster.capabilities().has(Capability::Quarantine) && !cx.lacks(Rule::KillersAreQuarantined)
+    }
+
+    /// Handles a member's ask for a child, before it is answered.
+    pub(crate) fn note_ask(&mut self, cx: &mut Context, from: InstanceId, key: &ChildKey) {
+        self.send_suspect(cx, from, key);
+        if !cx.lacks(Rule::AsksAreEvidence) {
+            self.state.asks.push(cx.now(), from, key);
+        }
+    }
+
+    /// Handles a change of the members.
+    pub(crate) fn members_changed(&mut self, cx: &mut Context) {
+        self.state.suspects.mark();
+        self.inform_members(cx);
+    }
+}

@@ -1,0 +1,296 @@
+//! Records each down, and finds the children that may have caused a crash.
+//!
+//! A child becomes a *suspect* when two processes with different names end while it runs, within a minute. That also happens to harmless
+//! children that share the path of the culprit, and in a deploy that kills its processes. So the suspects of each crash are divided into
+//! *batches*, which are tried on different nodes. A further crash leaves only one batch, which is divided again.
+//!
+//! A deploy does not kill the processes that it has started. So it is ruled out when a process that has started since the first crash ends
+//! under a suspect. From then on, each crash in which no other suspect is involved *convicts* it.
+
+use std::time::Duration;
+
+use super::downs::{NotedDown, hash};
+use super::suspects::{SERVICES_MAX, Suspect, TRIAL_MAX};
+use super::{Evidence, RELATED_WITHIN};
+use crate::logging::{Escaped, line};
+use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::sort::sort_by;
+use crate::proto::base::time::Past;
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, Desired, Owned, OwnedKey, Record};
+use crate::proto::scope::roster::Member;
+use crate::proto::scope::table::RunEnd;
+use crate::proto::wire::evidence::{Batch, Down, DownCause, Release, Suspicion};
+use crate::proto::{InstanceId, Rule};
+use crate::spec::Restart;
+
+/// How long after its last ask a crash may still be caused by that start, beyond the lifetime of the permission. It is the time that
+/// the crash may take to be noticed.
+const NOTICED_WITHIN: Duration = Duration::from_secs(3);
+/// The shortest trial. It is the time after which a run counts as working everywhere else too.
+const TRIAL_MIN: Duration = Duration::from_secs(30);
+/// What an on-demand child gets in addition, because it may end its process only when its caller tries again.
+const CALLER_RETRY: Duration = Duration::from_secs(30);
+
+/// A crash that is being judged.
+struct Crash {
+    down: Down,
+    /// When the process had settled, by the logical clock of the member records.
+    joined: u64,
+}
+
+/// The children that a crash counts against.
+#[derive(Default)]
+struct Accused {
+    /// Those that were suspects already.
+    known: Vec<ChildKey>,
+    /// The others, each with its first suspicion and the process that has ended before.
+    new: Vec<(ChildKey, Suspicion, InstanceId)>,
+    /// Whether a child ran there whose tasks or messages have ended processes before.
+    has_exempt: bool,
+    /// Whether another member has reported suspects of this very crash.
+    is_reported: bool,
+    /// Whether a deploy was ruled out for one of the suspects, before this crash or in that report.
+    is_confirmed: bool,
+}
+
+impl Evidence<'_> {
+    /// Records that members are down. Call it while they are still in the roster, with the records that they have owned. Returns the
+    /// processes whose crashes are blamed on children.
+    pub(crate) fn members_down(
+        &mut self,
+        cx: &mut Context,
+        down: &OrdSet<InstanceId>,
+        owned: &[(OwnedKey, Record<Owned>)],
+    ) -> Vec<InstanceId> {
+        self.state.downs.expire(cx.now());
+        let mut blamed = Vec::new();
+        for &instance in down {
+            self.state.uninformed.remove(&instance);
+            // One that has not settled has had no children, and has moved none.
+            let Some(member) = self.roster.get(instance).filter(|member| member.record.settled) else { continue };
+            let mut crash = Crash { down: self.describe(cx, instance, member, owned), joined: member.record.joined };
+            if !crash.down.children.is_empty() && self.has_quarantine(cx) {
+                let survivors = self.roster.iter().filter(|(other, _)| !down.contains(other)).count();
+                blamed.extend(self.accuse(cx, &mut crash, survivors));
+            }
+            self.state.downs.insert(Past::at(cx.now()), crash.down);
+        }
+
+        if !cx.lacks(Rule::SharedDownsDoNotCount) {
+            let downs = &self.state.downs;
+            let is_unhit = |member: &Member| !downs.has_just_hit(cx.now(), hash(&member.record.name));
+            let unhit = self.roster.iter().filter(|(other, member)| !down.contains(other) && is_unhit(member)).count();
+            self.state.downs.attribute_shared(cx.now(), unhit);
+        }
+        blamed
+    }
+
+    /// Takes the blame for these crashes off their nodes. Children of any scope may have caused them.
+    pub(crate) fn blame_children(&mut self, cx: &mut Context, crashed: &[InstanceId]) {
+        for &instance in crashed {
+            self.state.downs.attribute(instance, DownCause::Child);
+        }
+        if self.state.flapping.is_on() {
+            self.review_flapping(cx);
+        }
+    }
+
+    fn describe(
+        &self,
+        cx: &Context,
+        instance: InstanceId,
+        member: &Member,
+        owned: &[(OwnedKey, Record<Owned>)],
+    ) -> Down {
+        // A process that is killed at the end of its leave has not failed.
+        let was_leaving = member.is_leaving() && !member.is_drained;
+        let mut children = Vec::new();
+        if !was_leaving && self.may_have_ended(cx, instance) {
+            for (key, record) in owned.iter().filter(|(key, _)| key.instance() == instance) {
+                let Some((child, claim)) = key.child().zip(record.value.claim()) else { continue };
+                if claim.is_live() && !claim.is_waiting_to_start() {
+                    children.push(child.hash());
+                }
+            }
+            let within = cx.config().profile.ask_ttl() + NOTICED_WITHIN;
+            children.extend(self.state.asks.of(cx.now(), instance, within));
+        }
+        Down {
+            instance,
+            name: hash(&member.record.name),
+            service: hash(&member.record.version),
+            cause: if was_leaving { DownCause::Leave } else { DownCause::Node },
+            clock: self.table.owned_replica().top(),
+            children,
+        }
+    }
+
+    /// Whether the down of a member counts as the end of its process. One that is only silent may be cut off, and a partition must not
+    /// make suspects.
+    fn may_have_ended(&self, cx: &Context, instance: InstanceId) -> bool {
+        match self.roster.end_of(instance) {
+            Some(RunEnd::Crashed) => true,
+            Some(RunEnd::Silent) => {
+                // If this did not count, a suspect that makes its host hang would be tried again at once.
+                let is_trying =
+                    self.placement.trials().any(|(_, trial)| trial.owner == instance && trial.hold.is_none());
+                is_trying || cx.has_hung_up(instance)
+            }
+            _ => false,
+        }
+    }
+
+    /// Updates the suspects after a crash. Returns the processes whose crashes are blamed on them.
+    fn accuse(&mut self, cx: &mut Context, crash: &mut Crash, survivors: usize) -> Vec<InstanceId> {
+        let Accused { known, mut new, has_exempt, is_reported, is_confirmed } = self.find_accused(cx, crash);
+        let is_tested = is_confirmed || known.iter().any(|key| self.rules_out_deploy(crash, key));
+        if is_tested {
+            // The crash is explained. New suspects at every trial would keep the culprit from ever being alone.
+            new.clear();
+            crash.down.children = Vec::new();
+        }
+        let count = known.len() + new.len();
+        let is_alone = count == 1 && !has_exempt && !is_reported;
+        // The host may be at fault if a child ends processes of one name only.
+        let is_same_host = |key: &ChildKey| self.state.suspects.all[key].suspicion.last_name == crash.down.name;
+        let is_explained =
+            if is_alone { !known.iter().any(is_same_host) } else { count > 0 || has_exempt || is_reported };
+
+        let mut blamed = if is_explained { vec![crash.down.instance] } else { Vec::new() };
+        let mut accused = Vec::with_capacity(count);
+        for key in known {
+            let mut suspicion = self.state.suspects.all[&key].suspicion.clone();
+            let is_no_deploy = self.rules_out_deploy(crash, &key);
+            suspicion.is_confirmed |= is_no_deploy;
+            if is_alone && is_explained && suspicion.is_confirmed {
+                suspicion.convictions = suspicion.convictions.saturating_add(1);
+            }
+            accused.push((key, suspicion));
+        }
+        for (key, suspicion, earlier) in new {
+            if !blamed.contains(&earlier) {
+                blamed.push(earlier);
+            }
+            accused.push((key, suspicion));
+        }
+        self.divide(cx, crash, accused, survivors);
+        blamed
+    }
+
+    /// Returns the children of a crashed process that are suspects, or have been on another that has crashed.
+    fn find_accused(&self, cx: &Context, crash: &Crash) -> Accused {
+        let is_related = |noted: &&NotedDown| {
+            noted.at.age(cx.now()) <= RELATED_WITHIN
+                && noted.down.name != crash.down.name
+                && !noted.down.children.is_empty()
+        };
+        let earlier: Vec<&NotedDown> = self.state.downs.iter().filter(is_related).collect();
+        let mut accused = Accused::default();
+        // This keeps an ordinary failover as fast as it can be.
+        if earlier.is_empty() && self.state.suspects.all.is_empty() {
+            return accused;
+        }
+
+        let mut hits: OrdMap<u64, Option<&NotedDown>> =
+            crash.down.children.iter().map(|child| (*child, None)).collect();
+        for noted in earlier {
+            for child in &noted.down.children {
+                if let Some(hit) = hits.get_mut(child) {
+                    *hit = Some(noted);
+                }
+            }
+        }
+        for (key, entry) in self.table.iter() {
+            let (Some(hit), Some(record)) = (hits.get(&key.hash()), entry.live()) else { continue };
+            // The process has only asked for a child that another still has. A temporary child does not start again.
+            let runs_elsewhere = entry.claims().any(|(_, claim)| claim.is_live());
+            if runs_elsewhere || record.value.spec.restart == Restart::Temporary {
+                continue;
+            }
+            let suspect = self.state.suspects.all.get(key);
+            accused.is_confirmed |= suspect.is_some_and(|suspect| suspect.suspicion.is_confirmed);
+            match (suspect, hit) {
+                (Some(suspect), _) if suspect.suspicion.release == Release::Work => accused.has_exempt = true,
+                (Some(suspect), _) if suspect.suspicion.batch.crashed == crash.down.instance => {
+                    accused.is_reported = true
+                }
+                (Some(_), _) => accused.known.push(key.clone()),
+                (None, Some(noted)) => {
+                    accused.new.push((key.clone(), first_suspicion(cx, record, noted), noted.down.instance));
+                }
+                (None, None) => {}
+            }
+        }
+        accused
+    }
+
+    /// Whether a deploy can't be why the process of a suspect has ended: it had started since the first crash, and no member has a
+    /// version of the service that might be replacing it.
+    fn rules_out_deploy(&self, crash: &Crash, key: &ChildKey) -> bool {
+        let suspicion = &self.state.suspects.all[key].suspicion;
+        let is_untried = |service: u64| service != crash.down.service && !suspicion.services.contains(&service);
+        let may_replace = |(instance, member): (InstanceId, &Member)| {
+            self.roster.may_own(self.table, key, instance) && is_untried(hash(&member.record.version))
+        };
+        crash.joined > suspicion.first_clock && !self.roster.iter().any(may_replace)
+    }
+
+    /// Counts a crash against its suspects, and divides them into batches.
+    fn divide(&mut self, cx: &mut Context, crash: &Crash, mut accused: Vec<(ChildKey, Suspicion)>, survivors: usize) {
+        // Every member must form the same batches, and their tables have different orders.
+        sort_by(&mut accused, |(one, _), (other, _)| one.cmp(other));
+        // One survivor is kept free of suspects. Two batches are needed for any progress, even if one has to wait.
+        let batches = survivors.saturating_sub(1).clamp(2, u16::MAX.into());
+        let Some((first, _)) = accused.first() else { return };
+        line!(
+            SCOPE,
+            [
+                scope = self.table.scope_name(),
+                member = self.roster.display_name(crash.down.instance),
+                count = accused.len(),
+                id = first.id().clone()
+            ],
+            warn!(
+                scope = &*scope, %member, count, first = %Escaped(&id),
+                "children were running in several crashes, so they are tried apart in case one of them is the cause"
+            )
+        );
+
+        for (position, (key, mut suspicion)) in accused.into_iter().enumerate() {
+            suspicion.crashes = suspicion.crashes.saturating_add(1);
+            suspicion.release = Release::None;
+            suspicion.batch = Batch { crashed: crash.down.instance, index: (position % batches) as u16 };
+            suspicion.last_name = crash.down.name;
+            if let Some(record) = self.table.record(&key) {
+                suspicion.version = record.dot;
+            }
+            if !suspicion.services.contains(&crash.down.service) {
+                suspicion.services.insert(0, crash.down.service);
+                suspicion.services.truncate(SERVICES_MAX);
+            }
+            self.state.suspects.insert(cx, self.table, &key, Suspect::new(suspicion, Past::at(cx.now())));
+        }
+    }
+}
+
+/// Returns the evidence of the first crash of a child, to which the second is added next.
+fn first_suspicion(cx: &Context, record: &Record<Desired>, first: &NotedDown) -> Suspicion {
+    // The time between the two crashes is about what the culprit needs, so its trial must be longer.
+    let mut trial = (first.at.age(cx.now()) * 3 / 2).max(TRIAL_MIN);
+    if record.value.spec.is_on_demand() {
+        trial += CALLER_RETRY;
+    }
+    Suspicion {
+        crashes: 1,
+        is_confirmed: false,
+        convictions: 0,
+        release: Release::None,
+        batch: Batch { crashed: first.down.instance, index: 0 },
+        last_name: first.down.name,
+        first_clock: first.down.clock,
+        version: record.dot,
+        services: vec![first.down.service],
+        trial: trial.min(TRIAL_MAX),
+    }
+}

@@ -1,0 +1,157 @@
+//! Decides whether this node keeps going down, and should be a reserve until it is steady.
+//!
+//! Each node judges itself and says so in its member record, so that all members compute the same owners. It learns of the downs of
+//! earlier processes with its name from the other members. Of its own downs, only those after a pause count: without one it was running,
+//! and the network or the member that declared it down is to blame.
+
+use std::time::Duration;
+
+use super::Evidence;
+use super::downs::hash;
+use crate::logging::line;
+use crate::proto::base::backoff::Backoff;
+use crate::proto::base::sort::sort_by;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::wire::evidence::DownCause;
+use crate::proto::{Rule, Time, Wakeup};
+
+/// Downs that are at most this far apart form a series.
+const SERIES_GAP_MAX: Duration = Duration::from_secs(5 * 60);
+/// For how long a node must be steady: after a series of two downs, and after a long one.
+const STEADY_FOR: Backoff = Backoff { min: Duration::from_secs(60), max: Duration::from_secs(5 * 60) };
+/// How many of its own downs a process remembers. More would not make it wait longer.
+const STALLS_MAX: usize = 8;
+
+/// What this process knows about its own downs.
+#[derive(Debug, Default)]
+pub(super) struct Flapping {
+    /// When it has learnt that it was declared down during a pause, the oldest first.
+    stalls: Vec<Time>,
+    /// When it has settled or last come back.
+    steady_since: Time,
+    /// Until when it is a reserve.
+    until: Option<Time>,
+}
+
+impl Flapping {
+    pub(super) fn is_on(&self) -> bool {
+        self.until.is_some()
+    }
+
+    /// Returns how long ago this process has settled or last come back.
+    pub(super) fn steady_for(&self, now: Time) -> Duration {
+        now.since(self.steady_since)
+    }
+
+    /// Forgets the stalls since this time, because the other members have stalled too.
+    pub(super) fn forget_stalls_since(&mut self, since: Time) {
+        self.stalls.retain(|stall| *stall < since);
+    }
+}
+
+/// Returns the length of the series of downs that ends now, given their ages.
+fn series_len(mut ages: Vec<Duration>) -> u32 {
+    sort_by(&mut ages, Ord::cmp);
+    let mut previous = Duration::ZERO;
+    let mut count = 0;
+    for age in ages {
+        if age - previous > SERIES_GAP_MAX {
+            break;
+        }
+        previous = age;
+        count += 1;
+    }
+    count
+}
+
+impl Evidence<'_> {
+    /// Handles the news that this node was declared down during a pause.
+    pub(crate) fn note_stall(&mut self, cx: &mut Context) {
+        let flapping = &mut self.state.flapping;
+        if flapping.stalls.len() == STALLS_MAX {
+            flapping.stalls.remove(0);
+        }
+        // One of two members is half of them. Neither can know whether the other is better off.
+        if self.roster.len() > 2 {
+            flapping.stalls.push(cx.now());
+        }
+        self.begin_steady_period(cx);
+    }
+
+    /// Begins the time for which this node has to be steady, because it is about to settle or has just come back.
+    pub(crate) fn begin_steady_period(&mut self, cx: &mut Context) {
+        self.state.flapping.steady_since = cx.now();
+        self.review_flapping(cx);
+    }
+
+    /// Publishes whether this node is flapping, if that has changed.
+    pub(crate) fn review_flapping(&mut self, cx: &mut Context) {
+        let downs = self.own_series_len(cx.now());
+        let flapping = &mut self.state.flapping;
+        let steady_for = STEADY_FOR.nth(downs.saturating_sub(2));
+        let end = flapping.steady_since + steady_for;
+        let is_flapping = downs >= 2 && cx.now() < end && !cx.lacks(Rule::FlappingNodesAreReserves);
+        let until = is_flapping.then_some(end);
+        let before = std::mem::replace(&mut flapping.until, until);
+        if is_flapping && before != until {
+            cx.set_scope_timer(self.table.scope(), end.since(cx.now()), Wakeup::Settle, ScopeTimer::Steady);
+        }
+        if is_flapping == before.is_some() {
+            return;
+        }
+
+        self.roster.change_me(cx, self.table, |record| record.set_flapping(is_flapping));
+        if is_flapping {
+            line!(
+                SCOPE,
+                [scope = self.table.scope_name(), downs, steady_for],
+                warn!(
+                    scope = &*scope,
+                    downs,
+                    ?steady_for,
+                    "this node keeps going down, so it is a reserve until it is steady; check its host and earlier logs"
+                )
+            );
+        } else {
+            line!(
+                SCOPE,
+                [scope = self.table.scope_name()],
+                info!(scope = &*scope, "this node is no reserve any more, so it takes its share")
+            );
+        }
+    }
+
+    /// Returns how many downs in a row count against this node's name, up to the time since which it has been steady.
+    fn own_series_len(&self, now: Time) -> u32 {
+        let Some(me) = self.roster.get(self.table.me()) else { return 0 };
+        let name = hash(&me.record.name);
+        // A deploy that kills its processes says nothing about the new ones.
+        let service = hash(&me.record.version);
+        let flapping = &self.state.flapping;
+        let steady_for = flapping.steady_for(now);
+
+        let mut ages: Vec<Duration> = flapping.stalls.iter().map(|at| flapping.steady_since.since(*at)).collect();
+        for noted in self.state.downs.iter() {
+            let down = &noted.down;
+            let is_predecessor = down.name == name && down.service == service && down.instance != self.table.me();
+            if is_predecessor && down.cause == DownCause::Node {
+                ages.push(noted.at.age(now).saturating_sub(steady_for));
+            }
+        }
+        series_len(ages)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_series_ends_at_the_first_long_gap() {
+        let len = |ages: &[u64]| series_len(ages.iter().copied().map(Duration::from_secs).collect());
+        assert_eq!(len(&[]), 0);
+        assert_eq!(len(&[590, 10, 300]), 3);
+        assert_eq!(len(&[10, 311, 320]), 1);
+        assert_eq!(len(&[301, 310]), 0);
+    }
+}

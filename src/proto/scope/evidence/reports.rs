@@ -1,0 +1,135 @@
+//! Passes evidence on to the members that may lack it.
+//!
+//! Most members have seen the same downs, and need no message. A joining member gets everything with its first pull. A member that asks
+//! for a suspect gets the suspicion with each answer, and so can't start the child without it. And the owner of a suspect that runs
+//! nowhere is reminded, in case it does not know that it is the owner.
+
+use super::Evidence;
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::context::Context;
+use crate::proto::crdt::{Capability, ChildKey};
+use crate::proto::scope::placement::Hold;
+use crate::proto::wire::ScopeMessage;
+use crate::proto::wire::evidence::{DownCause, DownReport, SuspectReport};
+use crate::proto::{InstanceId, Rule};
+
+/// The most suspects in one message.
+const SUSPECTS_PER_MESSAGE: usize = 128;
+/// The most suspects of which one member is reminded at a time. It starts those, and the next ones follow.
+const REMINDED_MAX: usize = 1_024;
+/// The probability that a review reminds the owner of a suspect that pauses. A pause may last half an hour, and is not urgent.
+const PAUSED_SHARE: f64 = 0.1;
+
+impl Evidence<'_> {
+    /// Handles the beginning of a member's pull. If it is joining, it gets the evidence first, on the same connection.
+    pub(crate) fn note_pull(&mut self, cx: &mut Context, from: InstanceId) {
+        let is_joining = self.roster.get(from).is_none_or(|member| !member.record.settled);
+        let has_evidence = !self.state.downs.is_empty() || !self.state.suspects.all.is_empty();
+        if is_joining && has_evidence {
+            self.state.uninformed.insert(from);
+            self.inform_members(cx);
+        }
+    }
+
+    /// Handles a member that has become active. If it was down before, it has only been paused or cut off.
+    pub(crate) fn member_up(&mut self, instance: InstanceId) {
+        self.state.downs.note_return(instance);
+        // It can't know that others have stalled with it, and would count this down against itself.
+        if self.state.downs.cause_of(instance) == Some(DownCause::Shared) {
+            self.state.uninformed.insert(instance);
+        }
+    }
+
+    /// Sends the evidence to the members that wait for it. An older version would count these messages as malformed.
+    pub(super) fn inform_members(&mut self, cx: &mut Context) {
+        for instance in std::mem::take(&mut self.state.uninformed) {
+            let Some(to) = cx.membership().identity_of(instance) else { continue };
+            if self.roster.get(instance).is_none() {
+                self.state.uninformed.insert(instance);
+                continue;
+            }
+            if !self.roster.supports(instance, Capability::Evidence) || cx.lacks(Rule::EvidenceIsPassedOn) {
+                continue;
+            }
+
+            self.state.downs.expire(cx.now());
+            for reports in self.state.downs.reports(cx.now()) {
+                cx.send_on_stream(to, self.table.scope(), ScopeMessage::Downs(reports));
+            }
+            let all = self.state.suspects.all.iter();
+            let suspects: Vec<_> = all.map(|(key, suspect)| suspect.report(cx.now(), key)).collect();
+            for reports in suspects.chunks(SUSPECTS_PER_MESSAGE) {
+                cx.send_on_stream(to, self.table.scope(), ScopeMessage::Suspects(reports.to_vec()));
+            }
+        }
+    }
+
+    /// Sends one suspicion to a member, ahead of anything else that is sent to it next.
+    pub(super) fn send_suspect(&self, cx: &mut Context, to: InstanceId, key: &ChildKey) {
+        if let Some(suspect) = self.state.suspects.all.get(key) {
+            let report = suspect.report(cx.now(), key);
+            self.send_suspects(cx, to, &[report]);
+        }
+    }
+
+    /// Sends one suspicion to all members.
+    pub(super) fn announce(&self, cx: &mut Context, key: &ChildKey) {
+        for (instance, _) in self.roster.others() {
+            self.send_suspect(cx, instance, key);
+        }
+    }
+
+    /// Sends the suspicions of the children that run nowhere to their owners.
+    pub(super) fn remind_owners(&self, cx: &mut Context) {
+        let reminds_of_pauses = cx.fraction() < PAUSED_SHARE;
+        let mut by_owner: OrdMap<InstanceId, Vec<SuspectReport>> = OrdMap::new();
+        for (key, trial) in self.placement.trials() {
+            let is_paused = matches!(trial.hold, Some(Hold::Pause(_)));
+            let has_run = self.table.claims(key).any(|(_, claim)| claim.is_live());
+            if trial.owner == self.table.me() || has_run || is_paused && !reminds_of_pauses {
+                continue;
+            }
+            let reports = by_owner.entry(trial.owner).or_default();
+            if let Some(suspect) = self.state.suspects.all.get(key)
+                && reports.len() < REMINDED_MAX
+            {
+                reports.push(suspect.report(cx.now(), key));
+            }
+        }
+        for (owner, reports) in by_owner {
+            self.send_suspects(cx, owner, &reports);
+        }
+    }
+
+    fn send_suspects(&self, cx: &mut Context, to: InstanceId, reports: &[SuspectReport]) {
+        if !self.roster.supports(to, Capability::Quarantine) || cx.lacks(Rule::EvidenceIsPassedOn) {
+            return;
+        }
+        let Some(to) = cx.membership().identity_of(to) else { return };
+        for some in reports.chunks(SUSPECTS_PER_MESSAGE) {
+            cx.send_scoped(to, self.table.scope(), ScopeMessage::Suspects(some.to_vec()));
+        }
+    }
+
+    /// Merges the downs that a member reports.
+    pub(crate) fn merge_downs(&mut self, cx: &mut Context, reports: Vec<DownReport>, is_settled: bool) {
+        for report in reports {
+            if report.down.instance != self.table.me() {
+                self.state.downs.merge(cx.now(), report);
+            } else if report.down.cause == DownCause::Shared {
+                self.state.flapping.forget_stalls_since(cx.now() - report.ago);
+            }
+        }
+        // A node that is joining decides this when it settles.
+        if is_settled {
+            self.review_flapping(cx);
+        }
+    }
+
+    /// Merges the suspects that a member reports.
+    pub(crate) fn merge_suspects(&mut self, cx: &mut Context, reports: Vec<SuspectReport>) {
+        for report in reports {
+            self.state.suspects.merge(cx, self.table, report);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The children that may have ended a process: the evidence against each, and how far its trial has come.
+
+use std::time::Duration;
+
+use crate::logging::{Escaped, line};
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::time::Past;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::table::Table;
+use crate::proto::wire::evidence::{Release, SuspectReport, Suspicion};
+use crate::proto::{InstanceId, Time};
+
+/// The most suspects. Further ones are treated like any child, until the first ones are cleared.
+const SUSPECTS_MAX: usize = 65_536;
+/// How many service versions a suspicion remembers.
+pub(super) const SERVICES_MAX: usize = 8;
+/// The longest trial.
+pub(super) const TRIAL_MAX: Duration = Duration::from_secs(120);
+/// The pause before the next trial, after each conviction. The first is short, because crashes with other causes can add up to one.
+const PAUSES: [Duration; 4] =
+    [Duration::from_secs(10), Duration::from_secs(2 * 60), Duration::from_secs(8 * 60), Duration::from_secs(30 * 60)];
+/// How long a suspect waits at most for a second node, and again for its turn.
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(10 * 60);
+
+/// A suspect, as this node knows it.
+#[derive(Debug)]
+pub(super) struct Suspect {
+    pub(super) suspicion: Suspicion,
+    /// When the last process ended.
+    pub(super) crashed: Past,
+    /// Since when only its turn has kept it from starting.
+    pub(super) ready: Past,
+    pub(super) attempt: Option<Attempt>,
+}
+
+/// A trial that is under way.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Attempt {
+    pub(super) on: InstanceId,
+    pub(super) since: Past,
+    /// Whether the child was still starting at that time. Its trial then begins again when it is up.
+    pub(super) was_starting: bool,
+}
+
+impl Suspect {
+    pub(super) fn new(suspicion: Suspicion, crashed: Past) -> Self {
+        Suspect { suspicion, crashed, ready: crashed, attempt: None }
+    }
+
+    /// Returns how long after the last crash it is tried again.
+    pub(super) fn pause(&self) -> Duration {
+        match usize::from(self.suspicion.convictions).checked_sub(1) {
+            Some(earlier) => PAUSES[earlier.min(PAUSES.len() - 1)],
+            None => Duration::ZERO,
+        }
+    }
+
+    /// Whether the evidence is too old to matter. That ends the suspicion of a child that was terminated, is dormant or can't start.
+    pub(super) fn has_expired(&self, now: Time) -> bool {
+        let waits = if self.suspicion.release == Release::Work { WAIT_MAX } else { self.pause() + 2 * WAIT_MAX };
+        self.crashed.age(now) > waits + TRIAL_MAX
+    }
+
+    pub(super) fn report(&self, now: Time, key: &ChildKey) -> SuspectReport {
+        let attempt = self.attempt.filter(|attempt| !attempt.was_starting);
+        SuspectReport {
+            key: key.clone(),
+            suspicion: self.suspicion.clone(),
+            crashed_ago: self.crashed.age(now),
+            tried: attempt.map(|attempt| (attempt.on, attempt.since.age(now))),
+        }
+    }
+}
+
+/// All suspects of a scope. They are known by id and not by version, because an on-demand child is removed and written again.
+#[derive(Debug, Default)]
+pub(super) struct Suspects {
+    pub(super) all: OrdMap<ChildKey, Suspect>,
+    /// Whether their trials have to be planned again.
+    pub(super) is_dirty: bool,
+    pub(super) has_timer: bool,
+}
+
+impl Suspects {
+    /// Has the trials planned again, if there are any.
+    pub(super) fn mark(&mut self) {
+        self.is_dirty |= !self.all.is_empty();
+    }
+
+    /// Records a suspect in place of what was known about it, and logs a new conviction.
+    pub(super) fn insert(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, suspect: Suspect) {
+        let known = self.all.get(key).map(|known| known.suspicion.convictions);
+        if known.is_none() && self.all.len() >= SUSPECTS_MAX {
+            cx.count().refused_limit += 1;
+            return;
+        }
+
+        if suspect.suspicion.convictions > known.unwrap_or(0) {
+            let crashes = suspect.suspicion.crashes;
+            line!(
+                SCOPE,
+                [scope = table.scope_name(), id = key.id().clone(), crashes, pause = suspect.pause()],
+                error!(
+                    scope = &*scope, child = %Escaped(&id), crashes, ?pause,
+                    "child is quarantined, because its processes crash; check its memory use, and update it or deploy a fix"
+                )
+            );
+        }
+        self.all.insert(key.clone(), suspect);
+        self.is_dirty = true;
+    }
+
+    /// Merges what another member reports. Both keep the suspicion that ranks higher, so they agree once each has had the other's.
+    pub(super) fn merge(&mut self, cx: &mut Context, table: &Table, report: SuspectReport) {
+        let SuspectReport { key, mut suspicion, crashed_ago, tried } = report;
+        suspicion.trial = suspicion.trial.min(TRIAL_MAX);
+        suspicion.services.truncate(SERVICES_MAX);
+        suspicion.services.shrink_to_fit();
+        if self.all.get(&key).is_some_and(|known| rank(&known.suspicion) >= rank(&suspicion)) {
+            return;
+        }
+
+        let mut suspect = Suspect::new(suspicion, Past::ago(cx.now(), crashed_ago));
+        suspect.attempt = tried.map(|(on, age)| Attempt { on, since: Past::ago(cx.now(), age), was_starting: false });
+        if !suspect.has_expired(cx.now()) {
+            self.insert(cx, table, &key, suspect);
+        }
+    }
+}
+
+/// Orders the suspicions of one child. It covers all that decides the owner, so that no two members keep different ones.
+fn rank(suspicion: &Suspicion) -> impl Ord {
+    let Suspicion {
+        crashes, release, convictions, is_confirmed, batch, first_clock, last_name, version, services, ..
+    } = suspicion;
+    (crashes, release, convictions, is_confirmed, batch, first_clock, last_name, version, services)
+}

@@ -1,0 +1,304 @@
+//! Decides where and when each suspect is tried, and clears those that have run for long enough.
+//!
+//! A suspect that has a run stays on its member. The others go, batch by batch, to members that have no suspect. One member is always
+//! kept free of them, because without a store the children exist only as long as some process does. Every member makes this plan from
+//! the same evidence, so they agree on the owners without a leader.
+
+use std::time::Duration;
+
+use super::Evidence;
+use super::downs::hash;
+use super::suspects::{Attempt, Suspect, WAIT_MAX};
+use crate::logging::{Escaped, line};
+use crate::proto::base::hash::fmix64;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::time::Past;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
+use crate::proto::scope::placement::{Hold, Trial};
+use crate::proto::scope::roster::Member;
+use crate::proto::scope::table::Table;
+use crate::proto::wire::evidence::{Batch, Release, Suspicion};
+use crate::proto::{InstanceId, Rule, Time, Wakeup};
+
+/// How often the trials are reviewed while there are suspects.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a suspect waits for a suitable process while a deploy may be the cause. Orchestrators usually restart a process within
+/// 10 s, and with the interval above no child is down for 15 s.
+const PATIENCE: Duration = Duration::from_secs(12);
+/// How long after it has settled a node can rely on having watch connections.
+const WATCHED_AFTER: Duration = Duration::from_millis(500);
+
+/// What it would mean to try a batch on a member. The best comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Room {
+    /// The member has the rest of this batch.
+    Own,
+    /// It has no suspect, and neither has some other member.
+    Free,
+    /// It has other suspects, so a crash would not tell them apart.
+    Shared,
+    /// It is the only member without suspects.
+    Last,
+}
+
+/// The batches that each member is trying, or is about to.
+struct Plan {
+    /// Has all members that would keep the children's records through the crash of another.
+    batches: OrdMap<InstanceId, OrdSet<Batch>>,
+    /// How many of them have no batch.
+    free: usize,
+}
+
+impl Plan {
+    fn add(&mut self, member: InstanceId, batch: Batch) {
+        let Some(batches) = self.batches.get_mut(&member) else { return };
+        if batches.is_empty() {
+            self.free -= 1;
+        }
+        batches.insert(batch);
+    }
+
+    fn load(&self, member: InstanceId) -> usize {
+        self.batches.get(&member).map_or(0, OrdSet::len)
+    }
+
+    fn room(&self, member: InstanceId, batch: Batch) -> Room {
+        match self.batches.get(&member) {
+            Some(batches) if batches.contains(&batch) => Room::Own,
+            Some(batches) if !batches.is_empty() => Room::Shared,
+            _ if self.free > 1 => Room::Free,
+            _ => Room::Last,
+        }
+    }
+}
+
+/// Returns the member that has a run of a child, and the state of that.
+fn run_of(table: &Table, key: &ChildKey) -> Option<(InstanceId, ClaimState)> {
+    let claimed = table.claims(key).find(|(_, claim)| claim.is_live()).map(|(member, claim)| (member, claim.state));
+    // A start that waits for the store has no claim yet.
+    claimed.or_else(|| table.run(key).map(|_| (table.me(), ClaimState::Starting)))
+}
+
+/// Whether a member has started since the first crash. A deploy does not kill such a process, so its crash says more.
+fn is_fresh(suspicion: &Suspicion, member: &Member) -> bool {
+    member.record.joined > suspicion.first_clock
+}
+
+/// Whether a member has a version of the service that has not crashed with this child, and so may contain a fix.
+fn is_untried(suspicion: &Suspicion, member: &Member) -> bool {
+    !suspicion.services.contains(&hash(&member.record.version))
+}
+
+/// Whether a child is convicted, and nothing has happened since that grants it a trial on this member.
+fn is_quarantined(suspicion: &Suspicion, record: &Record<Desired>, member: &Member) -> bool {
+    suspicion.convictions > 0
+        && suspicion.release == Release::None
+        && suspicion.version == record.dot
+        && !is_untried(suspicion, member)
+}
+
+impl Evidence<'_> {
+    /// Has the trials planned again if a child that has just been reconciled is a suspect, and its plan is outdated.
+    pub(crate) fn note_reconciled(&mut self, key: &ChildKey) {
+        let Some(suspect) = self.state.suspects.all.get(key) else { return };
+        let runner = run_of(self.table, key).map(|(member, _)| member);
+        let is_outdated = match (self.placement.trial(key), self.table.live(key)) {
+            (Some(trial), Some(record)) => match runner {
+                Some(runner) => runner != trial.owner || trial.hold.is_some(),
+                None => {
+                    let is_declined = self.table.decliners(key, record.dot).contains(trial.owner);
+                    is_declined || trial.is_quarantined && suspect.suspicion.version != record.dot
+                }
+            },
+            (None, Some(_)) => suspect.suspicion.release != Release::Work,
+            (Some(_), None) => true,
+            (None, None) => false,
+        };
+        self.state.suspects.is_dirty |= is_outdated;
+    }
+
+    /// Lets a suspect start without a wait.
+    pub(crate) fn release(&mut self, cx: &mut Context, key: &ChildKey, release: Release) {
+        let Some(suspect) = self.state.suspects.all.get_mut(key) else { return };
+        if suspect.suspicion.release < release {
+            suspect.suspicion.release = release;
+            self.state.suspects.is_dirty = true;
+            self.announce(cx, key);
+        }
+    }
+
+    /// Returns the suspects that are not exempt because of their tasks or messages.
+    fn suspects(&self) -> impl Iterator<Item = &ChildKey> {
+        let all = self.state.suspects.all.iter();
+        all.filter(|(_, suspect)| suspect.suspicion.release != Release::Work).map(|(key, _)| key)
+    }
+
+    /// Handles the timer that runs while there are suspects.
+    pub(crate) fn review_trials(&mut self, cx: &mut Context) {
+        self.state.suspects.has_timer = false;
+        self.state.suspects.mark();
+        self.remind_owners(cx);
+    }
+
+    /// Clears the suspects that have passed their trials, and chooses the owners of the others.
+    pub(crate) fn plan_trials(&mut self, cx: &mut Context) {
+        if !std::mem::take(&mut self.state.suspects.is_dirty) {
+            return;
+        }
+        if !self.has_quarantine(cx) {
+            self.state.suspects.all.clear();
+        }
+        self.clear_passed(cx.now());
+
+        let mut plan = self.current_plan();
+        let mut trials = OrdMap::new();
+        for key in self.in_order_of_turns() {
+            let Some(trial) = self.plan_trial(cx, &plan, &key) else { continue };
+            let Some(suspect) = self.state.suspects.all.get_mut(&key) else { continue };
+            match trial.hold {
+                Some(Hold::Pause(_) | Hold::SecondNode(_)) => suspect.ready = Past::at(cx.now()),
+                Some(Hold::Turn) => {}
+                // A dormant actor may never be called again, and would keep a member from all others.
+                None if self.placement.owners(self.table, self.roster).is_unstarted(&key) => {}
+                None => plan.add(trial.owner, suspect.suspicion.batch),
+            }
+            trials.insert(key, trial);
+        }
+        self.placement.set_trials(self.table, self.roster, trials);
+
+        let scope = self.table.scope();
+        if cx.trying_scope().is_none_or(|trying| trying == scope) {
+            cx.set_trying_scope((plan.load(self.table.me()) > 0).then_some(scope));
+        }
+        let suspects = &mut self.state.suspects;
+        if !suspects.all.is_empty() && !suspects.has_timer {
+            suspects.has_timer = true;
+            cx.set_scope_timer(scope, REVIEW_INTERVAL, Wakeup::Backoff, ScopeTimer::Suspects);
+        }
+    }
+
+    /// Follows the runs of the suspects, and forgets those whose trial has passed or whose evidence has expired.
+    fn clear_passed(&mut self, now: Time) {
+        let table = &*self.table;
+        self.state.suspects.all.retain(|key, suspect| {
+            // An exempt child runs like any other. It is remembered so that it does not become a suspect again.
+            let run = run_of(table, key).filter(|_| suspect.suspicion.release != Release::Work);
+            let Some((on, state)) = run else { return !suspect.has_expired(now) };
+            let is_starting = state == ClaimState::Starting;
+            let continues = |attempt: &Attempt| attempt.on == on && (is_starting || !attempt.was_starting);
+            let new = Attempt { on, since: Past::at(now), was_starting: is_starting };
+            let attempt = suspect.attempt.filter(continues).unwrap_or(new);
+            suspect.attempt = Some(attempt);
+
+            let has_passed = !attempt.was_starting && attempt.since.age(now) >= suspect.suspicion.trial;
+            if has_passed && suspect.suspicion.convictions > 0 {
+                line!(
+                    SCOPE,
+                    [scope = table.scope_name(), id = key.id().clone()],
+                    info!(scope = &*scope, child = %Escaped(&id), "child has passed its trial, and is not quarantined any more")
+                );
+            }
+            !has_passed && !suspect.has_expired(now)
+        });
+    }
+
+    /// Returns the plan that has only the suspects with a run.
+    fn current_plan(&self) -> Plan {
+        let stays = |member: &Member| member.record.settled && (!member.is_leaving() || member.is_drained);
+        let staying = self.roster.iter().filter(|(_, member)| stays(member));
+        let batches: OrdMap<_, _> = staying.map(|(instance, _)| (instance, OrdSet::new())).collect();
+        let mut plan = Plan { free: batches.len(), batches };
+        for key in self.suspects() {
+            if let Some((member, _)) = run_of(self.table, key) {
+                plan.add(member, self.state.suspects.all[key].suspicion.batch);
+            }
+        }
+        plan
+    }
+
+    /// Returns the suspects with the least evidence first, because they are the most likely to be harmless.
+    fn in_order_of_turns(&self) -> Vec<ChildKey> {
+        let mut ranked = OrdSet::new();
+        for key in self.suspects() {
+            let Suspicion { convictions, crashes, batch, .. } = self.state.suspects.all[key].suspicion;
+            ranked.insert((convictions, crashes, batch, key));
+        }
+        ranked.into_iter().map(|(.., key)| key.clone()).collect()
+    }
+
+    /// Chooses the owner of a suspect, and decides whether it waits. Returns `None` if it is terminated, or no member may own it.
+    fn plan_trial(&self, cx: &Context, plan: &Plan, key: &ChildKey) -> Option<Trial> {
+        let suspect = self.state.suspects.all.get(key)?;
+        let suspicion = &suspect.suspicion;
+        let record = self.table.live(key)?;
+        let runner = run_of(self.table, key).map(|(member, _)| member);
+        let owner = match runner {
+            Some(runner) if self.roster.is_eligible(runner, &record.value.spec) => runner,
+            _ => self.choose_owner(plan, key, record, suspicion)?,
+        };
+
+        let member = self.roster.get(owner)?;
+        let is_quarantined = is_quarantined(suspicion, record, member);
+        let pause = if is_quarantined { suspect.pause() } else { Duration::ZERO };
+        let age = suspect.crashed.age(cx.now());
+        let is_alone = plan.batches.len() < 2 && !cx.lacks(Rule::LoneSurvivorsWait);
+        let hold = if runner.is_some() || suspicion.release != Release::None {
+            // A run that has to move must not hold up the leave of its node.
+            None
+        } else if age < pause {
+            Some(Hold::Pause(suspect.crashed.after(pause)))
+        } else if is_alone {
+            let wait = pause + WAIT_MAX;
+            (age < wait).then(|| Hold::SecondNode(suspect.crashed.after(wait)))
+        } else {
+            self.waits_for_turn(cx, plan, suspect, owner, member).then_some(Hold::Turn)
+        };
+        Some(Trial { owner, hold, crashes: suspicion.crashes, is_quarantined })
+    }
+
+    fn choose_owner(
+        &self,
+        plan: &Plan,
+        key: &ChildKey,
+        record: &Record<Desired>,
+        suspicion: &Suspicion,
+    ) -> Option<InstanceId> {
+        let decliners = self.table.decliners(key, record.dot);
+        let batch = suspicion.batch;
+        let may_own = |(instance, member): &(InstanceId, &Member)| {
+            member.is_eligible(&record.value.spec) && !decliners.contains(*instance)
+        };
+        let rank = |(instance, member): &(InstanceId, &Member)| {
+            // A crash of the same name again could be the fault of its host.
+            let is_same_host = hash(&member.record.name) == suspicion.last_name;
+            let needs_fresh = !suspicion.is_confirmed && !is_fresh(suspicion, member);
+            let drawbacks = [!is_untried(suspicion, member), member.is_flapping, needs_fresh, is_same_host];
+            let tie_break = fmix64(instance.get() ^ batch.crashed.get() ^ self.table.scope().get());
+            (plan.room(*instance, batch), plan.load(*instance), drawbacks, tie_break)
+        };
+        self.roster.iter().filter(may_own).min_by_key(rank).map(|(instance, _)| instance)
+    }
+
+    /// Whether a suspect should wait for a better place than its owner is now.
+    fn waits_for_turn(&self, cx: &Context, plan: &Plan, suspect: &Suspect, owner: InstanceId, member: &Member) -> bool {
+        let suspicion = &suspect.suspicion;
+        let waited = suspect.ready.age(cx.now());
+        let room = plan.room(owner, suspicion.batch);
+        if room == Room::Own {
+            return false;
+        }
+        let has_other_scope =
+            owner == self.table.me() && cx.trying_scope().is_some_and(|scope| scope != self.table.scope());
+        if room != Room::Free || has_other_scope {
+            // Once a deploy is ruled out, sharing a process would only waste the next crash.
+            return waited < if suspicion.is_confirmed { WAIT_MAX } else { PATIENCE };
+        }
+        // The crash of a process that has no watchers yet would take seconds to be noticed.
+        let is_unwatched = owner == self.table.me() && self.state.flapping.steady_for(cx.now()) < WATCHED_AFTER;
+        // While a deploy may be the cause, further crashes of old processes say nothing, and would leave few members.
+        let is_conclusive = suspicion.is_confirmed || is_fresh(suspicion, member) || is_untried(suspicion, member);
+        let is_worth_trying = suspicion.crashes <= 2 || is_conclusive;
+        (is_unwatched || !is_worth_trying) && waited < PATIENCE
+    }
+}

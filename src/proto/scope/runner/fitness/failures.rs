@@ -1,0 +1,234 @@
+//! Judges each failed run, and passes its child on to another member if this node may be at fault.
+//!
+//! Evidence is weighed only at a failure. After an outage of all nodes, the children that still back off therefore stay where they are,
+//! although the kind works elsewhere by then.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::record::{Blame, Cause, FAILURES_MAX, Verdict, WORKS_AFTER};
+use crate::logging::line;
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, HostBlame};
+use crate::proto::scope::runner::supervision::start_error;
+use crate::proto::scope::runner::{Kinds, Runner};
+use crate::proto::scope::table::{Phase, Run};
+use crate::proto::{Dot, InstanceId, Rule, Time};
+use crate::spec::{Kind, Restart, Spec};
+
+/// How many children are passed on while no other member runs any of the kind, to see whether others can start them. Passing all on
+/// would only move them around, since what they need is probably down for every node.
+const PROBES_MAX: usize = 3;
+/// For how long it is remembered that a run works here. Finding that out walks the table.
+const WORKS_CACHED_FOR: Duration = Duration::from_secs(5);
+
+/// A run that has just failed.
+struct Failure {
+    spec: Arc<Spec>,
+    version: Dot,
+    /// When the run began.
+    began: Time,
+    /// How many runs of the child have failed here in a row, and when the first of them did.
+    count: u32,
+    since: Time,
+    /// Whether `init` has ever returned for the child here.
+    was_up: bool,
+}
+
+/// Whether a run is up, and has recovered from any earlier failure.
+fn works(now: Time, run: &Run) -> bool {
+    run.phase() == Phase::Running && (run.failures() == 0 || now.since(run.started()) >= WORKS_AFTER)
+}
+
+impl Runner<'_> {
+    /// Records that a run has ended with an error, and declines its child if another member should try it. Returns whether it has.
+    pub(in super::super) fn decline_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let Some(failure) = self.kinds().count_failure(cx.now(), key) else { return false };
+        let kind = &failure.spec.kind;
+        // The members say whether their store fails, so no child has to move to find that out.
+        if self.kinds().is_store_failing_for(kind) {
+            return self.decline_if_unfit(cx, key);
+        }
+        // A temporary child gets only one run, so no other member could try it.
+        if cx.lacks(Rule::FailingIsDeclined) || failure.spec.restart == Restart::Temporary {
+            return false;
+        }
+
+        let record = self.state.fitness.of(kind);
+        let was_test = record.tests.subject.as_ref() == Some(key);
+        if was_test {
+            record.tests.end_in_vain(cx.now());
+        }
+        if was_test || record.blame.is_some() {
+            return self.pass_on(cx, key);
+        }
+        if self.kinds().is_childs_fault(cx, key, &failure) {
+            return false;
+        }
+
+        let works_elsewhere = self.kinds().works_elsewhere(cx.now(), &failure);
+        if works_elsewhere && self.kinds().fails_as_a_kind(cx.now(), kind) {
+            let error = start_error(self.table.run(key).and_then(Run::last_error));
+            self.blame_for_runs(cx, kind, error, false);
+            return self.pass_on(cx, key);
+        }
+        let record = self.state.fitness.of(kind);
+        let is_worth_a_try =
+            !failure.was_up && (record.cases.len() < PROBES_MAX || record.witnesses.were_up_at(failure.began));
+        failure.count >= FAILURES_MAX && (works_elsewhere || is_worth_a_try) && self.pass_on(cx, key)
+    }
+
+    /// Blames this node for the failed runs of a kind, and passes on the children that wait for their next one.
+    pub(super) fn blame_for_runs(&mut self, cx: &mut Context, kind: &Kind, error: Arc<str>, is_confirmed: bool) {
+        line!(
+            SCOPE,
+            [scope = self.table.scope_name(), kind, error],
+            warn!(
+                scope = &*scope, %kind, %error,
+                "this node can start no child of a kind that others run, so they stay on other nodes; see the error"
+            )
+        );
+        self.state.fitness.of(kind).tests.last = cx.now();
+        self.blame_host(cx, kind, Blame { error, cause: Cause::Runs { is_confirmed } });
+        self.pass_on_waiting(cx, kind);
+    }
+
+    /// Passes on the children of a kind that wait for a restart after a failure.
+    pub(super) fn pass_on_waiting(&mut self, cx: &mut Context, kind: &Kind) {
+        for key in self.table.unstable() {
+            if self.table.run(&key).is_some_and(|run| run.spec().kind == *kind && run.is_failing()) {
+                self.pass_on(cx, &key);
+            }
+        }
+    }
+
+    /// Declines a child whose code is not running, if it has somewhere to go. Returns whether it has.
+    pub(super) fn pass_on(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let Some(run) = self.table.run(key) else { return false };
+        let spec = run.spec().clone();
+        let version = run.version();
+        let own_error = start_error(run.last_error());
+        if spec.restart == Restart::Temporary || !self.kinds().has_fitter_owner(key, &spec, version) {
+            return false;
+        }
+
+        cx.count().failing_declined += 1;
+        let record = self.state.fitness.of(&spec.kind);
+        if let Some(Blame { error, cause: Cause::Store }) = record.blame.clone() {
+            self.decline_for_now(cx, key, error);
+            return true;
+        }
+        // The next member tells by the restarts in the decline that the child was tried here.
+        if let Some(run) = self.table.run_mut(key).filter(|run| run.restarts() == 0) {
+            run.count_restart();
+        }
+        self.decline_for_now(cx, key, own_error);
+        self.state.fitness.of(&spec.kind).set_verdict(key, version, Verdict::Open(None));
+        true
+    }
+
+    /// Declines a child whose `init` has failed here while it runs on another member.
+    pub(in super::super) fn decline_unprepared(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+        let Some(desired) = self.table.record(key) else { return };
+        let version = desired.dot;
+        let kind = desired.value.spec.kind.clone();
+        let tests = &mut self.state.fitness.of(&kind).tests;
+        if tests.subject.as_ref() == Some(key) {
+            tests.end_in_vain(cx.now());
+        }
+        self.decline_for_now(cx, key, error);
+        self.state.fitness.of(&kind).set_verdict(key, version, Verdict::Node);
+    }
+}
+
+impl Kinds<'_> {
+    fn count_failure(&mut self, now: Time, key: &ChildKey) -> Option<Failure> {
+        let run = self.table.run_mut(key)?;
+        let has_worked = run.phase() == Phase::Running && now.since(run.started()) >= WORKS_AFTER;
+        let (count, since) = run.count_failure(now, has_worked);
+        let spec = run.spec().clone();
+        if has_worked {
+            // Whatever was wrong with the child is over, so this failure begins a new case.
+            self.state.fitness.of(&spec.kind).cases.remove(key);
+        }
+        Some(Failure { spec, version: run.version(), began: run.started(), count, since, was_up: run.was_up() })
+    }
+
+    /// Whether a child has also failed on another member that is not known to be at fault itself. It would keep moving otherwise.
+    fn is_childs_fault(&mut self, cx: &Context, key: &ChildKey, failure: &Failure) -> bool {
+        let kind = &failure.spec.kind;
+        let is_blameless = |member: InstanceId| {
+            self.roster.get(member).is_none_or(|member| member.record.host_blame(kind) != HostBlame::Confirmed)
+        };
+        if cx.lacks(Rule::TroubleStays) {
+            return false;
+        }
+        let record = self.state.fitness.of(kind);
+        if let Some(Verdict::Child { other, .. }) = record.verdict(cx.now(), key, failure.version)
+            && is_blameless(*other)
+        {
+            return true;
+        }
+
+        // A decline without a try says more about that member than about the child.
+        let mut tried = self.table.declines(key, failure.version).filter(|(_, claim)| claim.restarts > 0);
+        let Some((other, _)) = tried.find(|(member, _)| is_blameless(*member)) else { return false };
+        record.set_verdict(key, failure.version, Verdict::Child { other, since: cx.now() });
+        true
+    }
+
+    /// Whether another member has shown that the kind works, since a child began to fail here.
+    fn works_elsewhere(&mut self, now: Time, failure: &Failure) -> bool {
+        let kind = &failure.spec.kind;
+        let record = self.state.fitness.of(kind);
+        // Most failures are single ones, and must not cost a walk over the table.
+        if record.has_started && failure.count < 2 {
+            return false;
+        }
+        record.witnesses.update(now, self.table, self.roster.len(), kind, WORKS_AFTER);
+        if record.has_started {
+            record.witnesses.has_stayed_up(now, failure.since, WORKS_AFTER)
+        } else {
+            // A new host has taken running children over. They should not be down for 30 s to find out what it lacks.
+            record.witnesses.were_up_at(failure.began)
+        }
+    }
+
+    /// Whether several children of a kind keep failing here, and none works. One alone may be faulty itself.
+    fn fails_as_a_kind(&mut self, now: Time, kind: &Kind) -> bool {
+        if self.works_here(now, kind) {
+            return false;
+        }
+        let record = self.state.fitness.of(kind);
+        let mut children = record.passed_on().count();
+        let mut failures = if children > 0 { FAILURES_MAX } else { 0 };
+        for (key, run) in self.table.runs().filter(|(_, run)| run.spec().kind == *kind && run.failures() > 0) {
+            if !matches!(record.verdict(now, key, run.version()), Some(Verdict::Child { .. })) {
+                children += 1;
+                failures = failures.saturating_add(run.failures());
+            }
+        }
+        children >= 2 && failures >= FAILURES_MAX
+    }
+
+    /// Whether any run of a kind works on this node.
+    pub(super) fn works_here(&mut self, now: Time, kind: &Kind) -> bool {
+        let record = self.state.fitness.of(kind);
+        if record.worked_at.is_some_and(|at| now.since(at) < WORKS_CACHED_FOR) {
+            return true;
+        }
+        let has_working = self.table.runs().any(|(_, run)| run.spec().kind == *kind && works(now, run));
+        if has_working {
+            record.worked_at = Some(now);
+        }
+        has_working
+    }
+
+    /// Whether another member may own a child, and is not known to have the same fault as this node.
+    pub(super) fn has_fitter_owner(&self, key: &ChildKey, spec: &Spec, version: Dot) -> bool {
+        match self.state.fitness.cause(&spec.kind) {
+            Some(Cause::Store) => self.owners().next_with_store(key, spec, version).is_some(),
+            Some(Cause::Runs { .. }) | None => self.owners().has_other_owner(key, spec, version),
+        }
+    }
+}

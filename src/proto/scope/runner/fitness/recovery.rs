@@ -1,0 +1,231 @@
+//! Ends blame: follows the children that this node has passed on, and tests whether the node has recovered.
+//!
+//! A child that fails on the second node too comes back during its backoff, so that its group stays even. If it works there, nothing
+//! would ever tell this node that its own fault is over. So it tests itself with one child, at growing pauses. It prefers a child that has
+//! to start anyway (`takeovers`), and otherwise takes a running one. When that has worked for 30 s, it takes its whole share back.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::record::{Blame, Cause, FAILURES_MAX, Record, Verdict, WORKS_AFTER};
+use super::witnesses::Witness;
+use crate::logging::line;
+use crate::proto::context::{Context, ScopeTimer};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, HostBlame};
+use crate::proto::scope::runner::supervision::start_error;
+use crate::proto::scope::runner::{Kinds, Runner};
+use crate::proto::scope::table::{Phase, Table};
+use crate::proto::{Dot, Rule, Time, Wakeup};
+use crate::spec::{Kind, Restart, Spec};
+
+/// How often the evidence is reviewed while this node leaves children to others.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+/// After this time, a test whose child has not begun to move is given up. The child may have been terminated, or belong elsewhere by now.
+const BEGINS_WITHIN: Duration = Duration::from_secs(5);
+
+/// Whether a running child may be stopped for a test.
+fn may_be_tested(spec: &Spec) -> bool {
+    !never_moves_back(spec) && !spec.is_exclusive()
+}
+
+fn never_moves_back(spec: &Spec) -> bool {
+    spec.stays() || spec.restart == Restart::Temporary
+}
+
+/// Whether a claim shows that the child has failed as often on that member as it had to here. One that fails slowly never backs off.
+fn keeps_failing(claim: &Claim) -> bool {
+    let failures = claim.restarts.saturating_add(u32::from(claim.state == ClaimState::Backoff));
+    claim.last_error.is_some() && failures >= FAILURES_MAX
+}
+
+/// Returns the verdict on a child that was passed on, given the run that was seen last.
+fn follow(now: Time, table: &Table, key: &ChildKey, seen: Option<Witness>) -> Verdict {
+    if let Some(witness) = seen.filter(|witness| witness.is_up(table, key)) {
+        return if now.since(witness.since) >= WORKS_AFTER { Verdict::Node } else { Verdict::Open(seen) };
+    }
+    match table.foreign_claims(key).find(|(_, claim)| keeps_failing(claim)) {
+        Some((other, _)) => Verdict::Child { other, since: now },
+        None => Verdict::Open(Witness::find(now, table, key)),
+    }
+}
+
+impl Runner<'_> {
+    /// Handles the timer that runs while this node leaves children to others.
+    pub(crate) fn review_fitness(&mut self, cx: &mut Context) {
+        self.state.fitness.has_timer = false;
+        for kind in self.state.fitness.kinds_where(needs_review) {
+            // They have had nowhere to go so far, but another member may have joined.
+            if self.state.fitness.cause(&kind).is_some() && !cx.lacks(Rule::FailingIsDeclined) {
+                self.pass_on_waiting(cx, &kind);
+            }
+            if !self.state.fitness.of(&kind).needs_tests() {
+                continue;
+            }
+            if let Some(error) = self.kinds().review_cases(cx, &kind) {
+                self.confirm_blame(cx, &kind, error);
+            }
+            self.kinds().review_test(cx, &kind);
+        }
+        self.kinds().set_review_timer(cx);
+    }
+
+    /// Handles a child that has failed here with this error, and has now worked on another member.
+    fn confirm_blame(&mut self, cx: &mut Context, kind: &Kind, error: Arc<str>) {
+        if self.state.fitness.cause(kind).is_some() {
+            self.state.fitness.set_blame(kind, Some(Blame { error, cause: Cause::Runs { is_confirmed: true } }));
+        } else if !self.kinds().works_here(cx.now(), kind) {
+            self.blame_for_runs(cx, kind, error, true);
+        }
+    }
+}
+
+fn needs_review(record: &Record) -> bool {
+    record.blame.is_some() || record.needs_tests()
+}
+
+impl Kinds<'_> {
+    pub(super) fn set_review_timer(&mut self, cx: &mut Context) {
+        let fitness = &mut self.state.fitness;
+        if !fitness.has_timer && fitness.kinds.values().any(needs_review) {
+            fitness.has_timer = true;
+            cx.set_scope_timer(self.table.scope(), REVIEW_INTERVAL, Wakeup::Backoff, ScopeTimer::Fitness);
+        }
+    }
+
+    /// Forgets the verdicts that have expired, and those on versions that no longer exist.
+    pub(crate) fn expire_verdicts(&mut self, now: Time) {
+        for record in self.state.fitness.kinds.values_mut() {
+            record.cases.retain(|key, case| !case.has_expired(now) && self.table.holds(key, case.version));
+        }
+    }
+
+    /// Decides the open cases of a kind. Returns the error of a child that has now worked on another member, if there is one.
+    fn review_cases(&mut self, cx: &mut Context, kind: &Kind) -> Option<Arc<str>> {
+        let now = cx.now();
+        let me = self.table.me();
+        let record = self.state.fitness.of(kind);
+        let mut faulty = Vec::new();
+        let mut error = None;
+        // A child that this node has taken back has been judged by that.
+        record.cases.retain(|key, case| {
+            let is_back = self.table.run(key).is_some() && !matches!(case.verdict, Verdict::Child { .. });
+            self.table.holds(key, case.version) && !is_back
+        });
+        for (key, case) in record.cases.iter_mut() {
+            let Verdict::Open(seen) = case.verdict else { continue };
+            case.verdict = follow(now, self.table, key, seen);
+            match case.verdict {
+                Verdict::Child { .. } => faulty.push(key.clone()),
+                Verdict::Node => {
+                    let decline = self.table.declines(key, case.version).find(|(member, _)| *member == me);
+                    let text = decline.and_then(|(_, claim)| claim.last_error.as_ref());
+                    error = Some(start_error(text.map(|text| Arc::from(text.as_str())).as_ref()));
+                }
+                Verdict::Open(_) => {}
+            }
+        }
+
+        // A node that is at fault takes no child back, because two hosts may have the same fault.
+        if faulty.is_empty() || record.host_blame() == HostBlame::Confirmed || cx.lacks(Rule::FaultyChildrenReturn) {
+            return error;
+        }
+        if record.blame.is_some() && record.passed_on().next().is_none() {
+            // All that spoke against this node has turned out to be the fault of the children.
+            self.restore(cx, kind, false);
+            return None;
+        }
+        for key in &faulty {
+            // An on-demand child that keeps failing is about to be removed, and would begin its backoffs again here.
+            if self.table.live(key).is_some_and(|record| !record.value.spec.is_on_demand()) {
+                self.withdraw_decline(cx, key);
+            }
+        }
+        error
+    }
+
+    /// Ends the test that is under way if it has shown anything, or begins the next.
+    fn review_test(&mut self, cx: &mut Context, kind: &Kind) {
+        let now = cx.now();
+        let tests = &mut self.state.fitness.of(kind).tests;
+        let Some(key) = tests.subject.clone() else {
+            if tests.is_move_due(now) && !cx.lacks(Rule::HostsTestThemselves) {
+                self.move_for_test(cx, kind);
+            }
+            return;
+        };
+
+        let run = self.table.run(&key);
+        if run.is_some_and(|run| run.phase() == Phase::Running && now.since(run.started()) >= WORKS_AFTER) {
+            if self.state.fitness.cause(kind).is_some() {
+                line!(
+                    SCOPE,
+                    [kind],
+                    info!(%kind, "children of this kind can start here again, so this node takes its share")
+                );
+            }
+            self.restore(cx, kind, true);
+        } else if self.table.is_idle(&key)
+            && now.since(tests.last) >= BEGINS_WITHIN
+            && !self.state.preparations.contains(&key)
+        {
+            tests.end_in_vain(now);
+        }
+    }
+
+    /// Takes a child back that works on another member.
+    fn move_for_test(&mut self, cx: &mut Context, kind: &Kind) {
+        let now = cx.now();
+        self.withdraw_untestable(cx, kind);
+        let mut away = self.deferred(|other| other == kind);
+        let record = self.state.fitness.of(kind);
+        away.extend(record.declined.iter().cloned());
+        away.retain(|key| {
+            self.table.is_claimed_elsewhere(key)
+                && self.table.live(key).is_some_and(|record| !never_moves_back(&record.value.spec))
+        });
+
+        let is_suited = |key: &&ChildKey| {
+            let Some(desired) = self.table.live(key) else { return false };
+            // A child that is new on its node, or fails there, would say nothing about this one.
+            let is_clear = matches!(record.verdict(now, key, desired.dot), None | Some(Verdict::Node));
+            is_clear && may_be_tested(&desired.value.spec) && Witness::find(now, self.table, key).is_some()
+        };
+        let suited: Vec<&ChildKey> = away.iter().filter(is_suited).collect();
+        // Each test takes another child, in case one of them fails here for a reason of its own.
+        let Some(key) = suited.get(record.tests.failed as usize % suited.len().max(1)) else {
+            let has_waited = record.tests.is_pause_longest();
+            let is_undecided = record.cases.values().any(|case| matches!(case.verdict, Verdict::Open(_)));
+            record.tests.end_in_vain(now);
+            record.tests.lacks_subject = !is_undecided;
+            // No child would move if the blame ended, so the next one that has to start may as well be tried like any other.
+            if away.is_empty() && (has_waited || record.blame.is_none()) {
+                let has_started = record.has_started;
+                self.restore(cx, kind, has_started);
+            }
+            return;
+        };
+
+        record.tests.begin(now, key);
+        record.cases.remove(*key);
+        self.withdraw_decline(cx, key);
+        self.table.mark(key);
+    }
+
+    /// Withdraws the declines of the running children that no test may stop. Their verdicts keep them where they are, but this node now
+    /// learns when one has to start anyway.
+    fn withdraw_untestable(&mut self, cx: &mut Context, kind: &Kind) {
+        let record = self.state.fitness.of(kind);
+        let mut untestable: Vec<(ChildKey, Dot)> = Vec::new();
+        for key in &record.declined {
+            let Some(desired) = self.table.live(key) else { continue };
+            let is_open = matches!(record.verdict(cx.now(), key, desired.dot), Some(Verdict::Open(_)));
+            if !may_be_tested(&desired.value.spec) && !is_open && self.table.up_elsewhere(key).is_some() {
+                untestable.push((key.clone(), desired.dot));
+            }
+        }
+        for (key, version) in untestable {
+            self.state.fitness.of(kind).set_verdict(&key, version, Verdict::Node);
+            self.withdraw_decline(cx, &key);
+        }
+    }
+}

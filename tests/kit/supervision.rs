@@ -1,0 +1,7 @@
+//! Plain children without a store, beside a child, a host or a release that is faulty.
+
+mod failing_hosts;
+mod flapping;
+mod fleet;
+mod quarantine;
+mod rollouts;
