@@ -104,8 +104,13 @@ fn failure(spec: &Spec) -> Option<Plan> {
 
 /// The panic that stands for the end of the whole process.
 const ENDS_PROCESS: &str = "out of memory";
-/// How long a process that a child has ended stays down.
-pub(crate) const RESTARTED_AFTER: Duration = Duration::from_secs(10);
+/// How long a process that a child has ended stays down by default.
+const DOWN_FOR: Duration = Duration::from_secs(10);
+
+/// Returns how long a process stays down that was ended by one of these children. The word `down-for:MILLISECONDS` sets that.
+pub(crate) fn down_for<'a>(mut specs: impl Iterator<Item = &'a Spec>) -> Duration {
+    specs.find_map(|spec| word(spec, "down-for:")?.parse().ok()).map_or(DOWN_FOR, Duration::from_millis)
+}
 
 /// Returns the plan of a child with the word `ends-process:MILLISECONDS`. With 0 it does so in `init`.
 fn end_of_process(spec: &Spec) -> Option<Plan> {

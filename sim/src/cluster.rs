@@ -56,7 +56,7 @@ use crate::base::trace::{At, Digest, Trace};
 use crate::checker::history::History;
 use crate::checker::journal::Journal;
 use crate::checker::message_log::MessageLog;
-use crate::children::{Children, RESTARTED_AFTER};
+use crate::children::{Children, down_for};
 use crate::network::Network;
 use crate::streams::{End, Heard, Host, Later, Step, Streams, World};
 
@@ -530,8 +530,10 @@ impl Cluster {
             Input::Child(run) => {
                 if process.run_mut(run).is_some_and(|simulated| simulated.ends_process(now)) {
                     self.ended_by_children.push(process.instance);
+                    let runs = self.journal().runs().iter().filter(|run| run.node == at && run.ended.is_none());
+                    let down_for = down_for(runs.map(|run| &*run.spec));
                     self.crash(at);
-                    self.queue.push(now + RESTARTED_AFTER, Scheduled::Restart(at));
+                    self.queue.push(now + down_for, Scheduled::Restart(at));
                     return;
                 }
                 let Some(event) = self.child_steps(at, boot, run) else { return };

@@ -57,7 +57,7 @@ pub struct Suspicion {
     pub crashes: u16,
     /// Whether one of those had started after the first crash, so that a deploy does not explain them.
     pub is_confirmed: bool,
-    /// How often it was the only suspect in such a crash.
+    /// How often it has been the only plausible cause of a crash since then.
     pub convictions: u16,
     /// Why it does not have to wait.
     pub release: Release,

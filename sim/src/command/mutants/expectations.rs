@@ -228,6 +228,14 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::UnusedActorsDoNotMove, include_str!("../../../regressions/actors-meet-a-leave.toml")),
     (Rule::LateLeavesKeepActorsDormant, include_str!("../../../regressions/actors-meet-a-leave-without-time.toml")),
     (Rule::EndedActorsAreOffered, include_str!("../../../regressions/actor-with-work-loses-its-new-owner.toml")),
+    (Rule::KillersAreQuarantined, include_str!("../../../regressions/child-ends-its-process.toml")),
+    (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
+    (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),
+    (Rule::EvidenceIsPassedOn, include_str!("../../../regressions/child-ends-its-process.toml")),
+    (Rule::FlappingNodesAreReserves, include_str!("../../../regressions/node-keeps-crashing.toml")),
+    (Rule::FailingRunsMove, include_str!("../../../regressions/runs-fail-on-one-host.toml")),
+    (Rule::FaultyChildrenReturn, include_str!("../../../regressions/child-fails-on-every-node.toml")),
+    (Rule::DeclinesMoveNoSibling, include_str!("../../../regressions/child-fails-on-every-node.toml")),
 ];
 
 /// Rules whose absence is detected within a few seeds.

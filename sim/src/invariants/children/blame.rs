@@ -9,7 +9,7 @@ use haulout::{ChildId, Restart};
 
 use crate::NodeIdx;
 use crate::base::trace::At;
-use crate::checker::history::{FaultKind, Life, LifeEnd};
+use crate::checker::history::{FaultKind, History, Life, LifeEnd};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
 use crate::checker::verdict::Violation;
@@ -20,6 +20,9 @@ use crate::invariants::{Cases, Checked, END, Evidence};
 /// The period in which crashes are counted, and how many it may have beside 50 children.
 const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
 const CRASHES_MAX: usize = 10;
+/// The longest time between two crashes that makes suspects, with the time to notice the first, and how long those may then wait.
+const RELATED_WITHIN: Duration = Duration::from_secs(75);
+const HELD_MAX: Duration = Duration::from_secs(10 * 60);
 /// How long a child may keep failing on one host. The others must work for 30 s, and its next failure may be a backoff later.
 const FAILING_MAX: Duration = Duration::from_secs(120);
 /// How long a process must live for the others to know it as a settled member.
@@ -33,6 +36,17 @@ const HEARD_WITHIN: Duration = Duration::from_secs(1);
 fn crashes<'a>(view: &'a View<'_>) -> impl Iterator<Item = (&'a Life, Time)> + Clone {
     let ended = view.history.lives.iter().filter(|life| life.end.is_some_and(|end| end != LifeEnd::Left));
     ended.filter_map(|life| Some((life, life.to?)))
+}
+
+/// Whether two nodes have crashed so closely before this time that their children may be waiting for a trial.
+pub(super) fn has_related_crashes(history: &History, until: Time) -> bool {
+    let crashed = history.lives.iter().filter(|life| life.end.is_some_and(|end| end != LifeEnd::Left));
+    let crashed = crashed.filter_map(|life| Some((life.node, life.to.filter(|to| *to <= until)?)));
+    crashed.clone().any(|(node, at)| {
+        let is_related =
+            |(other, earlier): (NodeIdx, Time)| other != node && earlier < at && at.since(earlier) <= RELATED_WITHIN;
+        until.since(at) <= HELD_MAX && crashed.clone().any(is_related)
+    })
 }
 
 fn live_at(view: &View<'_>, at: Time) -> usize {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use haulout::Restart;
 use haulout::proto::Time;
 
+use super::blame::has_related_crashes;
 use crate::checker::history::Life;
 use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
@@ -58,7 +59,11 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     };
     let is_released = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
 
+    let is_suspect =
+        last.is_none_or(|run| run.ending == Some(Ending::Killed)) && has_related_crashes(facts.history, due);
+
     backs_off
+        || is_suspect
         || awaits_node
         || awaits_lock
         || facts.has_store_failed(call.from - facts.bounds.reach, due) && needs_store()

@@ -93,7 +93,7 @@ struct Runs<'a> {
     /// Whether there are nodes of 0.1.0, which run no child that has options.
     is_mixed: bool,
     asked: BTreeMap<&'a ChildId, Vec<&'a Spec>>,
-    /// Where runs of a kind have failed. Such a member takes its children back after a test, for which it stops no exclusive one.
+    /// Where runs of a kind have failed. Such a member takes its children back after a test, for which it stops no exclusive or staying one.
     failing: BTreeSet<(InstanceId, &'a Kind)>,
     alive: BTreeMap<&'a ChildId, &'a Run>,
     declined: BTreeMap<&'a ChildId, Vec<(&'a Run, &'a MemberInfo)>>,
@@ -164,7 +164,7 @@ fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
             }
 
             let may_refuse = |member: &MemberInfo| {
-                run.spec.is_exclusive()
+                (run.spec.is_exclusive() || run.spec.stays())
                     && member.instance != run.instance
                     && runs.failing.contains(&(member.instance, &run.spec.kind))
             };

@@ -49,7 +49,8 @@ impl Draw {
         let scenario = match random.below(8) {
             0..=2 => {
                 let after = pick(&mut random, &[0, 0, 30, 1_000, 5_000, 20_000]);
-                scenario.at(TROUBLE_AT, start_odd(spec, &format!("ends-process:{after}")))
+                let down_for = pick(&mut random, &[10_000, 10_000, 1_000, 40_000]);
+                scenario.at(TROUBLE_AT, start_odd(spec, &format!("ends-process:{after} down-for:{down_for}")))
             }
             3 => {
                 let start = start_odd(spec, pick(&mut random, &["fails:init", "fails:run"]));

@@ -298,7 +298,8 @@ fn a_permission_expires_before_its_receiver_can_be_declared_down() {
 #[test]
 fn the_owner_asks_others_that_have_its_child_to_stop() {
     needs(Rule::Challenge, |rules| {
-        let mut cluster = cluster(rules, &["a", "b"]);
+        // Otherwise b would pass the child on by itself, half a minute later.
+        let mut cluster = cluster(rules.and(Rule::FailingIsDeclined), &["a", "b"]);
         let [id, other] = ["a", "b"].map(|owner| id_owned(&["a", "b"], &[(2, owner)]));
         run_child(&mut cluster, A, spec(&other, ""));
         let split = child(&id);

@@ -75,13 +75,15 @@ fn assert_backs_off_alone(plan: Plan, reason: &str, at_once: usize) {
     start(&mut cluster, A, spec("child"));
     cluster.run_for(secs(60));
     let runs = runs(&cluster, "child");
-    assert!((5..20).contains(&runs.len()), "{} runs in a minute", runs.len());
+    assert!((5..30).contains(&runs.len()), "{} runs in a minute", runs.len());
     assert_epochs_rise(&runs);
     assert_no_overlap(&cluster);
 
-    // A child that can't start is tried on two nodes, and stays on the second.
+    // It is tried on a second node, and comes back to the first. Each counts its restarts from zero.
     let runner = runs.last().expect("it was tried").node;
-    let runs: Vec<_> = runs.into_iter().filter(|run| run.node == runner).collect();
+    let stays: Vec<_> = runs.chunk_by(|one, next| one.node == next.node).collect();
+    assert!(stays.len() <= 3 && runs[0].node == runner, "{} stays", stays.len());
+    let runs = stays[stays.len() - 1];
     assert!(runs.len() >= 4, "{} runs on {runner}", runs.len());
 
     // The delays: none for as many restarts as the spec allows, then half a second, doubling, with 25 % jitter.

@@ -202,7 +202,8 @@ fn a_child_that_does_not_come_up_shows_as_the_oldest_orphan() {
     let _ = cluster.start(A, spec("bad"));
     cluster.run_for(secs(20));
     let oldest = Duration::from_nanos(all_scopes(&cluster).orphan_nanos_max);
-    assert!(oldest > secs(17) && oldest <= secs(20), "{oldest:?}");
+    // It counts from when the child is back on its first node, after three starts on each of two.
+    assert!(oldest > secs(16) && oldest <= secs(18), "{oldest:?}");
     assert_eq!(all_scopes(&cluster).children_backing_off, 1);
 }
 

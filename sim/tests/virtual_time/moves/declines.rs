@@ -62,8 +62,8 @@ fn starts_on(cluster: &Cluster, node: NodeIdx) -> usize {
     cluster.journal().runs().iter().filter(|run| run.node == node).count()
 }
 
-/// Goal: a broken host that joins a healthy cluster interrupts three children for well under a second, and takes its share within about a
-/// minute of being repaired. Method: 2,000 children, and afterwards a new one every second. No running child is stopped for a trial.
+/// Goal: a broken host that joins a healthy cluster interrupts three children for well under a second, and takes its share within 100 s
+/// of being repaired. Method: 2,000 children, and afterwards a new one every second. Until then it tests itself now and then.
 #[test]
 fn a_broken_host_interrupts_few_and_comes_back() {
     let (mut cluster, broken) = cluster(2);
@@ -74,15 +74,16 @@ fn a_broken_host_interrupts_few_and_comes_back() {
     cluster.expect(secs(10), "c has tried", |cluster| starts_on(cluster, C) == 3);
     cluster.expect(Duration::from_millis(500), "all run again", |cluster| running(cluster) == 2_000);
     cluster.run_for(secs(300));
-    assert_eq!((running(&cluster), starts_on(&cluster, C)), (2_000, 3));
+    // The pauses before its tests are 30, 30, 30, 40 and 80 s.
+    assert_eq!((running(&cluster), starts_on(&cluster, C)), (2_000, 3 + 5));
     assert_eq!(metrics(&cluster, C).kinds_declined, 1);
     broken.set(&[]);
-    for minute in 0..70 {
-        start(&mut cluster, &format!("later-{minute}"), 1);
+    for second in 0..100 {
+        start(&mut cluster, &format!("later-{second}"), 1);
         cluster.run_for(secs(1));
     }
     assert!(running_on(&cluster, C) > 500, "{} run on c", running_on(&cluster, C));
-    assert_eq!(running(&cluster), 2_070);
+    assert_eq!(running(&cluster), 2_100);
     assert_eq!(metrics(&cluster, C).kinds_declined, 0);
     cluster.converge(secs(30));
 }

@@ -5,7 +5,7 @@
 //! *batches*, which are tried on different nodes. A further crash leaves only one batch, which is divided again.
 //!
 //! A deploy does not kill the processes that it has started. So it is ruled out when a process that has started since the first crash ends
-//! under a suspect. From then on, each crash in which no other suspect is involved *convicts* it.
+//! under a suspect. From then on, each crash that no other suspect explains as well *convicts* it.
 
 use std::time::Duration;
 
@@ -31,6 +31,9 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(3);
 const TRIAL_MIN: Duration = Duration::from_secs(30);
 /// What an on-demand child gets in addition, because it may end its process only when its caller tries again.
 const CALLER_RETRY: Duration = Duration::from_secs(30);
+
+/// In how many more crashes than the other suspects a child must have been to be singled out. A member may have missed one.
+const LEAD_MIN: u16 = 2;
 
 /// A crash that is being judged.
 struct Crash {
@@ -150,20 +153,20 @@ impl Evidence<'_> {
             new.clear();
             crash.down.children = Vec::new();
         }
-        let count = known.len() + new.len();
-        let is_alone = count == 1 && !has_exempt && !is_reported;
+        let culprit = self.find_culprit(&known, new.len()).filter(|_| !has_exempt && !is_reported).cloned();
         // The host may be at fault if a child ends processes of one name only.
         let is_same_host = |key: &ChildKey| self.state.suspects.all[key].suspicion.last_name == crash.down.name;
-        let is_explained =
-            if is_alone { !known.iter().any(is_same_host) } else { count > 0 || has_exempt || is_reported };
+        let is_explained = match &culprit {
+            Some(key) => !is_same_host(key),
+            None => !known.is_empty() || !new.is_empty() || has_exempt || is_reported,
+        };
 
         let mut blamed = if is_explained { vec![crash.down.instance] } else { Vec::new() };
-        let mut accused = Vec::with_capacity(count);
+        let mut accused = Vec::with_capacity(known.len() + new.len());
         for key in known {
             let mut suspicion = self.state.suspects.all[&key].suspicion.clone();
-            let is_no_deploy = self.rules_out_deploy(crash, &key);
-            suspicion.is_confirmed |= is_no_deploy;
-            if is_alone && is_explained && suspicion.is_confirmed {
+            suspicion.is_confirmed |= self.rules_out_deploy(crash, &key);
+            if culprit.as_ref() == Some(&key) && is_explained && suspicion.is_confirmed {
                 suspicion.convictions = suspicion.convictions.saturating_add(1);
             }
             accused.push((key, suspicion));
@@ -176,6 +179,14 @@ impl Evidence<'_> {
         }
         self.divide(cx, crash, accused, survivors);
         blamed
+    }
+
+    /// Returns the suspect of a crash that is the only one, or has been in clearly more crashes than the others.
+    fn find_culprit<'k>(&self, known: &'k [ChildKey], new: usize) -> Option<&'k ChildKey> {
+        let crashes = |key: &ChildKey| self.state.suspects.all[key].suspicion.crashes;
+        let first = known.iter().max_by_key(|key| crashes(key))?;
+        let is_close = |other: &ChildKey| other != first && crashes(other).saturating_add(LEAD_MIN) > crashes(first);
+        (new == 0 && !known.iter().any(is_close)).then_some(first)
     }
 
     /// Returns the children of a crashed process that are suspects, or have been on another that has crashed.
@@ -238,8 +249,8 @@ impl Evidence<'_> {
 
     /// Counts a crash against its suspects, and divides them into batches.
     fn divide(&mut self, cx: &mut Context, crash: &Crash, mut accused: Vec<(ChildKey, Suspicion)>, survivors: usize) {
-        // Every member must form the same batches, and their tables have different orders.
-        sort_by(&mut accused, |(one, _), (other, _)| one.cmp(other));
+        // The likeliest culprits go to different batches. Every member must form the same ones, and their tables have different orders.
+        sort_by(&mut accused, |(one, of_one), (other, of_other)| (of_other.crashes, one).cmp(&(of_one.crashes, other)));
         // One survivor is kept free of suspects. Two batches are needed for any progress, even if one has to wait.
         let batches = survivors.saturating_sub(1).clamp(2, u16::MAX.into());
         let Some((first, _)) = accused.first() else { return };
@@ -260,7 +271,9 @@ impl Evidence<'_> {
         for (position, (key, mut suspicion)) in accused.into_iter().enumerate() {
             suspicion.crashes = suspicion.crashes.saturating_add(1);
             suspicion.release = Release::None;
-            suspicion.batch = Batch { crashed: crash.down.instance, index: (position % batches) as u16 };
+            // A convicted child takes no other with it any more.
+            let index = if suspicion.convictions > 0 { batches + position } else { position % batches };
+            suspicion.batch = Batch { crashed: crash.down.instance, index: index.try_into().unwrap_or(u16::MAX) };
             suspicion.last_name = crash.down.name;
             if let Some(record) = self.table.record(&key) {
                 suspicion.version = record.dot;

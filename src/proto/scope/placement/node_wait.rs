@@ -98,11 +98,6 @@ impl<'a> Owners<'a> {
             return None;
         }
 
-        // The node of a suspect would only be the next to crash.
-        if self.placement.trial(key).is_some() {
-            return None;
-        }
-
         let record = self.table.live(key).filter(|record| has_run(record) && !waits.expired.contains(key))?;
         let spec = &record.value.spec;
         let wait = spec.node_wait()?;

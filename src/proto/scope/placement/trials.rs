@@ -58,10 +58,12 @@ impl Trial {
 }
 
 impl Owners<'_> {
-    /// Returns the owner of a suspect. The roster may be an assumed one that lacks it.
+    /// Returns the owner of a suspect, unless that member has left or declined it since the trials were planned.
     pub(super) fn trial_owner(self, key: &ChildKey) -> Option<InstanceId> {
         let owner = self.placement.trial(key)?.owner;
-        self.roster.may_own(self.table, key, owner).then_some(owner)
+        let record = self.table.live(key)?;
+        let has_declined = self.table.decliners(key, record.dot).contains(owner);
+        (self.roster.is_eligible(owner, &record.value.spec) && !has_declined).then_some(owner)
     }
 }
 

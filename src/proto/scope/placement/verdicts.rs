@@ -38,9 +38,16 @@ impl Owners<'_> {
             (candidate, (instance, member))
         });
 
+        let mut ordered = rendezvous::order(key.hash(), members);
+        // The member that tries a suspect is not chosen by its score.
+        let trial_owner = self.trial_owner(key);
+        if let Some(position) = ordered.iter().position(|(instance, _)| trial_owner == Some(*instance)) {
+            ordered[..=position].rotate_right(1);
+        }
+
         let mut is_before_owner = true;
         let mut verdicts = Vec::with_capacity(self.roster.len());
-        for (instance, member) in rendezvous::order(key.hash(), members) {
+        for (instance, member) in ordered {
             let is_owner = owner == Some(instance);
             if is_owner {
                 is_before_owner = false;
@@ -49,7 +56,6 @@ impl Owners<'_> {
                 Some(obstacle) => obstacle,
                 None if is_owner => Verdict::Owner,
                 None if member.is_flapping => Verdict::Flapping,
-                None if self.trial_owner(key).is_some() => Verdict::Eligible,
                 None if member.lacks_place && !is_by_name => Verdict::WaitsForPlace,
                 None if is_before_owner && self.is_spread(key, spec) => Verdict::GroupShareTaken,
                 None => Verdict::Eligible,

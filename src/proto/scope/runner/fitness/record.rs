@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | the kind works nowhere else | neither, and nothing is recorded | |
 //! | it is being tried on a second node | neither so far ([`Verdict::Open`]) | it has worked or failed there |
-//! | it has failed there too | the child ([`Verdict::Child`]) | it works, that node is found at fault, or 10 minutes have passed |
+//! | it has failed there too | the child ([`Verdict::Child`]) | it works, that node is found at fault, or an hour has passed |
 //! | it works there | this node ([`Verdict::Node`]) | a test succeeds |
 //!
 //! If no child of the kind works here either, the node is blamed for the whole kind ([`Blame`]).
@@ -24,7 +24,8 @@ pub(super) const WORKS_AFTER: Duration = Duration::from_secs(30);
 /// How many consecutive runs must fail. One may have hit a broken connection, and two a database failover.
 pub(super) const FAILURES_MAX: u32 = 3;
 /// For how long a child that has failed on two nodes is left where it is. Its own fault may have ended, while one of this host lasts.
-const FAULTY_FOR: Duration = Duration::from_secs(10 * 60);
+/// That is rare, and each move begins its backoffs and the alerts about it again.
+const FAULTY_FOR: Duration = Duration::from_secs(60 * 60);
 /// How many children have a verdict. Further ones are passed on without one, and come back after a test.
 const CASES_MAX: usize = 65_536;
 /// The pause after each test that has failed.
@@ -102,7 +103,8 @@ pub(super) struct Tests {
 impl Tests {
     /// Whether a child that has to start anyway is taken as a test.
     pub(super) fn is_free_test_due(&self, now: Time) -> bool {
-        self.subject.is_none() && now.since(self.last) >= TEST_PAUSE.nth(self.failed).min(FREE_TEST_PAUSE_MAX)
+        let has_paused = now.since(self.last) >= TEST_PAUSE.nth(self.failed).min(FREE_TEST_PAUSE_MAX);
+        self.subject.is_none() && (has_paused || self.lacks_subject)
     }
 
     /// Whether a running child is stopped for a test, because none has had to start.
