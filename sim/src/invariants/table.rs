@@ -153,7 +153,7 @@ pub(super) const ROWS: &[Row] = &[
         "supervision",
         "killers-are-contained",
         blame::killers_are_contained,
-        "a child that ends its process ends at most 10 in 5 minutes, and never the last one of three or more",
+        "a child that ends its process ends about 10 in 5 minutes at most, and never the last one of three or more",
     ),
     row!(
         Safety,

@@ -13,13 +13,15 @@ use crate::checker::history::{FaultKind, History, Life, LifeEnd};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
 use crate::checker::verdict::Violation;
-use crate::children::word;
+use crate::children::{down_for, word};
 use crate::invariants::calm::{MILD_LOSS, first_fault, is_faulty_throughout};
 use crate::invariants::{Cases, Checked, END, Evidence};
 
 /// The period in which crashes are counted, and how many it may have beside 50 children.
 const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
 const CRASHES_MAX: usize = 10;
+/// How long a suspect waits while a deploy may be the cause.
+const PATIENCE: Duration = Duration::from_secs(12);
 /// The longest time between two crashes that makes suspects, with the time to notice the first, and how long those may then wait.
 const RELATED_WITHIN: Duration = Duration::from_secs(75);
 const HELD_MAX: Duration = Duration::from_secs(10 * 60);
@@ -78,7 +80,10 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
 
     let children: BTreeSet<&ChildId> = view.journal.runs().iter().map(|run| &run.id).collect();
     // Each crash halves the suspects at least.
-    let allowed = CRASHES_MAX + children.len().div_ceil(51).next_power_of_two().ilog2() as usize;
+    let for_size = children.len().div_ceil(51).next_power_of_two().ilog2() as usize;
+    // Until the first process is back, a deploy may be the cause, and no suspect waits for long.
+    let down_for = down_for(view.journal.runs().iter().map(|run| &*run.spec));
+    let allowed = CRASHES_MAX + for_size + down_for.div_duration_f64(PATIENCE) as usize;
     for (life, at) in crashes(view) {
         let recent = crashes(view).filter(|(_, other)| *other <= at && at.since(*other) < CRASH_WINDOW).count();
         let detail = if live_at(view, at) == 0 {
@@ -202,7 +207,9 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
             |run: &&Run| run.instance == instance && (back + HEARD_WITHIN..back + RESERVE_FOR).contains(&run.began);
         let is_rested = |run: &Run| run.instance == instance && run.began.since(back) >= RESERVE_FOR;
         let first_run = view.journal.runs().iter().find(|run| run.instance == instance && run.began >= back);
-        let is_early = |run: &&Run| view.history.renewals.is_empty() && run.began < back + RESERVE_FOR;
+        // A process that was only paused may still complete a start from before.
+        let is_new = view.history.lives.iter().any(|life| life.instance == instance && life.from == back);
+        let is_early = |run: &&Run| is_new && run.began < back + RESERVE_FOR;
         let early = view.journal.runs().iter().find(began).or(first_run.filter(is_early));
         let detail = if is_judged
             && is_alone

@@ -284,6 +284,10 @@ impl Evidence<'_> {
     fn waits_for_turn(&self, cx: &Context, plan: &Plan, suspect: &Suspect, owner: InstanceId, member: &Member) -> bool {
         let suspicion = &suspect.suspicion;
         let waited = suspect.ready.age(cx.now());
+        // The crash of a process that has no watchers yet would take seconds to be noticed.
+        if owner == self.table.me() && self.state.flapping.steady_for(cx.now()) < WATCHED_AFTER {
+            return true;
+        }
         let room = plan.room(owner, suspicion.batch);
         if room == Room::Own {
             return false;
@@ -294,11 +298,9 @@ impl Evidence<'_> {
             // Once a deploy is ruled out, sharing a process would only waste the next crash.
             return waited < if suspicion.is_confirmed { WAIT_MAX } else { PATIENCE };
         }
-        // The crash of a process that has no watchers yet would take seconds to be noticed.
-        let is_unwatched = owner == self.table.me() && self.state.flapping.steady_for(cx.now()) < WATCHED_AFTER;
         // While a deploy may be the cause, further crashes of old processes say nothing, and would leave few members.
         let is_conclusive = suspicion.is_confirmed || is_fresh(suspicion, member) || is_untried(suspicion, member);
         let is_worth_trying = suspicion.crashes <= 2 || is_conclusive;
-        (is_unwatched || !is_worth_trying) && waited < PATIENCE
+        !is_worth_trying && waited < PATIENCE
     }
 }

@@ -194,6 +194,10 @@ impl Runner<'_> {
         if cx.lacks(Rule::OnlyAnswersCount) && may_excuse {
             silent.clear();
         }
+        // If no member answers, this may be the last process. A suspect waits until that is known.
+        if !silent.is_empty() && silent.len() == active.len() && self.placement.trial(key).is_some() {
+            return false;
+        }
         if !silent.is_empty() && (!may_excuse || !self.permissions().are_excused(cx, key, silent.iter().copied())) {
             return false;
         }
