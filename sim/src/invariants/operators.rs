@@ -10,6 +10,7 @@ use haulout::proto::{Command, InstanceId, Reply, ScopeSetup, Time};
 use haulout::{ChildId, Epoch};
 
 use super::calm::first_fault;
+use super::children::blame::{TRIAL_MAX, has_related_crashes};
 use super::children::supervision;
 use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
@@ -140,7 +141,9 @@ impl<'a> Steps<'a> {
         let due = at + step.takes();
         let is_alone = self.all.iter().filter(|other| other.at == at).count() == 1;
         let is_made = is_planned && is_alone && self.view.cluster.name(node) == name;
-        (is_made && self.rest(plan.at, due, |other, _| other == at)).then_some(due)
+        // Suspects are placed apart, wherever placement would put them.
+        let has_suspects = has_related_crashes(&self.view.history, due, TRIAL_MAX);
+        (is_made && !has_suspects && self.rest(plan.at, due, |other, _| other == at)).then_some(due)
     }
 
     /// Returns the inspections of a cluster at rest, and counts the others.

@@ -22,9 +22,11 @@ const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
 const CRASHES_MAX: usize = 10;
 /// How long a suspect waits while a deploy may be the cause.
 const PATIENCE: Duration = Duration::from_secs(12);
-/// The longest time between two crashes that makes suspects, with the time to notice the first, and how long those may then wait.
+/// The longest time between two crashes that makes suspects, with the time to notice the first.
 const RELATED_WITHIN: Duration = Duration::from_secs(75);
-const HELD_MAX: Duration = Duration::from_secs(10 * 60);
+/// How long a suspect may wait for its trial, and how long that may take.
+pub(super) const HELD_MAX: Duration = Duration::from_secs(10 * 60);
+pub(in crate::invariants) const TRIAL_MAX: Duration = Duration::from_secs(120);
 /// How long a child may keep failing on one host. The others must work for 30 s, and its next failure may be a backoff later.
 const FAILING_MAX: Duration = Duration::from_secs(120);
 /// How long a process must live for the others to know it as a settled member.
@@ -40,14 +42,14 @@ fn crashes<'a>(view: &'a View<'_>) -> impl Iterator<Item = (&'a Life, Time)> + C
     ended.filter_map(|life| Some((life, life.to?)))
 }
 
-/// Whether two nodes have crashed so closely before this time that their children may be waiting for a trial.
-pub(super) fn has_related_crashes(history: &History, until: Time) -> bool {
+/// Whether the second of two crashes that make suspects was at most `within` before `until`.
+pub(in crate::invariants) fn has_related_crashes(history: &History, until: Time, within: Duration) -> bool {
     let crashed = history.lives.iter().filter(|life| life.end.is_some_and(|end| end != LifeEnd::Left));
     let crashed = crashed.filter_map(|life| Some((life.node, life.to.filter(|to| *to <= until)?)));
     crashed.clone().any(|(node, at)| {
         let is_related =
             |(other, earlier): (NodeIdx, Time)| other != node && earlier < at && at.since(earlier) <= RELATED_WITHIN;
-        until.since(at) <= HELD_MAX && crashed.clone().any(is_related)
+        until.since(at) <= within && crashed.clone().any(is_related)
     })
 }
 

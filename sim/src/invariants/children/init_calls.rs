@@ -5,7 +5,7 @@ use std::time::Duration;
 use haulout::Restart;
 use haulout::proto::Time;
 
-use super::blame::has_related_crashes;
+use super::blame::{HELD_MAX, has_related_crashes};
 use crate::checker::history::Life;
 use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
@@ -60,7 +60,7 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let is_released = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
 
     let is_suspect =
-        last.is_none_or(|run| run.ending == Some(Ending::Killed)) && has_related_crashes(facts.history, due);
+        last.is_none_or(|run| run.ending == Some(Ending::Killed)) && has_related_crashes(facts.history, due, HELD_MAX);
 
     backs_off
         || is_suspect

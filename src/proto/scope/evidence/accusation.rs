@@ -241,10 +241,9 @@ impl Evidence<'_> {
     fn rules_out_deploy(&self, crash: &Crash, key: &ChildKey) -> bool {
         let suspicion = &self.state.suspects.all[key].suspicion;
         let is_untried = |service: u64| service != crash.down.service && !suspicion.services.contains(&service);
-        let may_replace = |(instance, member): (InstanceId, &Member)| {
-            self.roster.may_own(self.table, key, instance) && is_untried(hash(&member.record.version))
-        };
-        crash.joined > suspicion.first_clock && !self.roster.iter().any(may_replace)
+        let mut able = self.roster.iter().filter(|(instance, _)| self.roster.may_own(self.table, key, *instance));
+        let may_be_replaced = able.any(|(_, member)| is_untried(hash(&member.record.version)));
+        crash.joined > suspicion.first_clock && !may_be_replaced
     }
 
     /// Counts a crash against its suspects, and divides them into batches.
