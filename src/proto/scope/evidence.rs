@@ -62,11 +62,27 @@ impl EvidenceState {
         self.downs.expire(now);
     }
 
-    /// Whether another version of the service has lost a member lately, so that a deploy may have stopped an old node already.
+    /// Returns what this version of the service and the others have lost lately.
     #[cfg(feature = "runtime")]
-    pub(crate) fn has_lost_other_version(&self, now: Time, version: &str) -> bool {
-        self.downs.has_other_service(now, downs::hash(version))
+    pub(crate) fn losses(&self, now: Time, version: &str) -> Losses {
+        use crate::proto::wire::evidence::DownCause;
+
+        let service = downs::hash(version);
+        let mut recent = self.downs.unreplaced(now);
+        let own = recent.clone().filter(|down| down.service == service);
+        let crashes = own.filter(|down| !matches!(down.cause, DownCause::Leave | DownCause::Returned)).count();
+        Losses { has_lost_other: recent.any(|down| down.service != service), crashes }
     }
+}
+
+/// The recent downs, as one version of the service sees them.
+#[cfg(feature = "runtime")]
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Losses {
+    /// Whether a member of another version has gone, so that a deploy may have stopped an old node already.
+    pub(crate) has_lost_other: bool,
+    /// How many processes of this version have gone without leaving.
+    pub(crate) crashes: usize,
 }
 
 /// [`EvidenceState`] with the parts that it reads and changes. It starts and stops nothing.

@@ -19,6 +19,7 @@ mod departures;
 mod kinds;
 mod member;
 mod succession;
+mod versions;
 
 use departures::Departed;
 use kinds::Kinds;

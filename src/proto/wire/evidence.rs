@@ -65,7 +65,7 @@ pub struct Suspicion {
     pub batch: Batch,
     /// The hash of the name of the last process that has ended.
     pub last_name: u64,
-    /// [`Down::clock`] of the first crash.
+    /// [`Down::clock`] of the first crash, or of a later one that has had no suspect.
     pub first_clock: u64,
     /// The version of the child in the last crash.
     pub version: Dot,

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use haulout::testing::{Cluster, Host, Test, TestNode};
-use haulout::{BoxError, Child, ChildContext, ChildSpec, ScopeBuilder, Supervisor};
+use haulout::{BoxError, Child, ChildContext, ChildSpec, Node, ScopeBuilder, Supervisor};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -117,7 +117,9 @@ impl Fleet {
             link.fleet = fleet.clone();
             link.version = version;
         };
-        Ok(host.scope("fleet").await?.version(version).kind_with(equip))
+        // `Host::scope` would add a store, and so hide the loss of children.
+        let node = Node::builder(host.config()).start().await?;
+        Ok(node.scope("fleet").version(version).kind_with(equip))
     }
 
     /// Returns the service in this version.

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use haulout::BoxError;
 use haulout::nodes::RolloutError;
 use haulout::testing::{Cluster, TestNode};
+use haulout::{BoxError, ChildSpec};
 use tokio::time::timeout;
 
-use super::fleet::{Fleet, group, with_fleet};
+use super::fleet::{Fleet, group, link, links, with_fleet};
 use crate::{millis, secs};
 
 /// How an orchestrator replaces a node.
@@ -98,6 +98,57 @@ fn so_does_one_whose_runs_fail_after_their_start() {
     assert_stops(Order::StartFirst, true);
 }
 
+/// Asserts that an update to a broken version stops early, and that the old nodes get all children.
+fn assert_falls_back(children: fn() -> Vec<ChildSpec>, connects_in_run: bool, left_max: usize) {
+    with_fleet(1, async |cluster, fleet| {
+        fleet.world().connects_in_run = connects_in_run;
+        fleet.start(&cluster, 4, children()).await?;
+        fleet.world().refused.insert("2".into());
+        let (left, _) = roll_out(&cluster, &fleet, Order::StartFirst).await?;
+        assert!(left <= left_max, "{left} old nodes have left");
+        cluster.advance(secs(1)).await;
+        assert_eq!(fleet.connected(), children().len());
+        Ok(())
+    });
+}
+
+#[test]
+fn it_stops_too_if_children_are_few_or_are_prepared_before_they_move() {
+    assert_falls_back(|| links(2), false, 3);
+    assert_falls_back(|| group(3), true, 2);
+    assert_falls_back(|| group(12).into_iter().map(|spec| spec.init_first().unwrap()).collect(), false, 1);
+}
+
+#[test]
+fn it_stops_if_the_processes_of_the_new_version_crash() {
+    with_fleet(1, async |cluster, fleet| {
+        fleet.start(&cluster, 3, group(12)).await?;
+        for _ in 0..2 {
+            let new = cluster.start(1, fleet.service("2")).await?.remove(0);
+            cluster.advance(secs(3)).await;
+            new.crash();
+        }
+        let new = cluster.start(1, fleet.service("2")).await?.remove(0);
+        let error = new.supervisor().ready_for_rollout().await.expect_err("its version crashes");
+        assert!(error.to_string().ends_with("2 processes of this version have crashed"), "{error}");
+
+        // It takes its share all the same, which shows that the crashes had another cause.
+        assert!(becomes_ready(&cluster, &new).await);
+        Ok(())
+    });
+}
+
+#[test]
+fn staying_children_that_do_not_reach_the_new_version_hold_no_update_up() {
+    with_fleet(1, async |cluster, fleet| {
+        let staying = (0..12).map(|number| link(&format!("p/{number}"), 0).staying().unwrap());
+        fleet.start(&cluster, 3, staying.collect()).await?;
+        let (left, took) = roll_out(&cluster, &fleet, Order::StopFirst).await?;
+        assert!(left == 3 && took < secs(100), "{left} nodes have left in {took:?}");
+        Ok(())
+    });
+}
+
 #[test]
 fn neither_a_faulty_child_nor_a_shared_outage_holds_an_update_up() {
     for refused in [&[][..], &["p/0"], &["1", "2"]] {
@@ -106,7 +157,7 @@ fn neither_a_faulty_child_nor_a_shared_outage_holds_an_update_up() {
             fleet.world().refused = refused.iter().map(|name| (*name).to_owned()).collect();
             cluster.advance(secs(10)).await;
             let (left, took) = roll_out(&cluster, &fleet, Order::StartFirst).await?;
-            assert!(left == 3 && took < secs(15), "with {refused:?} refused, {left} nodes have left in {took:?}");
+            assert!(left == 3 && took < secs(25), "with {refused:?} refused, {left} nodes have left in {took:?}");
             Ok(())
         });
     }

@@ -10,39 +10,53 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{Claim, ClaimState, HostBlame};
-use crate::proto::scope::roster::{Member, Roster, is_staying};
+use crate::proto::scope::evidence::Losses;
+use crate::proto::scope::roster::{Roster, is_staying};
 use crate::proto::scope::table::Table;
-use crate::spec::Kind;
+use crate::spec::{Kind, Restart, Spec};
 
-/// How long a run of the new version must have been up. Many children connect only in `run`, and fail just after their start.
-const PROVEN_AFTER: Duration = Duration::from_secs(5);
+/// How long a run of the new version must have been up. Many children connect only in `run`, often with a timeout of 10 s. It must be
+/// well below the 30 s for which the next new node waits for a place, or children would move twice.
+const PROVEN_AFTER: Duration = Duration::from_secs(15);
+const JOB_PROVEN_AFTER: Duration = Duration::from_secs(1);
+/// How many processes of the new version must have crashed, while a kind has not worked on it. One crash is an ordinary fault.
+const CRASHES_MAX: usize = 2;
 /// How long a run that has failed before must have been up. Otherwise it may be about to fail again.
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 
 /// What the members and their claims say about one kind.
 #[derive(Clone, Debug, Default)]
 struct KindProgress {
-    /// A member of the new version blames itself for the failures of this kind.
-    blamed_on: Option<Arc<str>>,
+    /// A member of the new version that blames itself for the failures of this kind.
+    blamed_on: Option<InstanceId>,
+    /// One that has passed on a child which now works on an older version.
+    declined_on: Option<InstanceId>,
     /// The last error of a child on a member of the new version.
     error: Option<Arc<str>>,
     /// Whether the new version has children of this kind, or has passed some on.
     is_tried: bool,
+    /// Whether one of those is up and has not failed so far.
+    is_promising: bool,
     runs_on_older: bool,
+    fails_on_older: bool,
 }
 
 /// The state of a rolling update. It is collected page by page, so that a large table does not hold up the protocol loop.
 #[derive(Clone, Debug)]
 pub(crate) struct Rollout {
-    /// The members of the newest version.
-    newest: OrdSet<InstanceId>,
-    /// This node's kinds of which the newest version has no working child so far.
+    me: InstanceId,
+    /// The members of the newest version, with their names.
+    newest: OrdMap<InstanceId, Arc<str>>,
+    /// This node's kinds that an older member has too, and of which the newest version has no working child so far.
     unproven: OrdMap<Kind, KindProgress>,
-    /// Whether a node of the newest version is about to get its first children without another old node being stopped for this one.
-    expects_children: bool,
+    has_proven: bool,
+    /// Whether the first node of the newest version, or any, is about to get children although no further old node is stopped.
+    first_expects_children: bool,
+    any_expects_children: bool,
+    crashes: usize,
     /// Where the next page ends.
     next: Option<usize>,
 }
@@ -61,60 +75,74 @@ pub(crate) enum RolloutVerdict {
 }
 
 impl Rollout {
-    /// Returns `None` unless `me` has the newest of several versions: the one whose first member has settled last. A node of an older
-    /// version that restarts or is rolled back to is then never held up.
-    pub(crate) fn begin(roster: &Roster, me: &Member, has_lost_older: bool) -> Option<Rollout> {
-        let mut first_joined: OrdMap<&str, u64> = OrdMap::new();
-        for (_, member) in roster.iter().filter(|(_, member)| member.record.settled && !member.record.left) {
-            let first = first_joined.entry(&member.record.version).or_insert(u64::MAX);
-            *first = member.record.joined.min(*first);
-        }
-        let (newest, _) = first_joined.iter().max_by_key(|(_, joined)| **joined)?;
-        if first_joined.len() < 2 || *newest != me.record.version {
+    /// Returns `None` unless `me` has the newest of several versions.
+    pub(crate) fn begin(roster: &Roster, me: InstanceId, losses: Losses) -> Option<Rollout> {
+        let own = &roster.get(me)?.record;
+        if roster.newest_version()? != own.version {
             return None;
         }
 
-        let newest = roster.iter().filter(|(_, member)| member.record.version == me.record.version);
+        let newest = roster.iter().filter(|(_, member)| member.record.version == own.version);
+        let older = roster.iter().filter(|(_, member)| member.record.version != own.version);
         let mut unproven = OrdMap::new();
-        for kind in &me.record.kinds {
+        for kind in own.kinds.iter().filter(|kind| older.clone().any(|(_, member)| member.record.kinds.contains(kind)))
+        {
             let blamed = newest.clone().find(|(_, member)| member.record.host_blame(kind) != HostBlame::None);
-            let blamed_on = blamed.map(|(_, member)| member.record.name.clone());
+            let blamed_on = blamed.map(|(instance, _)| instance);
             unproven.insert(kind.clone(), KindProgress { blamed_on, ..KindProgress::default() });
         }
 
+        let mut staying = newest.clone().filter(|(_, member)| is_staying(&member.record));
         // Two nodes can settle at the same logical time. The names then decide which of them is the first.
-        let order = |member: &Member| (member.record.joined, member.record.name.clone());
-        let staying = newest.clone().map(|(_, member)| member).filter(|member| is_staying(&member.record));
-        let first = staying.min_by_key(|member| order(member))?;
+        let (first, first_member) =
+            staying.clone().min_by_key(|(_, member)| (member.record.joined, &member.record.name))?;
         // If the orchestrator stops each old node before it starts a new one, even the first new node must not be ready untried.
-        let expects_children = first.lacks_place && (order(first) != order(me) || has_lost_older);
-        let newest = newest.map(|(instance, _)| instance).collect();
-        Some(Rollout { newest, unproven, expects_children, next: None })
+        let may_wait = first != me || losses.has_lost_other;
+        Some(Rollout {
+            me,
+            newest: newest.map(|(instance, member)| (instance, member.record.name.clone())).collect(),
+            unproven,
+            has_proven: false,
+            first_expects_children: may_wait && first_member.lacks_place,
+            any_expects_children: may_wait && staying.any(|(_, member)| member.lacks_place),
+            crashes: losses.crashes,
+            next: None,
+        })
     }
 
     /// Looks at up to `max` more children. Returns whether further ones could change the verdict.
     pub(crate) fn add_page(&mut self, cx: &Context, table: &Table, max: usize) -> bool {
         let page = table.page(self.next, max, |_, entry| Some((entry, entry.live()?)));
         for (entry, record) in page.children {
-            let kind = &record.value.spec.kind;
+            let spec = &record.value.spec;
+            let kind = &spec.kind;
             let Some(progress) = self.unproven.get_mut(kind) else { continue };
             let owner = entry.child().and_then(|child| child.owner());
-            progress.is_tried |= owner.is_some_and(|owner| self.newest.contains(&owner));
+            // The owner of any other child is about to take it.
+            let may_stay_away = spec.is_on_demand() || spec.restart == Restart::Temporary || spec.stays();
+            progress.is_tried |= !may_stay_away && owner.is_some_and(|owner| self.newest.contains_key(&owner));
 
             let mut is_proven = false;
+            let mut decliner = None;
+            let mut works_on_older = false;
             for (member, claim) in entry.claims() {
-                if self.newest.contains(&member) {
-                    is_proven |= works(cx, claim, PROVEN_AFTER);
-                    progress.is_tried = true;
-                    if let Some(error) = &claim.last_error {
-                        progress.error = Some(error.as_str().into());
-                    }
-                } else {
-                    progress.runs_on_older |= works(cx, claim, Duration::ZERO);
+                if !self.newest.contains_key(&member) {
+                    progress.note_older(cx, claim);
+                    works_on_older |= works(cx, claim, PROVEN_AFTER);
+                    continue;
                 }
+                progress.note_newest(cx, claim);
+                is_proven |= works(cx, claim, proven_after(spec));
+                if claim.state == ClaimState::Declined {
+                    decliner = Some(member);
+                }
+            }
+            if works_on_older && decliner.is_some() {
+                progress.declined_on = decliner;
             }
             if is_proven {
                 self.unproven.remove(kind);
+                self.has_proven = true;
             }
         }
         self.next = page.next;
@@ -122,21 +150,60 @@ impl Rollout {
     }
 
     pub(crate) fn verdict(&self) -> RolloutVerdict {
+        // A kind with few children may not reach the new version before the last node. It is waited for only while nothing else has run.
+        let expects_children = self.first_expects_children || self.any_expects_children && !self.has_proven;
         let mut verdict = RolloutVerdict::Proceed;
-        // A kind that no older member runs either is new, or lacks something that both versions need.
-        for (kind, progress) in self.unproven.iter().filter(|(_, progress)| progress.runs_on_older) {
-            if let Some(node) = &progress.blamed_on {
-                return RolloutVerdict::Broken {
-                    kind: kind.clone(),
-                    node: node.clone(),
-                    error: progress.error.clone(),
-                };
+        for (kind, progress) in &self.unproven {
+            if progress.runs_on_older
+                && let Some(broken) = self.find_fault(kind, progress)
+            {
+                return broken;
             }
-            if progress.is_tried || self.expects_children {
+            // A kind that only fails on the older members lacks something that both versions need.
+            let is_shared_outage = progress.fails_on_older && !progress.runs_on_older;
+            if progress.is_tried && !is_shared_outage || progress.runs_on_older && expects_children {
                 verdict = RolloutVerdict::Undecided;
             }
         }
         verdict
+    }
+
+    /// Returns the verdict on a kind that an older version runs, if the newest has shown that it can't.
+    fn find_fault(&self, kind: &Kind, progress: &KindProgress) -> Option<RolloutVerdict> {
+        let declined_on = progress.declined_on.filter(|_| !progress.is_promising);
+        let (member, error) = match progress.blamed_on.or(declined_on) {
+            Some(member) => (member, progress.error.clone()),
+            None if self.crashes >= CRASHES_MAX && !self.has_proven => {
+                (self.me, Some(format!("{} processes of this version have crashed", self.crashes).into()))
+            }
+            None => return None,
+        };
+        Some(RolloutVerdict::Broken { kind: kind.clone(), node: self.newest.get(&member)?.clone(), error })
+    }
+}
+
+impl KindProgress {
+    fn note_older(&mut self, cx: &Context, claim: &Claim) {
+        let is_working = works(cx, claim, Duration::ZERO);
+        self.runs_on_older |= is_working;
+        self.fails_on_older |= !is_working && claim.last_error.is_some();
+    }
+
+    fn note_newest(&mut self, cx: &Context, claim: &Claim) {
+        self.is_tried = true;
+        self.is_promising |= works(cx, claim, Duration::ZERO);
+        if let Some(error) = &claim.last_error {
+            self.error = Some(error.as_str().into());
+        }
+    }
+}
+
+/// Returns how long a child must have been up to prove its kind. One that is meant to end may never get far.
+fn proven_after(spec: &Spec) -> Duration {
+    match spec.restart {
+        _ if spec.is_on_demand() => Duration::ZERO,
+        Restart::Permanent => PROVEN_AFTER,
+        _ => JOB_PROVEN_AFTER,
     }
 }
 

@@ -147,7 +147,10 @@ impl Evidence<'_> {
     /// Updates the suspects after a crash. Returns the processes whose crashes are blamed on them.
     fn accuse(&mut self, cx: &mut Context, crash: &mut Crash, survivors: usize) -> Vec<InstanceId> {
         let Accused { known, mut new, has_exempt, is_reported, is_confirmed } = self.find_accused(cx, crash);
-        let is_tested = is_confirmed || known.iter().any(|key| self.rules_out_deploy(crash, key));
+        if known.is_empty() && !has_exempt && !is_reported && !is_confirmed {
+            self.doubt_suspects(crash);
+        }
+        let is_tested = is_confirmed || has_exempt || known.iter().any(|key| self.rules_out_deploy(crash, key));
         if is_tested {
             // The crash is explained. New suspects at every trial would keep the culprit from ever being alone.
             new.clear();
@@ -165,8 +168,13 @@ impl Evidence<'_> {
         let mut accused = Vec::with_capacity(known.len() + new.len());
         for key in known {
             let mut suspicion = self.state.suspects.all[&key].suspicion.clone();
-            suspicion.is_confirmed |= self.rules_out_deploy(crash, &key);
-            if culprit.as_ref() == Some(&key) && is_explained && suspicion.is_confirmed {
+            let has_other_cause = has_exempt || self.may_be_replaced(crash, &key);
+            if has_other_cause {
+                suspicion.is_confirmed = suspicion.convictions > 0;
+            } else {
+                suspicion.is_confirmed |= crash.joined > suspicion.first_clock;
+            }
+            if culprit.as_ref() == Some(&key) && is_explained && suspicion.is_confirmed && !has_other_cause {
                 suspicion.convictions = suspicion.convictions.saturating_add(1);
             }
             accused.push((key, suspicion));
@@ -236,14 +244,30 @@ impl Evidence<'_> {
         accused
     }
 
-    /// Whether a deploy can't be why the process of a suspect has ended: it had started since the first crash, and no member has a
-    /// version of the service that might be replacing it.
+    /// Whether a deploy can't be why the process of a suspect has ended.
     fn rules_out_deploy(&self, crash: &Crash, key: &ChildKey) -> bool {
+        crash.joined > self.state.suspects.all[key].suspicion.first_clock && !self.may_be_replaced(crash, key)
+    }
+
+    /// Whether a member has another version of the service that might be replacing the crashed one: one that is new to this suspect, or
+    /// one that has started later, as in a rollback.
+    fn may_be_replaced(&self, crash: &Crash, key: &ChildKey) -> bool {
         let suspicion = &self.state.suspects.all[key].suspicion;
-        let is_untried = |service: u64| service != crash.down.service && !suspicion.services.contains(&service);
         let mut able = self.roster.iter().filter(|(instance, _)| self.roster.may_own(self.table, key, *instance));
-        let may_be_replaced = able.any(|(_, member)| is_untried(hash(&member.record.version)));
-        crash.joined > suspicion.first_clock && !may_be_replaced
+        able.any(|(_, member)| {
+            let service = hash(&member.record.version);
+            let is_later = member.record.joined > crash.joined || !suspicion.services.contains(&service);
+            service != crash.down.service && is_later
+        })
+    }
+
+    /// Handles a crash without any suspect. Something else ends processes, so that a deploy has to be ruled out again.
+    fn doubt_suspects(&mut self, crash: &Crash) {
+        let all = self.state.suspects.all.values_mut();
+        for suspect in all.filter(|suspect| suspect.suspicion.convictions == 0) {
+            suspect.suspicion.is_confirmed = false;
+            suspect.suspicion.first_clock = crash.down.clock;
+        }
     }
 
     /// Counts a crash against its suspects, and divides them into batches.

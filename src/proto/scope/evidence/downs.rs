@@ -49,6 +49,11 @@ impl Downs {
         self.0.iter().find(|noted| noted.down.instance == instance).map(|noted| noted.down.cause)
     }
 
+    /// Returns how many processes with this name have gone down without leaving.
+    pub(super) fn count_of(&self, name: u64) -> usize {
+        self.0.iter().filter(|noted| noted.down.name == name && noted.down.cause != DownCause::Leave).count()
+    }
+
     /// Records a down, in place of an earlier one of the same process.
     pub(super) fn insert(&mut self, at: Past, down: Down) {
         self.0.retain(|noted| noted.down.instance != down.instance);
@@ -96,10 +101,10 @@ impl Downs {
         self.0.iter().any(|noted| noted.down.name == name && noted.at.age(now) <= TOGETHER_WITHIN)
     }
 
-    /// Whether a member with another service version than this one has gone so recently that it may not have been replaced yet.
+    /// Returns the downs that are so recent that a deploy may not have replaced those processes yet.
     #[cfg(feature = "runtime")]
-    pub(super) fn has_other_service(&self, now: Time, service: u64) -> bool {
-        self.0.iter().any(|noted| noted.down.service != service && noted.at.age(now) <= REPLACED_WITHIN)
+    pub(super) fn unreplaced(&self, now: Time) -> impl Iterator<Item = &Down> + Clone {
+        self.0.iter().filter(move |noted| noted.at.age(now) <= REPLACED_WITHIN).map(|noted| &noted.down)
     }
 
     /// Forgets what is too old to matter.

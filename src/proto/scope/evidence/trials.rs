@@ -48,6 +48,9 @@ struct Plan {
     batches: OrdMap<InstanceId, OrdSet<Batch>>,
     /// How many of them have no batch.
     free: usize,
+    has_several_versions: bool,
+    /// How often each of them has gone down lately under its name.
+    downs: OrdMap<InstanceId, usize>,
 }
 
 impl Plan {
@@ -207,8 +210,10 @@ impl Evidence<'_> {
     fn current_plan(&self) -> Plan {
         let stays = |member: &Member| member.record.settled && (!member.is_leaving() || member.is_drained);
         let staying = self.roster.iter().filter(|(_, member)| stays(member));
-        let batches: OrdMap<_, _> = staying.map(|(instance, _)| (instance, OrdSet::new())).collect();
-        let mut plan = Plan { free: batches.len(), batches };
+        let batches: OrdMap<_, _> = staying.clone().map(|(instance, _)| (instance, OrdSet::new())).collect();
+        let downs = staying.map(|(instance, member)| (instance, self.state.downs.count_of(hash(&member.record.name))));
+        let has_several_versions = self.roster.newest_version().is_some();
+        let mut plan = Plan { free: batches.len(), batches, has_several_versions, downs: downs.collect() };
         for key in self.suspects() {
             if let Some((member, _)) = run_of(self.table, key) {
                 plan.add(member, self.state.suspects.all[key].suspicion.batch);
@@ -275,7 +280,9 @@ impl Evidence<'_> {
             let needs_fresh = !suspicion.is_confirmed && !is_fresh(suspicion, member);
             let drawbacks = [!is_untried(suspicion, member), member.is_flapping, needs_fresh, is_same_host];
             let tie_break = fmix64(instance.get() ^ batch.crashed.get() ^ self.table.scope().get());
-            (plan.room(*instance, batch), plan.load(*instance), drawbacks, tie_break)
+            // Two hosts that crash in turn look like a child that ends their processes, until it is tried on a steady one.
+            let downs = plan.downs.get(instance).filter(|_| suspicion.is_confirmed);
+            (plan.room(*instance, batch), plan.load(*instance), drawbacks, downs, tie_break)
         };
         self.roster.iter().filter(may_own).min_by_key(rank).map(|(instance, _)| instance)
     }
@@ -296,7 +303,8 @@ impl Evidence<'_> {
             owner == self.table.me() && cx.trying_scope().is_some_and(|scope| scope != self.table.scope());
         if room != Room::Free || has_other_scope {
             // Once a deploy is ruled out, sharing a process would only waste the next crash.
-            return waited < if suspicion.is_confirmed { WAIT_MAX } else { PATIENCE };
+            let is_no_deploy = suspicion.is_confirmed && !plan.has_several_versions;
+            return waited < if is_no_deploy || suspicion.convictions > 1 { WAIT_MAX } else { PATIENCE };
         }
         // While a deploy may be the cause, further crashes of old processes say nothing, and would leave few members.
         let is_conclusive = suspicion.is_confirmed || is_fresh(suspicion, member) || is_untried(suspicion, member);

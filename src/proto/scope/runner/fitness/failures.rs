@@ -10,6 +10,7 @@ use super::record::{Blame, Cause, FAILURES_MAX, Verdict, WORKS_AFTER};
 use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, HostBlame};
+use crate::proto::scope::roster::Roster;
 use crate::proto::scope::runner::supervision::start_error;
 use crate::proto::scope::runner::{Kinds, Runner};
 use crate::proto::scope::table::{Phase, Run};
@@ -38,6 +39,11 @@ struct Failure {
 /// Whether a run is up, and has recovered from any earlier failure.
 fn works(now: Time, run: &Run) -> bool {
     run.phase() == Phase::Running && (run.failures() == 0 || now.since(run.started()) >= WORKS_AFTER)
+}
+
+/// Whether two members have the version that is being deployed. That a child fails on both may then be the fault of the release.
+pub(super) fn share_new_version(roster: &Roster, members: [InstanceId; 2], spec: &Spec) -> bool {
+    members.iter().all(|member| roster.may_fall_back(*member, spec))
 }
 
 impl Runner<'_> {
@@ -72,10 +78,17 @@ impl Runner<'_> {
             self.blame_for_runs(cx, kind, error, false);
             return self.pass_on(cx, key);
         }
+        if failure.count < FAILURES_MAX {
+            return false;
+        }
         let record = self.state.fitness.of(kind);
-        let is_worth_a_try =
-            !failure.was_up && (record.cases.len() < PROBES_MAX || record.witnesses.were_up_at(failure.began));
-        failure.count >= FAILURES_MAX && (works_elsewhere || is_worth_a_try) && self.pass_on(cx, key)
+        let has_room_for_probe = record.cases.len() < PROBES_MAX;
+        let is_worth_a_try = if failure.was_up {
+            has_room_for_probe && self.roster.may_fall_back(self.table.me(), &failure.spec)
+        } else {
+            has_room_for_probe || record.witnesses.were_up_at(failure.began)
+        };
+        (works_elsewhere || is_worth_a_try) && self.pass_on(cx, key)
     }
 
     /// Blames this node for the failed runs of a kind, and passes on the children that wait for their next one.
@@ -158,7 +171,9 @@ impl Kinds<'_> {
     fn is_childs_fault(&mut self, cx: &Context, key: &ChildKey, failure: &Failure) -> bool {
         let kind = &failure.spec.kind;
         let is_blameless = |member: InstanceId| {
-            self.roster.get(member).is_none_or(|member| member.record.host_blame(kind) != HostBlame::Confirmed)
+            let is_blamed =
+                self.roster.get(member).is_some_and(|member| member.record.host_blame(kind) == HostBlame::Confirmed);
+            !is_blamed && !share_new_version(self.roster, [self.table.me(), member], &failure.spec)
         };
         if cx.lacks(Rule::TroubleStays) {
             return false;

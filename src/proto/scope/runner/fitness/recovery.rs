@@ -7,11 +7,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::failures::share_new_version;
 use super::record::{Blame, Cause, FAILURES_MAX, Record, Verdict, WORKS_AFTER};
 use super::witnesses::Witness;
 use crate::logging::line;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, HostBlame};
+use crate::proto::scope::roster::Roster;
 use crate::proto::scope::runner::supervision::start_error;
 use crate::proto::scope::runner::{Kinds, Runner};
 use crate::proto::scope::table::{Phase, Table};
@@ -39,11 +41,14 @@ fn keeps_failing(claim: &Claim) -> bool {
 }
 
 /// Returns the verdict on a child that was passed on, given the run that was seen last.
-fn follow(now: Time, table: &Table, key: &ChildKey, seen: Option<Witness>) -> Verdict {
+fn follow(now: Time, table: &Table, roster: &Roster, key: &ChildKey, seen: Option<Witness>) -> Verdict {
     if let Some(witness) = seen.filter(|witness| witness.is_up(table, key)) {
         return if now.since(witness.since) >= WORKS_AFTER { Verdict::Node } else { Verdict::Open(seen) };
     }
-    match table.foreign_claims(key).find(|(_, claim)| keeps_failing(claim)) {
+    let is_independent = |other| {
+        table.live(key).is_none_or(|record| !share_new_version(roster, [table.me(), other], &record.value.spec))
+    };
+    match table.foreign_claims(key).find(|(other, claim)| keeps_failing(claim) && is_independent(*other)) {
         Some((other, _)) => Verdict::Child { other, since: now },
         None => Verdict::Open(Witness::find(now, table, key)),
     }
@@ -113,7 +118,7 @@ impl Kinds<'_> {
         });
         for (key, case) in record.cases.iter_mut() {
             let Verdict::Open(seen) = case.verdict else { continue };
-            case.verdict = follow(now, self.table, key, seen);
+            case.verdict = follow(now, self.table, self.roster, key, seen);
             match case.verdict {
                 Verdict::Child { .. } => faulty.push(key.clone()),
                 Verdict::Node => {
@@ -201,6 +206,8 @@ impl Kinds<'_> {
             if away.is_empty() && (has_waited || record.blame.is_none()) {
                 let has_started = record.has_started;
                 self.restore(cx, kind, has_started);
+            } else if has_waited && !is_undecided {
+                self.end_untestable_blame(kind, &away);
             }
             return;
         };
@@ -209,6 +216,16 @@ impl Kinds<'_> {
         record.cases.remove(*key);
         self.withdraw_decline(cx, key);
         self.table.mark(key);
+    }
+
+    /// Ends the blame for a kind of which no child can be taken for a test. Those children stay away until one has to start anyway.
+    fn end_untestable_blame(&mut self, kind: &Kind, away: &[ChildKey]) {
+        for key in away {
+            if let Some(desired) = self.table.live(key) {
+                self.state.fitness.of(kind).set_verdict(key, desired.dot, Verdict::Node);
+            }
+        }
+        self.state.fitness.set_blame(kind, None);
     }
 
     /// Withdraws the declines of the running children that no test may stop. Their verdicts keep them where they are, but this node now

@@ -62,7 +62,12 @@ impl Kinds<'_> {
                     Course::Decline(blame.error)
                 }
             }
-            (None, None) => Course::Take,
+            (None, None) => {
+                if is_kept_away {
+                    self.begins_free_test(cx, key, spec);
+                }
+                Course::Take
+            }
             (None, Some((other, ClaimState::Backoff))) => self.take_faulty(cx, key, spec, version, other),
             (None, Some(_)) if is_kept_away => Course::Defer,
             (None, Some(_)) if cx.lacks(Rule::FewAreTried) => Course::Take,
