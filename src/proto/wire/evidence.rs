@@ -63,8 +63,8 @@ pub struct Suspicion {
     pub release: Release,
     /// The suspects with which it is tried.
     pub batch: Batch,
-    /// The hash of the name of the last process that has ended.
-    pub last_name: u64,
+    /// The hashes of the names of the last processes that have ended, the latest first.
+    pub names: Vec<u64>,
     /// [`Down::clock`] of the first crash, or of a later one that has had no suspect.
     pub first_clock: u64,
     /// The version of the child in the last crash.

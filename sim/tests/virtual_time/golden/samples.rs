@@ -267,7 +267,7 @@ fn suspect(release: Release) -> ScopeMessage {
         convictions: 1,
         release,
         batch: Batch { crashed: identity(3).instance, index: 2 },
-        last_name: 5,
+        names: vec![5],
         first_clock: 6,
         version: dot(7),
         services: vec![8],

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use super::downs::{NotedDown, hash};
-use super::suspects::{SERVICES_MAX, Suspect, TRIAL_MAX};
+use super::suspects::{HASHES_MAX, Suspect, TRIAL_MAX};
 use super::{Evidence, RELATED_WITHIN};
 use crate::logging::{Escaped, line};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -158,7 +158,8 @@ impl Evidence<'_> {
         }
         let culprit = self.find_culprit(&known, new.len()).filter(|_| !has_exempt && !is_reported).cloned();
         // The host may be at fault if a child ends processes of one name only.
-        let is_same_host = |key: &ChildKey| self.state.suspects.all[key].suspicion.last_name == crash.down.name;
+        let is_same_host =
+            |key: &ChildKey| self.state.suspects.all[key].suspicion.names.first() == Some(&crash.down.name);
         let is_explained = match &culprit {
             Some(key) => !is_same_host(key),
             None => !known.is_empty() || !new.is_empty() || has_exempt || is_reported,
@@ -297,17 +298,21 @@ impl Evidence<'_> {
             // A convicted child takes no other with it any more.
             let index = if suspicion.convictions > 0 { batches + position } else { position % batches };
             suspicion.batch = Batch { crashed: crash.down.instance, index: index.try_into().unwrap_or(u16::MAX) };
-            suspicion.last_name = crash.down.name;
+            put_first(&mut suspicion.names, crash.down.name);
             if let Some(record) = self.table.record(&key) {
                 suspicion.version = record.dot;
             }
-            if !suspicion.services.contains(&crash.down.service) {
-                suspicion.services.insert(0, crash.down.service);
-                suspicion.services.truncate(SERVICES_MAX);
-            }
+            put_first(&mut suspicion.services, crash.down.service);
             self.state.suspects.insert(cx, self.table, &key, Suspect::new(suspicion, Past::at(cx.now())));
         }
     }
+}
+
+/// Makes a hash the latest of a list.
+fn put_first(hashes: &mut Vec<u64>, hash: u64) {
+    hashes.retain(|other| *other != hash);
+    hashes.insert(0, hash);
+    hashes.truncate(HASHES_MAX);
 }
 
 /// Returns the evidence of the first crash of a child, to which the second is added next.
@@ -323,7 +328,7 @@ fn first_suspicion(cx: &Context, record: &Record<Desired>, first: &NotedDown) ->
         convictions: 0,
         release: Release::None,
         batch: Batch { crashed: first.down.instance, index: 0 },
-        last_name: first.down.name,
+        names: vec![first.down.name],
         first_clock: first.down.clock,
         version: record.dot,
         services: vec![first.down.service],

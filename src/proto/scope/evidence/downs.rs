@@ -49,11 +49,6 @@ impl Downs {
         self.0.iter().find(|noted| noted.down.instance == instance).map(|noted| noted.down.cause)
     }
 
-    /// Returns how many processes with this name have gone down without leaving.
-    pub(super) fn count_of(&self, name: u64) -> usize {
-        self.0.iter().filter(|noted| noted.down.name == name && noted.down.cause != DownCause::Leave).count()
-    }
-
     /// Records a down, in place of an earlier one of the same process.
     pub(super) fn insert(&mut self, at: Past, down: Down) {
         self.0.retain(|noted| noted.down.instance != down.instance);

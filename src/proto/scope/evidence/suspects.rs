@@ -13,8 +13,8 @@ use crate::proto::{InstanceId, Time};
 
 /// The most suspects. Further ones are treated like any child, until the first ones are cleared.
 const SUSPECTS_MAX: usize = 65_536;
-/// How many service versions a suspicion remembers.
-pub(super) const SERVICES_MAX: usize = 8;
+/// How many names and how many service versions a suspicion remembers.
+pub(super) const HASHES_MAX: usize = 8;
 /// The longest trial.
 pub(super) const TRIAL_MAX: Duration = Duration::from_secs(120);
 /// The pause before the next trial, after each conviction. The first is short, because crashes with other causes can add up to one.
@@ -115,8 +115,10 @@ impl Suspects {
     pub(super) fn merge(&mut self, cx: &mut Context, table: &Table, report: SuspectReport) {
         let SuspectReport { key, mut suspicion, crashed_ago, tried } = report;
         suspicion.trial = suspicion.trial.min(TRIAL_MAX);
-        suspicion.services.truncate(SERVICES_MAX);
-        suspicion.services.shrink_to_fit();
+        for hashes in [&mut suspicion.names, &mut suspicion.services] {
+            hashes.truncate(HASHES_MAX);
+            hashes.shrink_to_fit();
+        }
         if self.all.get(&key).is_some_and(|known| rank(&known.suspicion) >= rank(&suspicion)) {
             return;
         }
@@ -131,8 +133,7 @@ impl Suspects {
 
 /// Orders the suspicions of one child. It covers all that decides the owner, so that no two members keep different ones.
 fn rank(suspicion: &Suspicion) -> impl Ord {
-    let Suspicion {
-        crashes, release, convictions, is_confirmed, batch, first_clock, last_name, version, services, ..
-    } = suspicion;
-    (crashes, release, convictions, is_confirmed, batch, first_clock, last_name, version, services)
+    let Suspicion { crashes, release, convictions, is_confirmed, batch, first_clock, names, version, services, .. } =
+        suspicion;
+    (crashes, release, convictions, is_confirmed, batch, first_clock, names, version, services)
 }

@@ -49,8 +49,6 @@ struct Plan {
     /// How many of them have no batch.
     free: usize,
     has_several_versions: bool,
-    /// How often each of them has gone down lately under its name.
-    downs: OrdMap<InstanceId, usize>,
 }
 
 impl Plan {
@@ -210,10 +208,9 @@ impl Evidence<'_> {
     fn current_plan(&self) -> Plan {
         let stays = |member: &Member| member.record.settled && (!member.is_leaving() || member.is_drained);
         let staying = self.roster.iter().filter(|(_, member)| stays(member));
-        let batches: OrdMap<_, _> = staying.clone().map(|(instance, _)| (instance, OrdSet::new())).collect();
-        let downs = staying.map(|(instance, member)| (instance, self.state.downs.count_of(hash(&member.record.name))));
+        let batches: OrdMap<_, _> = staying.map(|(instance, _)| (instance, OrdSet::new())).collect();
         let has_several_versions = self.roster.newest_version().is_some();
-        let mut plan = Plan { free: batches.len(), batches, has_several_versions, downs: downs.collect() };
+        let mut plan = Plan { free: batches.len(), batches, has_several_versions };
         for key in self.suspects() {
             if let Some((member, _)) = run_of(self.table, key) {
                 plan.add(member, self.state.suspects.all[key].suspicion.batch);
@@ -262,6 +259,7 @@ impl Evidence<'_> {
         Some(Trial { owner, hold, crashes: suspicion.crashes, is_quarantined })
     }
 
+    /// It must use nothing that members may see differently for long, such as the downs. Each would wait for another.
     fn choose_owner(
         &self,
         plan: &Plan,
@@ -275,14 +273,12 @@ impl Evidence<'_> {
             member.is_eligible(&record.value.spec) && !decliners.contains(*instance)
         };
         let rank = |(instance, member): &(InstanceId, &Member)| {
-            // A crash of the same name again could be the fault of its host.
-            let is_same_host = hash(&member.record.name) == suspicion.last_name;
             let needs_fresh = !suspicion.is_confirmed && !is_fresh(suspicion, member);
-            let drawbacks = [!is_untried(suspicion, member), member.is_flapping, needs_fresh, is_same_host];
+            let drawbacks = [!is_untried(suspicion, member), member.is_flapping, needs_fresh];
+            // A further crash of the same name could be the fault of its host. Names that have never crashed come first.
+            let crashed = suspicion.names.iter().rev().position(|name| *name == hash(&member.record.name));
             let tie_break = fmix64(instance.get() ^ batch.crashed.get() ^ self.table.scope().get());
-            // Two hosts that crash in turn look like a child that ends their processes, until it is tried on a steady one.
-            let downs = plan.downs.get(instance).filter(|_| suspicion.is_confirmed);
-            (plan.room(*instance, batch), plan.load(*instance), drawbacks, downs, tie_break)
+            (plan.room(*instance, batch), plan.load(*instance), drawbacks, crashed, tie_break)
         };
         self.roster.iter().filter(may_own).min_by_key(rank).map(|(instance, _)| instance)
     }
