@@ -88,21 +88,29 @@ pub fn spread(
 
 /// Like [`spread`], but a bar moves only its own child. The children are spread as if there were none, and then each that is barred
 /// from its member goes to the one with the lowest load.
+///
+/// A member that is barred from half of its children or more gets none from others. Room is set aside for all of its own, so that no
+/// other child moves when it takes one back as a test.
 pub fn spread_and_pass_on(
     children: &[KeyHash],
     members: &[&Candidate],
     is_barred: impl Fn(usize, usize) -> bool,
 ) -> Vec<Option<usize>> {
-    let mut owners = spread(children, members, |_, _| false);
+    let homes = spread(children, members, |_, _| false);
     let mut places = places(children.len() as u64, members);
-    for (child, owner) in owners.iter_mut().enumerate() {
-        let Some(at) = *owner else { continue };
-        // The member keeps its load. Otherwise one that has declined its own children would get those that others decline.
+    let mut barred = vec![0; members.len()];
+    for (child, home) in homes.iter().enumerate() {
+        let Some(at) = *home else { continue };
         places[at].taken += 1;
-        if is_barred(child, at) {
-            *owner = None;
-        }
+        barred[at] += u64::from(is_barred(child, at));
     }
+    let is_unfit: Vec<bool> =
+        places.iter().zip(barred).map(|(place, barred)| barred > 0 && 2 * barred >= place.taken).collect();
+
+    let kept = |child: usize| homes[child].filter(|at| !is_barred(child, *at));
+    let mut others: Vec<_> = (0..children.len()).map(|child| kept(child).filter(|at| !is_unfit[*at])).collect();
+    place_rest(children, &mut places, &mut others, |child, at| is_unfit[at] || is_barred(child, at));
+    let mut owners: Vec<_> = others.into_iter().enumerate().map(|(child, other)| kept(child).or(other)).collect();
     place_rest(children, &mut places, &mut owners, is_barred);
     owners
 }

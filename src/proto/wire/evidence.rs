@@ -71,7 +71,7 @@ pub struct Suspicion {
     pub version: Dot,
     /// The hashes of the service versions that have crashed with it.
     pub services: Vec<u64>,
-    /// How long it has to run to be cleared.
+    /// How long it may need to end a process, with a margin.
     pub trial: Duration,
 }
 

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use super::downs::{NotedDown, hash};
-use super::suspects::{HASHES_MAX, Suspect, TRIAL_MAX};
+use super::suspects::{HASHES_MAX, Suspect, TRIAL_MAX, TRIAL_MIN};
 use super::{Evidence, RELATED_WITHIN};
 use crate::logging::{Escaped, line};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -27,8 +27,6 @@ use crate::spec::Restart;
 /// How long after its last ask a crash may still be caused by that start, beyond the lifetime of the permission. It is the time that
 /// the crash may take to be noticed.
 const NOTICED_WITHIN: Duration = Duration::from_secs(3);
-/// The shortest trial. It is the time after which a run counts as working everywhere else too.
-const TRIAL_MIN: Duration = Duration::from_secs(30);
 /// What an on-demand child gets in addition, because it may end its process only when its caller tries again.
 const CALLER_RETRY: Duration = Duration::from_secs(30);
 
@@ -242,6 +240,12 @@ impl Evidence<'_> {
                 (None, None) => {}
             }
         }
+
+        // An earlier batch that has shared this member is the cause only if there is no other.
+        let is_recent = |key: &ChildKey| !self.state.suspects.all[key].seems_harmless(cx.now());
+        if accused.known.iter().any(is_recent) {
+            accused.known.retain(is_recent);
+        }
         accused
     }
 
@@ -318,9 +322,9 @@ fn put_first(hashes: &mut Vec<u64>, hash: u64) {
 /// Returns the evidence of the first crash of a child, to which the second is added next.
 fn first_suspicion(cx: &Context, record: &Record<Desired>, first: &NotedDown) -> Suspicion {
     // The time between the two crashes is about what the culprit needs, so its trial must be longer.
-    let mut trial = (first.at.age(cx.now()) * 3 / 2).max(TRIAL_MIN);
+    let mut trial = first.at.age(cx.now()) * 3 / 2;
     if record.value.spec.is_on_demand() {
-        trial += CALLER_RETRY;
+        trial = trial.max(TRIAL_MIN) + CALLER_RETRY;
     }
     Suspicion {
         crashes: 1,

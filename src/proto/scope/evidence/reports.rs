@@ -5,7 +5,7 @@
 //! nowhere is reminded, in case it does not know that it is the owner.
 
 use super::Evidence;
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capability, ChildKey};
 use crate::proto::scope::placement::Hold;
@@ -83,11 +83,15 @@ impl Evidence<'_> {
     pub(super) fn remind_owners(&self, cx: &mut Context) {
         let reminds_of_pauses = cx.fraction() < PAUSED_SHARE;
         let mut by_owner: OrdMap<InstanceId, Vec<SuspectReport>> = OrdMap::new();
+        let mut overdue = OrdSet::new();
         for (key, trial) in self.placement.trials() {
             let is_paused = matches!(trial.hold, Some(Hold::Pause(_)));
             let has_run = self.table.claims(key).any(|(_, claim)| claim.is_live());
             if trial.owner == self.table.me() || has_run || is_paused && !reminds_of_pauses {
                 continue;
+            }
+            if trial.hold.is_none() && !self.placement.owners(self.table, self.roster).is_unstarted(key) {
+                overdue.insert(trial.owner);
             }
             let reports = by_owner.entry(trial.owner).or_default();
             if let Some(suspect) = self.state.suspects.all.get(key)
@@ -96,7 +100,12 @@ impl Evidence<'_> {
                 reports.push(suspect.report(cx.now(), key));
             }
         }
-        for (owner, reports) in by_owner {
+        for (owner, mut reports) in by_owner {
+            // That member may lack other suspects, and so have another plan.
+            if overdue.contains(&owner) {
+                let all = self.state.suspects.all.iter().take(REMINDED_MAX);
+                reports.extend(all.map(|(key, suspect)| suspect.report(cx.now(), key)));
+            }
             self.send_suspects(cx, owner, &reports);
         }
     }

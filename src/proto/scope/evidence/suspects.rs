@@ -15,6 +15,10 @@ use crate::proto::{InstanceId, Time};
 const SUSPECTS_MAX: usize = 65_536;
 /// How many names and how many service versions a suspicion remembers.
 pub(super) const HASHES_MAX: usize = 8;
+/// The shortest trial. It is the time after which a run counts as working everywhere else too.
+pub(super) const TRIAL_MIN: Duration = Duration::from_secs(30);
+/// The shortest time for which a batch has its member to itself.
+const ALONE_MIN: Duration = Duration::from_secs(8);
 /// The longest trial.
 pub(super) const TRIAL_MAX: Duration = Duration::from_secs(120);
 /// The pause before the next trial, after each conviction. The first is short, because crashes with other causes can add up to one.
@@ -54,6 +58,20 @@ impl Suspect {
             Some(earlier) => PAUSES[earlier.min(PAUSES.len() - 1)],
             None => Duration::ZERO,
         }
+    }
+
+    /// Whether it has been up for so long that it is cleared.
+    pub(super) fn has_passed(&self, now: Time) -> bool {
+        self.has_been_up_for(now, self.suspicion.trial.max(TRIAL_MIN))
+    }
+
+    /// Whether it has been up for longer than the culprit has needed so far. It then keeps no other suspect from its member.
+    pub(super) fn seems_harmless(&self, now: Time) -> bool {
+        self.suspicion.convictions == 0 && self.has_been_up_for(now, self.suspicion.trial.max(ALONE_MIN))
+    }
+
+    fn has_been_up_for(&self, now: Time, length: Duration) -> bool {
+        self.attempt.is_some_and(|attempt| !attempt.was_starting && attempt.since.age(now) >= length)
     }
 
     /// Whether the evidence is too old to matter. That ends the suspicion of a child that was terminated, is dormant or can't start.
@@ -125,7 +143,8 @@ impl Suspects {
 
         let mut suspect = Suspect::new(suspicion, Past::ago(cx.now(), crashed_ago));
         suspect.attempt = tried.map(|(on, age)| Attempt { on, since: Past::ago(cx.now(), age), was_starting: false });
-        if !suspect.has_expired(cx.now()) {
+        // One that would be cleared at once must not replace another, or the reports of two members would undo each other without end.
+        if !suspect.has_expired(cx.now()) && !suspect.has_passed(cx.now()) {
             self.insert(cx, table, &key, suspect);
         }
     }

@@ -152,7 +152,7 @@ impl Evidence<'_> {
         }
         self.clear_passed(cx.now());
 
-        let mut plan = self.current_plan();
+        let mut plan = self.current_plan(cx.now());
         let mut trials = OrdMap::new();
         for key in self.in_order_of_turns() {
             let Some(trial) = self.plan_trial(cx, &plan, &key) else { continue };
@@ -160,6 +160,7 @@ impl Evidence<'_> {
             match trial.hold {
                 Some(Hold::Pause(_) | Hold::SecondNode(_)) => suspect.ready = Past::at(cx.now()),
                 Some(Hold::Turn) => {}
+                None if suspect.seems_harmless(cx.now()) && run_of(self.table, &key).is_some() => {}
                 // A dormant actor may never be called again, and would keep a member from all others.
                 None if self.placement.owners(self.table, self.roster).is_unstarted(&key) => {}
                 None => plan.add(trial.owner, suspect.suspicion.batch),
@@ -182,17 +183,21 @@ impl Evidence<'_> {
     /// Follows the runs of the suspects, and forgets those whose trial has passed or whose evidence has expired.
     fn clear_passed(&mut self, now: Time) {
         let table = &*self.table;
+        let roster = &*self.roster;
         self.state.suspects.all.retain(|key, suspect| {
             // An exempt child runs like any other. It is remembered so that it does not become a suspect again.
             let run = run_of(table, key).filter(|_| suspect.suspicion.release != Release::Work);
-            let Some((on, state)) = run else { return !suspect.has_expired(now) };
+            let Some((on, state)) = run else {
+                suspect.attempt = suspect.attempt.filter(|attempt| roster.get(attempt.on).is_some());
+                return !suspect.has_expired(now);
+            };
             let is_starting = state == ClaimState::Starting;
             let continues = |attempt: &Attempt| attempt.on == on && (is_starting || !attempt.was_starting);
             let new = Attempt { on, since: Past::at(now), was_starting: is_starting };
             let attempt = suspect.attempt.filter(continues).unwrap_or(new);
             suspect.attempt = Some(attempt);
 
-            let has_passed = !attempt.was_starting && attempt.since.age(now) >= suspect.suspicion.trial;
+            let has_passed = suspect.has_passed(now);
             if has_passed && suspect.suspicion.convictions > 0 {
                 line!(
                     SCOPE,
@@ -204,16 +209,17 @@ impl Evidence<'_> {
         });
     }
 
-    /// Returns the plan that has only the suspects with a run.
-    fn current_plan(&self) -> Plan {
+    /// Returns the plan that has only the suspects that are being tried.
+    fn current_plan(&self, now: Time) -> Plan {
         let stays = |member: &Member| member.record.settled && (!member.is_leaving() || member.is_drained);
         let staying = self.roster.iter().filter(|(_, member)| stays(member));
         let batches: OrdMap<_, _> = staying.map(|(instance, _)| (instance, OrdSet::new())).collect();
         let has_several_versions = self.roster.newest_version().is_some();
         let mut plan = Plan { free: batches.len(), batches, has_several_versions };
         for key in self.suspects() {
-            if let Some((member, _)) = run_of(self.table, key) {
-                plan.add(member, self.state.suspects.all[key].suspicion.batch);
+            let suspect = &self.state.suspects.all[key];
+            if let Some((member, _)) = run_of(self.table, key).filter(|_| !suspect.seems_harmless(now)) {
+                plan.add(member, suspect.suspicion.batch);
             }
         }
         plan

@@ -169,6 +169,10 @@ impl Kinds<'_> {
                 );
             }
             self.restore(cx, kind, true);
+        } else if self.table.is_idle(&key) && !self.table.is_owner(&key) && self.table.is_claimed_elsewhere(&key) {
+            // It was declined while this node owned it. That is no test, so the next one follows without a pause.
+            tests.subject = None;
+            tests.last = Time::ZERO;
         } else if self.table.is_idle(&key)
             && now.since(tests.last) >= BEGINS_WITHIN
             && !self.state.preparations.contains(&key)
