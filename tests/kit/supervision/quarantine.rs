@@ -127,7 +127,7 @@ fn a_child_that_ends_its_process_after_20_s_takes_no_other_with_it() {
 #[test]
 #[ignore = "slow"]
 fn such_a_child_is_contained_for_any_delay_and_size() {
-    for nodes in [3, 4, 5, 8] {
+    for nodes in [5, 3, 4, 8] {
         for after in [0, 1, 5, 12, 20] {
             assert_contained(nodes, secs(after), 2);
         }
@@ -313,7 +313,7 @@ fn assert_deploy_waits_briefly(nodes: usize, keeps_names: bool, interval: Durati
         }
         orchestrator.run_for(secs(20)).await;
         assert!(orchestrator.outage_max <= secs(15), "a child was down for {:?}", orchestrator.outage_max);
-        assert_eq!((fleet.connected(), any(&cluster).stats().await?.children_quarantined), (50, 0));
+        assert_eq!((orchestrator.listed().await?, any(&cluster).stats().await?.children_quarantined), (50, 0));
         Ok(())
     });
 }
@@ -338,7 +338,7 @@ fn neither_does_a_rollback_that_kills_the_new_processes() {
         }
         orchestrator.run_for(secs(20)).await;
         assert!(orchestrator.outage_max <= secs(15), "a child was down for {:?}", orchestrator.outage_max);
-        assert_eq!((fleet.connected(), any(&cluster).stats().await?.children_quarantined), (50, 0));
+        assert_eq!((orchestrator.listed().await?, any(&cluster).stats().await?.children_quarantined), (50, 0));
         Ok(())
     });
 }
