@@ -47,9 +47,8 @@ pub(in crate::invariants) fn has_related_crashes(history: &History, until: Time,
     let crashed = history.lives.iter().filter(|life| life.end.is_some_and(|end| end != LifeEnd::Left));
     let crashed = crashed.filter_map(|life| Some((life.node, life.to.filter(|to| *to <= until)?)));
     crashed.clone().any(|(node, at)| {
-        let is_related =
-            |(other, earlier): (NodeIdx, Time)| other != node && earlier < at && at.since(earlier) <= RELATED_WITHIN;
-        until.since(at) <= within && crashed.clone().any(is_related)
+        let mut before = crashed.clone().filter(|(other, earlier)| *other != node && *earlier < at);
+        until.since(at) <= within && before.any(|(_, earlier)| at.since(earlier) <= RELATED_WITHIN)
     })
 }
 

@@ -251,7 +251,9 @@ impl Evidence<'_> {
         let pause = if is_quarantined { suspect.pause() } else { Duration::ZERO };
         let age = suspect.crashed.age(cx.now());
         let is_alone = plan.batches.len() < 2 && !cx.lacks(Rule::LoneSurvivorsWait);
-        let hold = if runner.is_some() || suspicion.release != Release::None {
+        // An actor's caller is waiting, and the store keeps everything through the end of the last process.
+        let is_first_trial_of_actor = suspicion.crashes <= 2 && self.roster.kinds().is_actor(&record.value.spec.kind);
+        let hold = if runner.is_some() || suspicion.release != Release::None || is_first_trial_of_actor {
             // A run that has to move must not hold up the leave of its node.
             None
         } else if age < pause {
