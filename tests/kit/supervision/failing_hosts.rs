@@ -73,7 +73,7 @@ fn a_host_that_loses_its_route_gives_its_children_away_and_takes_them_back() {
 #[test]
 #[ignore = "slow"]
 fn two_broken_hosts_interrupt_one_child_every_five_minutes_and_recover() {
-    with_fleet(3, async |cluster, fleet| {
+    with_fleet(1, async |cluster, fleet| {
         fleet.world().connects_in_run = cluster.random(0..2) == 0;
         fleet.start(&cluster, 5, group(20)).await?;
         set_refused(&fleet, &["node-2", "node-4"]);

@@ -164,6 +164,8 @@ impl Evidence<'_> {
         };
 
         let mut blamed = if is_explained { vec![crash.down.instance] } else { Vec::new() };
+        // The time since an earlier crash includes the waits of the culprit, so what is known about it is the better estimate.
+        let known_trial = known.iter().map(|key| self.state.suspects.all[key].suspicion.trial).min();
         let mut accused = Vec::with_capacity(known.len() + new.len());
         for key in known {
             let mut suspicion = self.state.suspects.all[&key].suspicion.clone();
@@ -178,7 +180,10 @@ impl Evidence<'_> {
             }
             accused.push((key, suspicion));
         }
-        for (key, suspicion, earlier) in new {
+        for (key, mut suspicion, earlier) in new {
+            if self.table.live(&key).is_some_and(|record| !record.value.spec.is_on_demand()) {
+                suspicion.trial = suspicion.trial.min(known_trial.unwrap_or(TRIAL_MAX));
+            }
             if !blamed.contains(&earlier) {
                 blamed.push(earlier);
             }

@@ -18,7 +18,7 @@ pub(super) const HASHES_MAX: usize = 8;
 /// The shortest trial. It is the time after which a run counts as working everywhere else too.
 pub(super) const TRIAL_MIN: Duration = Duration::from_secs(30);
 /// The shortest time for which a batch has its member to itself.
-const ALONE_MIN: Duration = Duration::from_secs(8);
+const ALONE_MIN: Duration = Duration::from_secs(5);
 /// The longest trial.
 pub(super) const TRIAL_MAX: Duration = Duration::from_secs(120);
 /// The pause before the next trial, after each conviction. The first is short, because crashes with other causes can add up to one.
