@@ -31,7 +31,7 @@ use self::loop_lag::LoopLag;
 use self::observers::Observers;
 use self::pending::PendingRequests;
 use self::stores::{StoreResult, Stores};
-use super::child::tasks::Tasks;
+use super::child::runs::Runs;
 use super::net::connections::{Connections, Inbound};
 use super::net::seeds::Seeds;
 use super::observe::activity::ActivityLog;
@@ -73,7 +73,7 @@ struct Driver {
     /// Connections that are being passed to the dispatcher.
     upgrades: OrdMap<ConnId, Upgrade>,
     seeds: Seeds,
-    tasks: Tasks,
+    runs: Runs,
     scopes: Scopes,
     stores: Stores,
     pending: PendingRequests,
@@ -140,7 +140,7 @@ impl Driver {
                 }
             }
             self.report_blocking_children(now, late.unwrap_or_default());
-            self.stall_detector.check(now, self.tasks.threads().turns());
+            self.stall_detector.check(now, self.runs.threads().turns());
             self.dispatcher.handlers.running.check(&self.name, now);
 
             // Uses the time that was checked for lateness. A pause right here is noticed in the next turn.
@@ -157,7 +157,7 @@ impl Driver {
         }
 
         self.histories.end_bursts(None);
-        self.tasks.wake_batches.finish();
+        self.runs.wake_batches.finish();
         // Fails all pending requests. Clients must learn that while still connected, so that they try another node.
         drop(self.inputs.requests);
         drop(self.pending);
@@ -173,8 +173,8 @@ impl Driver {
             self.pending.poll_timeout(),
             self.observers.poll_timeout(),
             self.histories.poll_timeout(),
-            self.tasks.wake_batches.poll_timeout(),
-            self.tasks.poll_timeout(),
+            self.runs.wake_batches.poll_timeout(),
+            self.runs.poll_timeout(),
             self.exit.leave_at,
         ];
         deadlines.into_iter().flatten().min()
@@ -235,7 +235,7 @@ impl Driver {
     }
 
     fn fire_timers(&mut self, now: Time) {
-        self.tasks.handle_timeout(now);
+        self.runs.handle_timeout(now);
         while let Some((request, pending)) = self.pending.pop_expired(now) {
             let awaited = self.node.read().awaited(request);
             if let Some((scope, id, reason)) = awaited
@@ -257,7 +257,7 @@ impl Driver {
 
     /// Reports the children that block a thread of the user's runtime.
     fn report_blocking_children(&mut self, now: Time, late: Duration) {
-        for (ctx, lasted) in self.tasks.blocking(now, late) {
+        for (ctx, lasted) in self.runs.blocking(now, late) {
             self.counted.blocks_noticed += 1;
             let event = Event::ChildBlocks { id: ctx.id().clone(), lasted };
             self.observers.emit(now, &self.scopes, ctx.scope_id(), event);

@@ -14,11 +14,11 @@ use tokio::sync::mpsc;
 use tracing::{Span, error_span};
 
 use super::inbox::{Inbox, InboxReader};
+use super::runs::shortened;
 use super::state_codec::{self, StateType};
 use super::state_use::{Reading, StateUse};
 use super::stop_signal::{PendingWakes, StopLevel, StopNotice, StopSignal, Unread};
 use super::store_use::StoreUse;
-use super::tasks::shortened;
 use crate::error::{BoxError, SpecError, StateError, StreamError};
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild, Time};

@@ -9,8 +9,8 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
 use super::context::{Child, ChildContext};
+use super::runs::{Report, supervise};
 use super::saved_state::EncodedState;
-use super::tasks::{Report, supervise};
 use crate::error::BoxError;
 use crate::runtime::codec::{arguments, dynamic};
 use crate::runtime::sync::panic_text;

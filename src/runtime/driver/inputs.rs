@@ -188,8 +188,8 @@ impl Driver {
     }
 
     pub(super) fn on_report(&mut self, now: Time, run: RunId, event: ChildEvent) {
-        if self.tasks.is_current(run, &event) {
-            self.tasks.observe(run, &event);
+        if self.runs.is_current(run, &event) {
+            self.runs.observe(run, &event);
             self.node.write().handle_child(now, run, event);
         }
     }

@@ -22,7 +22,7 @@ use crate::logging::line;
 use crate::proto::rpc::Calls;
 use crate::proto::{Fanout, FaultSites, Identity, InstanceId, Node, NodeParams, Stats, Time};
 use crate::runtime::child::context::NodeServices;
-use crate::runtime::child::tasks::Tasks;
+use crate::runtime::child::runs::Runs;
 use crate::runtime::net::connections::{Connections, INBOX_MAX};
 use crate::runtime::net::datagrams::Datagrams;
 use crate::runtime::net::keyring;
@@ -285,7 +285,7 @@ fn assemble(
         connections,
         dispatcher: dispatcher.clone(),
         upgrades: Default::default(),
-        tasks: Tasks::new(dispatcher.user.clone(), services),
+        runs: Runs::new(dispatcher.user.clone(), services),
         scopes: Default::default(),
         pending: Default::default(),
         counted: Stats { datagram_buffer_bytes: buffer_bytes as u64, ..Stats::default() },

@@ -48,7 +48,7 @@ impl Driver {
         stats.log_lines_left_out += self.observers.log_writer.left_out();
         stats.stream_backlog_bytes += self.connections.backlog_bytes() as u64;
         let stall = self.stall_detector.stall().duration(self.clock.now());
-        stats.blocked_nanos_max = nanos(stall.max(self.tasks.threads().longest_block()));
+        stats.blocked_nanos_max = nanos(stall.max(self.runs.threads().longest_block()));
         stats.inputs_waiting =
             (self.inputs.requests.len() + self.inputs.reports.len() + self.inputs.inbox.len()) as u64;
 

@@ -49,7 +49,7 @@ impl Driver {
             } else if idle {
                 let until = self.node.read().requests_allowed_until();
                 self.dispatcher.allow_requests_until(until);
-                self.tasks.wake_batches.end_turn(now);
+                self.runs.wake_batches.end_turn(now);
                 return;
             }
         }
@@ -127,7 +127,7 @@ impl Driver {
             Output::ResolveSeeds => self.seeds.resolve(&self.inputs.inbox_sender),
             Output::StartChild(start) => self.begin_run(now, start, |driver, start| driver.start_child(now, start)),
             Output::PrepareChild(start) => self.prepare_child(now, start),
-            Output::PermitChild(start) => self.begin_run(now, start, |driver, start| driver.tasks.permit(start)),
+            Output::PermitChild(start) => self.begin_run(now, start, |driver, start| driver.runs.permit(start)),
             Output::CloseIfIdle { scope, id, epoch, timeout } => self.close_if_idle(now, scope, id, epoch, timeout),
             Output::CloseIfUnused { scope, id, epoch, timeout } => {
                 self.close_if_unused(now, &Target::new(scope, id), epoch, timeout)
@@ -137,12 +137,12 @@ impl Driver {
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.stop_child(now, run, shutdown, reason),
             Output::SetShutdownTimeout { run, timeout } => {
-                self.tasks.set_stop_deadline(run, timeout.map(|timeout| now + timeout))
+                self.runs.set_stop_deadline(run, timeout.map(|timeout| now + timeout))
             }
-            Output::HoldWork { run } => self.tasks.hold_work(run),
-            Output::BeginGrace { run } => self.tasks.set_grace(run, true),
-            Output::CancelGrace { run } => self.tasks.set_grace(run, false),
-            Output::RevokeChild { run } => self.tasks.revoke(now, run),
+            Output::HoldWork { run } => self.runs.hold_work(run),
+            Output::BeginGrace { run } => self.runs.set_grace(run, true),
+            Output::CancelGrace { run } => self.runs.set_grace(run, false),
+            Output::RevokeChild { run } => self.runs.revoke(now, run),
             Output::Lease { scope, until } => {
                 if let Some(store) = self.stores.shared(scope) {
                     store.set_lease(until);
@@ -154,12 +154,12 @@ impl Driver {
                 }
             }
             Output::Store(request) => self.stores.submit(*request),
-            Output::Loaded { run, result } => self.tasks.complete(run, Completed::Load(result)),
+            Output::Loaded { run, result } => self.runs.complete(run, Completed::Load(result)),
             Output::Saved { run, result } => {
-                self.tasks.complete(run, Completed::Save(result.map(|()| Fetched::default())))
+                self.runs.complete(run, Completed::Save(result.map(|()| Fetched::default())))
             }
-            Output::Committed { run, result } => self.tasks.complete(run, Completed::Save(result)),
-            Output::Found { run, number, result } => self.tasks.complete_read(run, number, result),
+            Output::Committed { run, result } => self.runs.complete(run, Completed::Save(result)),
+            Output::Found { run, number, result } => self.runs.complete_read(run, number, result),
             Output::WakeCall { scope, id, start, body, timeout } => {
                 let request = Request { body, ..Request::wake_call(start) };
                 self.wake_call(Target::new(scope, id), request, timeout);
@@ -212,12 +212,12 @@ impl Driver {
     }
 
     fn stop_child(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
-        if let Some((scope, id)) = self.tasks.child_of(run)
+        if let Some((scope, id)) = self.runs.child_of(run)
             && let Some(note) = Note::of_stop(id, &reason)
         {
             self.histories.record(now, now, scope, note);
         }
-        self.tasks.stop(now, run, shutdown, reason);
+        self.runs.stop(now, run, shutdown, reason);
     }
 
     /// Begins a run, records that, and opens its inbox if it is on demand.
@@ -232,7 +232,7 @@ impl Driver {
         let inbox = mark.map(|mark| (mark, start.spec.kind.clone()));
         begin(self, start);
         if let Some((mark, kind)) = inbox {
-            self.tasks.open_on_demand(run, mark, &kind);
+            self.runs.open_on_demand(run, mark, &kind);
         }
     }
 
@@ -247,7 +247,7 @@ impl Driver {
 
     fn wake_call(&mut self, to: Target, request: Request, timeout: Duration) {
         let dispatcher = self.dispatcher.clone();
-        self.tasks.wake_batches.add(move |_| dispatcher.wake_call(to, request, timeout));
+        self.runs.wake_batches.add(move |_| dispatcher.wake_call(to, request, timeout));
     }
 
     fn close_if_idle(&mut self, now: Time, scope: ScopeId, id: ChildId, epoch: Epoch, timeout: Duration) {
@@ -281,23 +281,23 @@ impl Driver {
     fn start_child(&mut self, now: Time, start: StartChild) {
         let store = self.stores.shared(start.scope);
         match runner_of(&self.scopes, start.scope, &start.spec) {
-            Some((parts, runner)) => self.tasks.start(now, start, runner, &parts.name, store),
-            None => self.tasks.decline(start.run, UNREGISTERED),
+            Some((parts, runner)) => self.runs.start(now, start, runner, &parts.name, store),
+            None => self.runs.decline(start.run, UNREGISTERED),
         }
     }
 
     fn prepare_child(&mut self, now: Time, start: StartChild) {
         let store = self.stores.shared(start.scope);
         match runner_of(&self.scopes, start.scope, &start.spec) {
-            Some((parts, runner)) => self.tasks.prepare(now, start, runner, &parts.name, store),
-            None => self.tasks.decline(start.run, UNREGISTERED),
+            Some((parts, runner)) => self.runs.prepare(now, start, runner, &parts.name, store),
+            None => self.runs.decline(start.run, UNREGISTERED),
         }
     }
 
     fn read_arguments(&mut self, scope: ScopeId, run: RunId, spec: Arc<Spec>) {
         match runner_of(&self.scopes, scope, &spec) {
-            Some((_, runner)) => self.tasks.read(run, runner, spec),
-            None => self.tasks.decline(run, UNREGISTERED),
+            Some((_, runner)) => self.runs.read(run, runner, spec),
+            None => self.runs.decline(run, UNREGISTERED),
         }
     }
 
@@ -322,7 +322,7 @@ impl Driver {
         }
 
         // Fails only if the caller is gone, in which case its cancellation is on the way.
-        self.tasks.wake_batches.add(|_| {
+        self.runs.wake_batches.add(|_| {
             let _ = pending.reply.send(reply);
         });
     }

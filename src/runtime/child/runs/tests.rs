@@ -84,7 +84,7 @@ impl Child for Act {
 }
 
 struct Bench {
-    tasks: Tasks,
+    runs: Runs,
     reports: UnboundedReceiver<(RunId, ChildEvent)>,
 }
 
@@ -110,7 +110,7 @@ impl Bench {
             dispatcher: Dispatcher::disconnected(user.clone()),
             state_bytes_max: crate::proto::STATE_BYTES_MAX,
         };
-        Bench { tasks: Tasks::new(user, services), reports }
+        Bench { runs: Runs::new(user, services), reports }
     }
 
     fn act(&mut self, act: &Act) {
@@ -133,14 +133,14 @@ impl Bench {
             inherited: None,
             state_status: crate::StateStatus::NoState,
         };
-        self.tasks.start(Time::ZERO, start, &runner, &"scope".into(), None);
+        self.runs.start(Time::ZERO, start, &runner, &"scope".into(), None);
     }
 
     async fn report(&mut self) -> (RunId, ChildEvent) {
-        self.tasks.wake_batches.end_turn(Time::ZERO);
+        self.runs.wake_batches.end_turn(Time::ZERO);
         let report = timeout(Duration::from_secs(20), self.reports.recv()).await.expect("a report in time");
         let (run, event) = report.expect("the channel is open");
-        self.tasks.observe(run, &event);
+        self.runs.observe(run, &event);
         (run, event)
     }
 
@@ -158,8 +158,8 @@ impl Bench {
 
     /// Asserts that nothing else was or will be reported, and that no state is left.
     async fn silent(mut self) {
-        assert!(self.tasks.runs.is_empty() && self.tasks.deadlines.is_empty());
-        drop(self.tasks);
+        assert!(self.runs.by_id.is_empty() && self.runs.deadlines.is_empty());
+        drop(self.runs);
         let more = timeout(Duration::from_secs(20), self.reports.recv()).await.expect("every sender is dropped");
         assert!(more.is_none(), "{more:?}");
     }
@@ -190,9 +190,9 @@ async fn a_failed_init_is_an_exit_without_a_start() {
 async fn an_init_that_takes_too_long_is_aborted_and_says_so() {
     let mut bench = Bench::new();
     bench.act(&Act::HangInit);
-    assert_eq!(bench.tasks.poll_timeout(), Some(at(30)));
-    let ctx = bench.tasks.runs.get(RUN).expect("it starts").ctx.clone();
-    bench.tasks.handle_timeout(at(30));
+    assert_eq!(bench.runs.poll_timeout(), Some(at(30)));
+    let ctx = bench.runs.by_id.get(RUN).expect("it starts").ctx.clone();
+    bench.runs.handle_timeout(at(30));
     assert_eq!((ctx.stop_reason(), ctx.is_stopping()), (Some(StopReason::StartTimeout), true));
     drop(ctx);
     assert_eq!(bench.exited().await, Outcome::Error("init did not return within 30s".into()));
@@ -202,9 +202,9 @@ async fn an_init_that_takes_too_long_is_aborted_and_says_so() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_init_that_returned_has_no_deadline_any_more() {
     let mut bench = Bench::running(&Act::UntilStopping).await;
-    assert_eq!(bench.tasks.poll_timeout(), None);
-    bench.tasks.handle_timeout(at(3_600));
-    bench.tasks.stop(at(3_600), RUN, Shutdown::default(), StopReason::Terminated);
+    assert_eq!(bench.runs.poll_timeout(), None);
+    bench.runs.handle_timeout(at(3_600));
+    bench.runs.stop(at(3_600), RUN, Shutdown::default(), StopReason::Terminated);
     assert_eq!(bench.exited().await, Outcome::Stopped);
     bench.silent().await;
 }
@@ -248,7 +248,7 @@ async fn arguments_that_do_not_decode_are_declined() {
             other => panic!("{other:?} instead of a refusal"),
         }
     }
-    bench.tasks.decline(RUN, "unknown here");
+    bench.runs.decline(RUN, "unknown here");
     assert!(matches!(bench.report().await.1, ChildEvent::Declined(_)));
     bench.silent().await;
 }
@@ -257,7 +257,7 @@ async fn arguments_that_do_not_decode_are_declined() {
 async fn a_child_that_ends_after_the_stop_signal_is_stopped_whatever_it_returns() {
     for act in [Act::UntilStopping, Act::FailWhenStopping] {
         let mut bench = Bench::running(&act).await;
-        bench.tasks.stop(at(1), RUN, Shutdown::Timeout(Duration::from_secs(5)), StopReason::Terminated);
+        bench.runs.stop(at(1), RUN, Shutdown::Timeout(Duration::from_secs(5)), StopReason::Terminated);
         assert_eq!(bench.exited().await, Outcome::Stopped);
         bench.silent().await;
     }
@@ -266,11 +266,11 @@ async fn a_child_that_ends_after_the_stop_signal_is_stopped_whatever_it_returns(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_that_ignores_the_signal_is_aborted_at_its_deadline() {
     let mut bench = Bench::running(&Act::Hang).await;
-    bench.tasks.stop(at(1), RUN, Shutdown::Timeout(Duration::from_secs(5)), StopReason::Terminated);
-    bench.tasks.handle_timeout(at(5));
+    bench.runs.stop(at(1), RUN, Shutdown::Timeout(Duration::from_secs(5)), StopReason::Terminated);
+    bench.runs.handle_timeout(at(5));
     assert!(bench.reports.try_recv().is_err());
-    assert_eq!(bench.tasks.poll_timeout(), Some(at(6)));
-    bench.tasks.handle_timeout(at(6));
+    assert_eq!(bench.runs.poll_timeout(), Some(at(6)));
+    bench.runs.handle_timeout(at(6));
     assert_eq!(bench.exited().await, Outcome::Aborted);
     bench.silent().await;
 }
@@ -279,14 +279,14 @@ async fn a_child_that_ignores_the_signal_is_aborted_at_its_deadline() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_knows_how_much_time_is_left() {
     let mut bench = Bench::running(&Act::Hang).await;
-    let ctx = bench.tasks.runs.get(RUN).expect("it runs").ctx.clone();
+    let ctx = bench.runs.by_id.get(RUN).expect("it runs").ctx.clone();
     assert_eq!((ctx.start_reason(), ctx.stop_reason(), ctx.time_left()), (&StartReason::FirstKnown, None, None));
-    bench.tasks.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
+    bench.runs.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
     assert_eq!((ctx.stop_reason(), ctx.time_left()), (Some(StopReason::Terminated), None));
-    bench.tasks.stop(at(3_600), RUN, Shutdown::Timeout(Duration::from_secs(60)), StopReason::Updated);
+    bench.runs.stop(at(3_600), RUN, Shutdown::Timeout(Duration::from_secs(60)), StopReason::Updated);
     let left = ctx.time_left().expect("a bound");
     assert!(left > Duration::from_secs(3_600) && left <= Duration::from_secs(3_660), "{left:?}");
-    bench.tasks.stop(at(0), RUN, Shutdown::Brutal, StopReason::Updated);
+    bench.runs.stop(at(0), RUN, Shutdown::Brutal, StopReason::Updated);
     assert_eq!((ctx.stop_reason(), ctx.time_left()), (Some(StopReason::Terminated), Some(Duration::ZERO)));
     assert_eq!(bench.exited().await, Outcome::Aborted);
     drop(ctx);
@@ -296,10 +296,10 @@ async fn a_child_knows_how_much_time_is_left() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn infinity_waits_and_brutal_overrides_it() {
     let mut bench = Bench::running(&Act::Hang).await;
-    bench.tasks.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
-    assert_eq!(bench.tasks.poll_timeout(), None);
-    bench.tasks.handle_timeout(at(1_000_000));
-    bench.tasks.stop(at(2), RUN, Shutdown::Brutal, StopReason::Terminated);
+    bench.runs.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
+    assert_eq!(bench.runs.poll_timeout(), None);
+    bench.runs.handle_timeout(at(1_000_000));
+    bench.runs.stop(at(2), RUN, Shutdown::Brutal, StopReason::Terminated);
     assert_eq!(bench.exited().await, Outcome::Aborted);
     bench.silent().await;
 }
@@ -308,7 +308,7 @@ async fn infinity_waits_and_brutal_overrides_it() {
 async fn a_child_that_is_stopped_during_init_never_runs() {
     let mut bench = Bench::new();
     bench.act(&Act::FinishInitWhenStopping);
-    bench.tasks.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
+    bench.runs.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
     assert_eq!(bench.exited().await, Outcome::Stopped);
     bench.silent().await;
 }
@@ -317,8 +317,8 @@ async fn a_child_that_is_stopped_during_init_never_runs() {
 async fn an_infinitely_patient_stop_does_not_wait_for_an_init_that_hangs() {
     let mut bench = Bench::new();
     bench.act(&Act::HangInit);
-    bench.tasks.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
-    bench.tasks.handle_timeout(at(30));
+    bench.runs.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
+    bench.runs.handle_timeout(at(30));
     assert_eq!(bench.exited().await, Outcome::Aborted);
     bench.silent().await;
 }
@@ -326,7 +326,7 @@ async fn an_infinitely_patient_stop_does_not_wait_for_an_init_that_hangs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_abort_is_reported_after_the_future_was_dropped_even_if_that_panics() {
     let mut bench = Bench::running(&Act::PanicDrop).await;
-    bench.tasks.stop(at(1), RUN, Shutdown::Brutal, StopReason::Terminated);
+    bench.runs.stop(at(1), RUN, Shutdown::Brutal, StopReason::Terminated);
     assert_eq!(bench.exited().await, Outcome::Aborted);
 
     struct SetsOnDrop(Arc<AtomicBool>);
@@ -346,7 +346,7 @@ async fn an_abort_is_reported_after_the_future_was_dropped_even_if_that_panics()
     });
     bench.start(RUN, runner, vec![]);
     bench.started().await;
-    bench.tasks.stop(at(1), RUN, Shutdown::Brutal, StopReason::Terminated);
+    bench.runs.stop(at(1), RUN, Shutdown::Brutal, StopReason::Terminated);
     assert_eq!(bench.exited().await, Outcome::Aborted);
     assert!(dropped.load(Ordering::SeqCst));
     bench.silent().await;
@@ -367,7 +367,7 @@ async fn a_child_that_never_yields_harms_no_other_and_is_reported_when_it_ends()
     });
     bench.start(RUN, runner, vec![]);
     bench.started().await;
-    bench.tasks.stop(at(1), RUN, Shutdown::Brutal, StopReason::Terminated);
+    bench.runs.stop(at(1), RUN, Shutdown::Brutal, StopReason::Terminated);
 
     let sibling = RunId(2);
     bench.start(sibling, kinds::typed::<Act>(), postcard::to_stdvec(&Act::Return).unwrap());
@@ -396,7 +396,7 @@ fn a_runtime_that_is_shut_down_ends_its_children_and_takes_no_more() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_gone_takes_its_children_with_it() {
     let mut bench = Bench::running(&Act::Hang).await;
-    drop(bench.tasks);
+    drop(bench.runs);
     let (_, event) = timeout(Duration::from_secs(20), bench.reports.recv()).await.unwrap().unwrap();
     assert!(matches!(event, ChildEvent::Exited(Outcome::Aborted)));
     assert!(timeout(Duration::from_secs(20), bench.reports.recv()).await.unwrap().is_none());
@@ -415,10 +415,10 @@ fn a_text_is_cut_at_a_character() {
 async fn a_process_pause_does_not_count_as_blocking() {
     let mut bench = Bench::new();
     bench.act(&Act::Hang);
-    let polls = bench.tasks.services.dispatcher.polls.clone();
+    let polls = bench.runs.services.dispatcher.polls.clone();
     polls.during(RUN, || {
         let mut blamed = |secs, late| {
-            let blocking = bench.tasks.blocking(at(secs), late);
+            let blocking = bench.runs.blocking(at(secs), late);
             blocking.into_iter().map(|(_, lasted)| lasted).collect::<Vec<_>>()
         };
         assert_eq!(blamed(1, Duration::ZERO), []);
@@ -435,8 +435,8 @@ async fn runs_of_a_burst_can_be_ended_before_they_are_spawned() {
     for run in 1..=4 {
         bench.start(RunId(run), kinds::closure(|_, _| std::future::pending()), vec![]);
     }
-    bench.tasks.stop(at(0), RunId(3), Shutdown::Infinity, StopReason::Terminated);
-    bench.tasks.stop(at(0), RunId(4), Shutdown::Brutal, StopReason::Terminated);
+    bench.runs.stop(at(0), RunId(3), Shutdown::Infinity, StopReason::Terminated);
+    bench.runs.stop(at(0), RunId(4), Shutdown::Brutal, StopReason::Terminated);
     for _ in 1..=4 {
         match bench.report().await {
             (RunId(1 | 2), ChildEvent::Started)
@@ -446,7 +446,7 @@ async fn runs_of_a_burst_can_be_ended_before_they_are_spawned() {
         }
     }
     for run in [RunId(1), RunId(2)] {
-        bench.tasks.stop(at(0), run, Shutdown::Brutal, StopReason::Terminated);
+        bench.runs.stop(at(0), run, Shutdown::Brutal, StopReason::Terminated);
         assert_eq!(bench.exited().await, Outcome::Aborted);
     }
     bench.silent().await;

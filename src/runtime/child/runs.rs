@@ -47,12 +47,12 @@ const ABORT_DELAY: Duration = Duration::from_millis(20);
 const START_INFOS_MAX: usize = 64;
 
 /// The runs of children on this node. Dropping it aborts them, so children never outlive their node.
-pub(crate) struct Tasks {
+pub(crate) struct Runs {
     user: Handle,
     services: Arc<NodeServices>,
     /// A cache of the data that runs share, the most frequent first.
     start_infos: Vec<Arc<StartInfo>>,
-    runs: RunTable<Run>,
+    by_id: RunTable<Run>,
     deadlines: OrdSet<(Time, RunId)>,
     threads: Threads,
     /// The caller of `start` and `stop` must call `end_turn` on this.
@@ -77,15 +77,15 @@ enum Phase {
     Fatal,
 }
 
-impl Tasks {
+impl Runs {
     pub(crate) fn new(user: Handle, services: NodeServices) -> Self {
-        Tasks {
+        Runs {
             threads: Threads::new(services.dispatcher.polls.clone()),
             wake_batches: WakeBatches::new(user.clone()),
             user,
             services: Arc::new(services),
             start_infos: Vec::new(),
-            runs: RunTable::default(),
+            by_id: RunTable::default(),
             deadlines: OrdSet::new(),
         }
     }
@@ -119,7 +119,7 @@ impl Tasks {
 
     /// Opens the inbox of an on-demand run that has just been started or permitted.
     pub(crate) fn open_on_demand(&mut self, run: RunId, mark: RunMark, kind: &Kind) {
-        if let Some(run) = self.runs.get_mut(run).filter(|run| run.ctx.epoch() == mark.epoch) {
+        if let Some(run) = self.by_id.get_mut(run).filter(|run| run.ctx.epoch() == mark.epoch) {
             run.is_on_demand = true;
             run.ctx.open_on_demand(mark, kind);
         }
@@ -127,7 +127,7 @@ impl Tasks {
 
     /// Lets a prepared run continue.
     pub(crate) fn permit(&self, start: StartChild) {
-        if let Some(run) = self.runs.get(start.run) {
+        if let Some(run) = self.by_id.get(start.run) {
             let StartChild { epoch, reason, inherited, state_status, .. } = start;
             run.ctx.permit(Permission { epoch, reason, inherited, state_status });
         }
@@ -155,7 +155,8 @@ impl Tasks {
 
         let deadline = now + self.services.start_timeout;
         self.deadlines.insert((deadline, start.run));
-        self.runs.insert(start.run, Run { ctx, phase: Phase::Starting, is_on_demand: false, deadline: Some(deadline) });
+        self.by_id
+            .insert(start.run, Run { ctx, phase: Phase::Starting, is_on_demand: false, deadline: Some(deadline) });
     }
 
     fn new_start_info(&self, scope: &Arc<str>, start: &StartChild) -> StartInfo {
@@ -219,7 +220,7 @@ impl Tasks {
 
     /// Stops a run according to a shutdown policy. A later call overrides the policy. Does nothing if the run has ended.
     pub(crate) fn stop(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
-        let Some(Run { ctx, phase, deadline, .. }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, deadline, .. }) = self.by_id.get_mut(run) else { return };
         let starting = *phase == Phase::Starting;
         *phase = Phase::Stopping;
         ctx.stop_messages(&reason, shutdown);
@@ -246,7 +247,7 @@ impl Tasks {
 
     /// Replaces the time at which a stopping run is aborted, unless it has been already.
     pub(crate) fn set_stop_deadline(&mut self, run: RunId, abort_at: Option<Time>) {
-        let stopping = self.runs.get_mut(run).filter(|run| run.ctx.stop_level() == StopLevel::Stop);
+        let stopping = self.by_id.get_mut(run).filter(|run| run.ctx.stop_level() == StopLevel::Stop);
         let Some(Run { ctx, phase: Phase::Stopping, .. }) = stopping else { return };
         ctx.signal().set_abort_at(abort_at);
         self.set_deadline(run, abort_at);
@@ -254,31 +255,31 @@ impl Tasks {
 
     /// Holds back the ordinary work of a run, because this node leaves.
     pub(crate) fn hold_work(&self, run: RunId) {
-        if let Some(run) = self.runs.get(run) {
+        if let Some(run) = self.by_id.get(run) {
             run.ctx.hold_work();
         }
     }
 
     /// Begins or cancels the grace period of a run.
     pub(crate) fn set_grace(&self, run: RunId, is_in_grace: bool) {
-        if let Some(run) = self.runs.get(run) {
+        if let Some(run) = self.by_id.get(run) {
             run.ctx.set_grace(is_in_grace);
         }
     }
 
     /// Whether a report still holds. The grace period may have been cancelled since a run has reported the end of its work.
     pub(crate) fn is_current(&self, run: RunId, event: &ChildEvent) -> bool {
-        !matches!(event, ChildEvent::WorkEnded) || self.runs.get(run).is_some_and(|run| run.ctx.has_work_ended())
+        !matches!(event, ChildEvent::WorkEnded) || self.by_id.get(run).is_some_and(|run| run.ctx.has_work_ended())
     }
 
     /// Returns the child of a run.
     pub(crate) fn child_of(&self, run: RunId) -> Option<(crate::proto::ScopeId, &crate::spec::ChildId)> {
-        self.runs.get(run).map(|run| (run.ctx.scope_id(), run.ctx.id()))
+        self.by_id.get(run).map(|run| (run.ctx.scope_id(), run.ctx.id()))
     }
 
     /// Aborts an exclusive run whose lease has ended. Does nothing if it has ended.
     pub(crate) fn revoke(&mut self, now: Time, run: RunId) {
-        let Some(Run { ctx, phase, .. }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, .. }) = self.by_id.get_mut(run) else { return };
         ctx.revoke().wake();
         *phase = Phase::Revoked;
         self.set_deadline(run, Some(now + OVERRUN_MAX));
@@ -286,7 +287,7 @@ impl Tasks {
 
     /// Passes the result of a load or save to its run.
     pub(crate) fn complete(&mut self, run: RunId, completed: Completed) {
-        let Some(ctx) = self.runs.get(run).map(|run| run.ctx.clone()) else { return };
+        let Some(ctx) = self.by_id.get(run).map(|run| run.ctx.clone()) else { return };
         let Some(store) = ctx.store_use().cloned() else { return };
         let is_superseded = matches!(
             completed,
@@ -309,7 +310,7 @@ impl Tasks {
 
     /// Passes the result of a read to its run. The stop signal of one that is superseded comes first.
     pub(crate) fn complete_read(&mut self, run: RunId, number: u64, result: Result<Vec<Found>, LoadError>) {
-        let Some(store) = self.runs.get(run).and_then(|run| run.ctx.store_use()) else { return };
+        let Some(store) = self.by_id.get(run).and_then(|run| run.ctx.store_use()) else { return };
         let Some(reader) = store.take_read(number) else { return };
         let has_failed = result.is_err();
         let wake_reader = move |_: &Handle| {
@@ -324,7 +325,7 @@ impl Tasks {
 
     /// Reports a revoked run that still executes, and aborts the process if the run has asked for that.
     fn check_overrun(&mut self, now: Time, run: RunId) {
-        let Some(Run { ctx, phase, .. }) = self.runs.get_mut(run) else { return };
+        let Some(Run { ctx, phase, .. }) = self.by_id.get_mut(run) else { return };
         let Some(store) = ctx.store_use().filter(|store| store.is_executing()) else { return };
         if *phase == Phase::Fatal {
             std::process::abort();
@@ -361,7 +362,7 @@ impl Tasks {
             // A prepared run waits for the previous run, which may take as long as its shutdown policy allows.
             ChildEvent::Prepared => self.set_deadline(run, None),
             ChildEvent::Started => {
-                let Some(running) = self.runs.get_mut(run) else { return };
+                let Some(running) = self.by_id.get_mut(run) else { return };
                 if running.phase == Phase::Starting {
                     running.phase = Phase::Running;
                     self.set_deadline(run, None);
@@ -369,7 +370,7 @@ impl Tasks {
             }
             ChildEvent::Declined(_) | ChildEvent::Exited(_) => {
                 self.set_deadline(run, None);
-                let ended = self.runs.remove(run);
+                let ended = self.by_id.remove(run);
                 // The run may have ended just before its inbox was opened for it.
                 if let Some(ended) = &ended
                     && ended.is_on_demand
@@ -381,7 +382,7 @@ impl Tasks {
     }
 
     fn set_deadline(&mut self, run: RunId, new: Option<Time>) {
-        let Some(Run { deadline, .. }) = self.runs.get_mut(run) else { return };
+        let Some(Run { deadline, .. }) = self.by_id.get_mut(run) else { return };
         if let Some(old) = std::mem::replace(deadline, new) {
             self.deadlines.remove(&(old, run));
         }
@@ -397,7 +398,7 @@ impl Tasks {
             self.threads.discount_pause(now);
         }
         let blocking = self.threads.check(now).into_iter();
-        blocking.filter_map(|(run, lasted)| Some((self.runs.get(run)?.ctx.clone(), lasted))).collect()
+        blocking.filter_map(|(run, lasted)| Some((self.by_id.get(run)?.ctx.clone(), lasted))).collect()
     }
 
     /// Returns the threads on which children are polled, as [`blocking`](Self::blocking) last saw them.
@@ -417,7 +418,7 @@ impl Tasks {
             && deadline <= now
         {
             self.deadlines.remove(&(deadline, run));
-            let Some(overdue) = self.runs.get_mut(run) else { continue };
+            let Some(overdue) = self.by_id.get_mut(run) else { continue };
             overdue.deadline = None;
             if matches!(overdue.phase, Phase::Revoked | Phase::Fatal) {
                 self.check_overrun(now, run);
@@ -448,9 +449,9 @@ impl Tasks {
     }
 }
 
-impl Drop for Tasks {
+impl Drop for Runs {
     fn drop(&mut self) {
-        for run in self.runs.values() {
+        for run in self.by_id.values() {
             let notice = StopNotice { reason: StopReason::Leaving { to: None }, abort_at: Some(Time::ZERO) };
             if let Some(store) = run.ctx.store_use() {
                 store.end();
