@@ -56,7 +56,7 @@ use crate::base::trace::{At, Digest, Trace};
 use crate::checker::history::History;
 use crate::checker::journal::Journal;
 use crate::checker::message_log::MessageLog;
-use crate::children::{Children, down_for};
+use crate::children::{Children, SimulatedRun, down_for};
 use crate::network::Network;
 use crate::streams::{End, Heard, Host, Later, Step, Streams, World};
 
@@ -552,10 +552,14 @@ impl Cluster {
                 process.node.handle_child(local, run, event);
                 if is_up {
                     self.opens_inbox(at, boot, run);
-                    self.begin_saving(at, boot, run);
+                    if self.has_store()
+                        && let Some(mut savers) = self.savers_on(at)
+                    {
+                        savers.begin_saving(run);
+                    }
                 }
             }
-            Input::Store(input) => self.store_input(at, boot, *input),
+            Input::Store(input) => self.store_input(at, *input),
             Input::Seeds => self.answer_lookups(at),
             Input::InitCall(number, is_late) => self.init_call_step(number, is_late),
             Input::Call(due) => {
@@ -725,12 +729,27 @@ impl Cluster {
         let now = self.now;
         self.trace.show(now, at, "stop", &(run, shutdown));
         self.stops_replies(at, run, reason);
-        self.note_stop(at, boot, run, shutdown, reason);
+        if let Some(mut savers) = self.savers_on(at) {
+            savers.note_stop(run, shutdown, reason);
+        }
 
         let Some(process) = &mut self.slots[at.0].process else { return };
         if let Some(due) = process.stop_child(now, run, shutdown, reason, &mut self.journal) {
             self.queue.push(due, Scheduled::Child(at, boot, run));
         }
+    }
+
+    /// Changes how a run stops, and schedules its end.
+    fn change_stop(&mut self, at: NodeIdx, run: RunId, change: impl FnOnce(&mut SimulatedRun, Time)) {
+        let Some(process) = &mut self.slots[at.0].process else { return };
+        if let Some(due) = process.change_stop(self.now, run, change) {
+            self.queue.push(due, Scheduled::Child(at, process.boot, run));
+        }
+    }
+
+    /// Returns the index in the journal of a run that has not ended.
+    fn entry_of(&self, at: NodeIdx, run: RunId) -> Option<usize> {
+        self.slots[at.0].process.as_ref()?.entry_of(run)
     }
 
     fn stream_step(&mut self, step: Step) {

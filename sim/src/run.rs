@@ -291,7 +291,7 @@ impl<'a> Runner<'a> {
         self.cluster.children().spare_processes();
         self.cluster.set_save_interval(None);
         if self.scenario.has_messages() {
-            self.cluster.correct_store_clock();
+            self.cluster.database().correct_clock();
             self.cluster.end_older_processes();
         }
 

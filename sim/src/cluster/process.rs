@@ -233,6 +233,18 @@ impl Process {
         simulated.due()
     }
 
+    /// Changes how a run stops, and returns when its next step is due.
+    pub(super) fn change_stop(
+        &mut self,
+        now: Time,
+        run: RunId,
+        change: impl FnOnce(&mut SimulatedRun, Time),
+    ) -> Option<Time> {
+        let simulated = self.run_mut(run)?;
+        change(simulated, now);
+        simulated.due()
+    }
+
     /// Takes the next step of a run if it is due. A stop may have rescheduled it.
     pub(super) fn child_step(
         &mut self,

@@ -2,7 +2,8 @@
 //!
 //! `database` carries out requests, `transport` takes them there and back, `authority` follows the leases of exclusive runs, and
 //! `saved_state` makes children load and save. `messages` records what happens to durable messages, and `lost_commits` which runs are
-//! ahead of the store.
+//! ahead of the store. Each of them owns its state, or works on a short-lived view that borrows only what it touches. The methods of
+//! [`Cluster`] pass the outputs of nodes to them, and their events back to the nodes.
 
 mod authority;
 mod database;
@@ -15,10 +16,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::proto::store::{Answer, ID_UNKNOWN, LEASE_DEFAULT, StoreSetup};
-use haulout::proto::{Command, InstanceId, Output, RunId, ScopeId, ScopeSetup};
-use haulout::{Event, StoreError};
+use haulout::proto::{Command, InstanceId, Output, RunId, ScopeId, ScopeSetup, Time};
+use haulout::{Event, Shutdown, StopReason, StoreError};
 
 pub use database::Backup;
+pub(super) use database::DatabaseView;
 pub use saved_state::{SAVES, SAVES_MUCH};
 pub use transport::{Passage, StoreMessage, StorePath};
 
@@ -122,7 +124,7 @@ impl Cluster {
     /// Returns the lease of an instance, if it uses the store of the cluster.
     pub(crate) fn lease_of(&self, instance: InstanceId) -> Option<Duration> {
         let setup = self.stores.log.setups.get(&instance)?;
-        (Some(setup.id) == self.stores.databases.main).then_some(setup.lease)
+        self.stores.databases.is_main(setup.id).then_some(setup.lease)
     }
 
     /// Returns a setup with the id that its node will find.
@@ -147,11 +149,15 @@ impl Cluster {
             Output::Store(request) => self.send_to_store(at, boot, *request),
             Output::Lease { scope, until } => self.set_lease(at, scope, until),
             Output::RevokeChild { run } => self.revoke(at, boot, run),
-            Output::Loaded { run, result } => self.loaded(at, boot, run, result),
+            Output::Loaded { run, result } => {
+                if let Some(mut savers) = self.savers_on(at) {
+                    savers.loaded(run, result);
+                }
+            }
             Output::Saved { run, result } => self.saved(at, boot, run, &result),
             Output::SetShutdownTimeout { run, timeout } => {
                 self.trace.show(self.now, at, "shutdown timeout", &(run, timeout));
-                self.change_stop(at, boot, run, |simulated, now| simulated.set_shutdown_timeout(now, timeout));
+                self.change_stop(at, run, |simulated, now| simulated.set_shutdown_timeout(now, timeout));
             }
             calls => self.follow_calls(at, boot, calls),
         }
@@ -170,9 +176,13 @@ impl Cluster {
         }
     }
 
-    pub(super) fn store_input(&mut self, at: NodeIdx, boot: u32, input: StoreInput) {
+    pub(super) fn store_input(&mut self, at: NodeIdx, input: StoreInput) {
         match input {
-            StoreInput::Access(run) => self.access(at, boot, run),
+            StoreInput::Access(run) => {
+                if let Some(mut savers) = self.savers_on(at) {
+                    savers.access(run);
+                }
+            }
             StoreInput::Progress(scope, ticket) => {
                 if let Some(process) = &mut self.slots[at.0].process {
                     process.node.handle_store_progress(process.local(self.now), scope, ticket);
@@ -190,8 +200,30 @@ impl Cluster {
         }
     }
 
-    fn schedule_store(&mut self, after: Duration, event: StoreEvent) {
-        self.queue.push(self.now + after, Scheduled::Store(Box::new(event)));
+    /// Authorises the run that has just begun, if it has a token.
+    pub(super) fn authorise(&mut self, token: Option<u64>) {
+        if let Some(token) = token {
+            self.stores.leases.authorise(self.now, token, &self.journal, &mut self.stores.log.authorities);
+        }
+    }
+
+    /// Whether the code of the run at this index of the journal may execute.
+    pub(super) fn is_authorised(&self, entry: usize) -> bool {
+        self.stores.leases.is_authorised(self.now, entry, &self.journal)
+    }
+
+    /// Moves the end of a node's lease to `until`, which is a time on that node's clock.
+    fn set_lease(&mut self, at: NodeIdx, scope: ScopeId, until: Time) {
+        let Some(process) = &self.slots[at.0].process else { return };
+        let until = process.clock.when(until);
+        let authorities = &mut self.stores.log.authorities;
+        self.stores.leases.set_end(self.now, process.instance, scope, until, &self.journal, authorities);
+    }
+
+    fn revoke(&mut self, at: NodeIdx, boot: u32, run: RunId) {
+        let Some(entry) = self.entry_of(at, run) else { return };
+        self.stores.leases.revoke(self.now, entry, &self.journal, &mut self.stores.log.authorities);
+        self.stop_run(at, boot, run, Shutdown::Brutal, &StopReason::LeaseEnding);
     }
 
     /// Records that a node with the store has settled alone.
@@ -205,7 +237,8 @@ impl Cluster {
         let recorded = foundings.iter().filter(|founding| founding.instance == instance).count();
         if machine.stats().settled_alone > recorded as u64 {
             let had_members = machine.members(scope).iter().any(|member| member.settled && member.instance != instance);
-            self.schedule_store(Duration::ZERO, StoreEvent::List(node, foundings.len()));
+            let list = StoreEvent::List(node, foundings.len());
+            self.queue.push(self.now, Scheduled::Store(Box::new(list)));
             self.stores.log.foundings.push(Founding { scope, instance, at: self.now, had_members, children: None });
         }
     }

@@ -42,7 +42,7 @@ impl Actions {
             }
             Action::Delete { id, on, with_keys } => {
                 let id = ChildId::new(id).ok()?;
-                let with_keys = if *with_keys { cluster.give_up_keys(&id) } else { false };
+                let with_keys = if *with_keys { cluster.outside_senders().give_up_keys(&id) } else { false };
                 _ = cluster.send(cluster.named(on)?, Command::Delete { scope, id, with_keys });
             }
             Action::Instruct { id, on, steps } => {
@@ -51,16 +51,16 @@ impl Actions {
                 cluster.ask(node, scope, &ChildId::new(id).ok()?, CALL_TIMEOUT);
             }
             Action::Send { message, within, again } if nth == 0 => {
-                let sends = cluster.send_from_outside(message, *within);
+                let sends = cluster.outside_senders().send(message, *within);
                 self.sends.insert(number, sends);
                 return *again;
             }
             Action::Send { .. } => {
                 let sends = self.sends.remove(&number)?;
-                cluster.repeat_from_outside(&sends);
+                cluster.outside_senders().repeat(&sends);
             }
-            Action::RetryMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Retry),
-            Action::DeleteMessages { to } => cluster.edit_messages(&ChildId::new(to).ok()?, Edit::Delete),
+            Action::RetryMessages { to } => cluster.stored_messages().edit(&ChildId::new(to).ok()?, Edit::Retry),
+            Action::DeleteMessages { to } => cluster.stored_messages().edit(&ChildId::new(to).ok()?, Edit::Delete),
             Action::Restart { id } => {
                 let id = ChildId::new(id).ok()?;
                 let node = cluster.journal().of(&id).find(|run| run.scope == scope && run.is_alive())?.node;

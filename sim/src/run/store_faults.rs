@@ -38,7 +38,7 @@ impl StoreFaults {
 
         let is_down = of_database().any(|(_, act)| matches!(act, Act::Down { .. }));
         if self.is_down && !is_down {
-            cluster.restart_store();
+            cluster.database().restart();
         }
         self.is_down = is_down;
 

@@ -1,19 +1,22 @@
-//! The databases of a cluster: they carry out requests, and record their commits. Rows can be locked, and a backup can be restored.
+//! The simulated databases. They carry out requests in memory, and record every commit in the log from which the checker learns what was
+//! stored when. They also have faults of their own: rows can be locked, the clock can be stepped, and a backup can be restored.
 
 use std::collections::BTreeMap;
 
+use haulout::ChildId;
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::store::memory::{MemoryScope, MemoryStore};
 use haulout::proto::store::{Answer, Grant, Operation, TOKEN_EPOCH};
-use haulout::proto::{InstanceId, ScopeId, Time};
+use haulout::proto::{InstanceId, Rules, ScopeId, Time};
 
-use crate::checker::store_log::{Effect, Issue, NEVER, Restore, RowChange, SessionLog, StoreFault};
-use crate::cluster::Cluster;
+use super::Stores;
+use crate::checker::store_log::{Effect, Issue, NEVER, Restore, RowChange, SessionLog, StoreFault, StoreLog};
+use crate::cluster::{Cluster, Options};
 
 /// The clock of a database at the beginning of every simulation: 2025-01-01, in microseconds since 2020.
 const CLOCK_AT_ZERO: u64 = 157_852_800_000_000;
 
-/// See the module.
+/// The tables of every database by its id, with the clock and the faults that the databases share.
 #[derive(Default)]
 pub(super) struct Databases {
     /// The id of the store of the cluster.
@@ -34,6 +37,15 @@ pub struct Backup {
     store: MemoryStore,
 }
 
+/// The databases at one moment, with the log of what they do. It reaches no node, no network and no event queue.
+pub(crate) struct DatabaseView<'a> {
+    pub(in crate::cluster) now: Time,
+    pub(super) main_scope: ScopeId,
+    rules: Rules,
+    databases: &'a mut Databases,
+    pub(super) log: &'a mut StoreLog,
+}
+
 impl Cluster {
     /// Returns the tables that the store has for a scope.
     pub fn stored(&self, scope: ScopeId) -> MemoryScope {
@@ -50,51 +62,98 @@ impl Cluster {
     /// Replaces the store with a backup, which loses all later commits.
     pub fn restore_store(&mut self, backup: Backup) {
         let Some(id) = self.stores.databases.main else { return };
-        self.stores.log.restores.push(Restore { backup: backup.taken, at: self.now });
-        self.stores.databases.by_id.insert(id, backup.store);
-        self.stores.databases.generation += 1;
-        self.note_restore();
-        for (scope, child) in self.stores.log.rows.keys().cloned().collect::<Vec<_>>() {
+        self.database().restore(id, backup);
+        self.lead_recorder().note_restore();
+    }
+
+    /// Steps the clock of the database, from which it takes its tokens.
+    pub fn step_store_clock(&mut self, by_ms: i64) {
+        self.database().step_clock(by_ms);
+    }
+
+    /// Sets whether transactions of users have locked the rows with the locks and states of all children.
+    pub fn lock_store_rows(&mut self, are_locked: bool) {
+        self.database().lock_rows(are_locked);
+    }
+
+    pub(crate) fn database(&mut self) -> DatabaseView<'_> {
+        self.stores.database(self.now, &self.options)
+    }
+}
+
+impl Stores {
+    /// Like [`Cluster::database`], for a caller that borrows other parts of the cluster too.
+    pub(in crate::cluster) fn database(&mut self, now: Time, options: &Options) -> DatabaseView<'_> {
+        DatabaseView {
+            now,
+            main_scope: ScopeId::of(&options.scope),
+            rules: options.sabotage,
+            databases: &mut self.databases,
+            log: &mut self.log,
+        }
+    }
+}
+
+impl Databases {
+    /// Whether this is the id of the store of the cluster.
+    pub(super) fn is_main(&self, id: u64) -> bool {
+        self.main == Some(id)
+    }
+
+    /// Returns the tables of a scope in the store of the cluster.
+    pub(super) fn main_tables(&mut self, scope: ScopeId) -> &MemoryScope {
+        self.tables(self.main.unwrap_or_default(), scope)
+    }
+
+    fn tables(&mut self, id: u64, scope: ScopeId) -> &mut MemoryScope {
+        self.by_id.entry(id).or_default().scope(scope)
+    }
+}
+
+impl DatabaseView<'_> {
+    fn restore(&mut self, id: u64, backup: Backup) {
+        self.log.restores.push(Restore { backup: backup.taken, at: self.now });
+        self.databases.by_id.insert(id, backup.store);
+        self.databases.generation += 1;
+        for (scope, child) in self.log.rows.keys().cloned().collect::<Vec<_>>() {
             self.note_row(id, scope, &ChildKey::new(child));
         }
     }
 
     /// Notes that the database has started again. It keeps its data, but its nodes can't know that.
-    pub(crate) fn restart_store(&mut self) {
-        self.stores.databases.generation += 1;
-        self.stores.log.restarts.push(self.now);
+    pub(crate) fn restart(&mut self) {
+        self.databases.generation += 1;
+        self.log.restarts.push(self.now);
     }
 
-    /// Steps the clock of the database, from which it takes its tokens.
-    pub fn step_store_clock(&mut self, by_ms: i64) {
-        let offset = &mut self.stores.databases.clock_offset_us;
+    fn step_clock(&mut self, by_ms: i64) {
+        let offset = &mut self.databases.clock_offset_us;
         *offset = offset.saturating_add(by_ms.saturating_mul(1_000));
-        self.stores.databases.clock_offset_us_max = self.stores.databases.clock_offset_us_max.max(*offset);
+        self.databases.clock_offset_us_max = self.databases.clock_offset_us_max.max(*offset);
         if by_ms < 0 {
-            self.stores.log.clock_steps_back.push(self.now);
+            self.log.clock_steps_back.push(self.now);
         }
     }
 
     /// Returns what the clock of the database shows, in microseconds since 1970.
-    pub(in crate::cluster) fn store_clock(&self) -> u64 {
+    pub(in crate::cluster) fn clock(&self) -> u64 {
         let clock = CLOCK_AT_ZERO + self.now.as_nanos() / 1_000;
-        TOKEN_EPOCH + clock.saturating_add_signed(self.stores.databases.clock_offset_us)
+        TOKEN_EPOCH + clock.saturating_add_signed(self.databases.clock_offset_us)
     }
 
     /// Returns by how much that clock is behind its most advanced setting.
-    pub(super) fn store_clock_lag_us(&self) -> u64 {
-        self.stores.databases.clock_offset_us_max.abs_diff(self.stores.databases.clock_offset_us)
+    pub(super) fn clock_lag_us(&self) -> u64 {
+        self.databases.clock_offset_us_max.abs_diff(self.databases.clock_offset_us)
     }
 
     /// Undoes the steps that have set that clock back.
-    pub(crate) fn correct_store_clock(&mut self) {
-        self.stores.databases.clock_offset_us = self.stores.databases.clock_offset_us_max;
+    pub(crate) fn correct_clock(&mut self) {
+        self.databases.clock_offset_us = self.databases.clock_offset_us_max;
     }
 
-    /// Sets whether transactions of users have locked the rows with the locks and states of all children.
-    pub fn lock_store_rows(&mut self, are_locked: bool) {
-        let locked = &mut self.stores.databases.locked;
-        let faults = &mut self.stores.log.faults;
+    fn lock_rows(&mut self, are_locked: bool) {
+        let locked = &mut self.databases.locked;
+        let faults = &mut self.log.faults;
         if let Some(fault) = locked.take() {
             faults[fault].to = self.now;
         }
@@ -104,25 +163,21 @@ impl Cluster {
         }
     }
 
-    fn tables(&mut self, id: u64, scope: ScopeId) -> &mut MemoryScope {
-        self.stores.databases.by_id.entry(id).or_default().scope(scope)
-    }
-
     /// Returns the tables of the main scope in the store of the cluster.
-    pub(super) fn main_tables(&mut self) -> &MemoryScope {
-        self.main_tables_of(self.scope())
+    pub(in crate::cluster) fn main_tables(&mut self) -> &MemoryScope {
+        self.databases.main_tables(self.main_scope)
     }
 
-    pub(super) fn main_tables_of(&mut self, scope: ScopeId) -> &MemoryScope {
-        self.tables(self.stores.databases.main.unwrap_or_default(), scope)
+    /// Returns the token with which a child of the main scope can save.
+    pub(in crate::cluster) fn stored_token(&mut self, id: &ChildId) -> Option<u64> {
+        self.main_tables().slots.get(&ChildKey::new(id.clone())).map(|(slot, _)| slot.token)
     }
 
-    /// Carries out an operation on those tables, whatever the faults.
+    /// Carries out an operation on the main scope in the store of the cluster, whatever the faults.
     pub(in crate::cluster) fn execute_for_operator(&mut self, operation: &Operation) -> Option<Answer> {
-        let scope = self.scope();
-        let clock = self.store_clock() - TOKEN_EPOCH;
-        let databases = &mut self.stores.databases;
-        Some(databases.by_id.get_mut(&databases.main?)?.execute(scope, clock, self.options.sabotage, operation))
+        let clock = self.clock() - TOKEN_EPOCH;
+        let store = self.databases.by_id.get_mut(&self.databases.main?)?;
+        Some(store.execute(self.main_scope, clock, self.rules, operation))
     }
 
     /// Carries out a request that an instance has sent at `sent`.
@@ -133,39 +188,37 @@ impl Cluster {
         scope: ScopeId,
         operation: &Operation,
     ) -> Answer {
-        let id = self.stores.log.setups[&instance].id;
-        let is_locked = self.stores.databases.locked.is_some();
-        let tables = self.tables(id, scope);
+        let id = self.log.setups[&instance].id;
+        let is_locked = self.databases.locked.is_some();
+        let tables = self.databases.tables(id, scope);
         tables.busy = if is_locked { tables.slots.keys().cloned().collect() } else { Default::default() };
         let token_of = |tables: &MemoryScope, key| tables.slots.get(key).map(|(slot, _)| slot.token);
         let loads = if let Operation::Load { loads, .. } = operation { &loads[..] } else { &[] };
         let tokens_before: Vec<_> = loads.iter().map(|load| token_of(tables, &load.key)).collect();
 
-        let clock = self.store_clock() - TOKEN_EPOCH;
-        let databases = &mut self.stores.databases;
-        let store = databases.by_id.entry(id).or_default();
+        let clock = self.clock() - TOKEN_EPOCH;
+        let store = self.databases.by_id.entry(id).or_default();
         store.id = id;
-        store.generation = databases.generation;
-        let answer = store.execute(scope, clock, self.options.sabotage, operation);
-        if databases.main != Some(id) {
+        store.generation = self.databases.generation;
+        let answer = store.execute(scope, clock, self.rules, operation);
+        if !self.databases.is_main(id) {
             return answer;
         }
 
-        self.note_served(instance, sent, scope, operation);
         let at = self.now;
         let issue =
             |key: &ChildKey, token, grant| Issue { scope, id: key.id().clone(), token, sent, at, instance, grant };
         for (load, before) in loads.iter().zip(tokens_before) {
-            if let Some(token) = token_of(self.tables(id, scope), &load.key)
+            if let Some(token) = token_of(self.databases.tables(id, scope), &load.key)
                 && Some(token) != before
             {
-                self.stores.log.issues.push(issue(&load.key, token, None));
+                self.log.issues.push(issue(&load.key, token, None));
             }
         }
         if let (Operation::Renew(renewal), Answer::Renewed(renewed)) = (operation, &answer) {
             for ((key, version), grant) in renewal.acquire.iter().zip(&renewed.grants) {
                 if let Grant::Token(token) = grant {
-                    self.stores.log.issues.push(issue(key, *token, Some((*version, renewal.session))));
+                    self.log.issues.push(issue(key, *token, Some((*version, renewal.session))));
                 }
             }
         }
@@ -176,7 +229,7 @@ impl Cluster {
     /// Records what a request has done to rows and sessions.
     fn note_commit(&mut self, id: u64, scope: ScopeId, instance: InstanceId, operation: &Operation, answer: &Answer) {
         let now = self.now;
-        let log = &mut self.stores.log;
+        let log = &mut *self.log;
         let mut end_session = |id: &u64| {
             if let Some(session) = log.sessions.get_mut(id) {
                 session.ended = session.ended.min(now);
@@ -186,7 +239,7 @@ impl Cluster {
         match (operation, answer) {
             (Operation::Write { changes, .. }, _) => {
                 for change in changes {
-                    let versions = self.stores.log.versions.entry((scope, change.key.id().clone())).or_default();
+                    let versions = self.log.versions.entry((scope, change.key.id().clone())).or_default();
                     if let Some(new) = &change.record
                         && versions.iter().all(|version| version.dot != new.dot)
                     {
@@ -194,12 +247,12 @@ impl Cluster {
                     }
 
                     // An update that another row has kept out has not taken effect, and its node has yet to repeat it.
-                    let stored = self.tables(id, scope).rows.get(&change.key).map(|row| row.record.dot);
+                    let stored = self.databases.tables(id, scope).rows.get(&change.key).map(|row| row.record.dot);
                     let is_kept_out =
                         matches!((&change.record, stored), (Some(new), Some(stored)) if new.dot != stored);
                     if !is_kept_out {
                         for dot in &change.removed {
-                            self.stores.log.removals.entry((scope, *dot)).or_insert(now);
+                            self.log.removals.entry((scope, *dot)).or_insert(now);
                         }
                     }
                     self.note_row(id, scope, &change.key);
@@ -227,8 +280,8 @@ impl Cluster {
 
     /// Records the row of a child, if it has changed.
     fn note_row(&mut self, id: u64, scope: ScopeId, key: &ChildKey) {
-        let record = self.tables(id, scope).rows.get(key).map(|row| row.record.clone());
-        let changes = self.stores.log.rows.entry((scope, key.id().clone())).or_default();
+        let record = self.databases.tables(id, scope).rows.get(key).map(|row| row.record.clone());
+        let changes = self.log.rows.entry((scope, key.id().clone())).or_default();
         if changes.last().and_then(|last| last.record.as_ref()) != record.as_ref() {
             changes.push(RowChange { at: self.now, record });
         }

@@ -1,4 +1,5 @@
-//! Records what the database does to accounts and their messages, and edits messages as an operator would.
+//! Records what the database does to accounts and their messages, so that the checker can tell whether a message was lost or applied
+//! twice. It reads the tables before and after each request that may change them. It also edits messages as an operator would.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,11 +7,11 @@ use std::time::Duration;
 use haulout::ChildId;
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::store::messages::{Commit, Edit, MessageId, MessageRow, micros};
-use haulout::proto::store::outside_messages::OutsideRow;
 use haulout::proto::store::{Answer, Basis, Erased, Operation, Save, Saved};
-use haulout::proto::{ScopeId, Time};
+use haulout::proto::{InstanceId, ScopeId, Time};
 
-use crate::checker::message_log::{Books, Fetch, Sent, TABLE, Transaction, index_in, index_of};
+use super::database::DatabaseView;
+use crate::checker::message_log::{Books, Fetch, MessageLog, Sent, TABLE, Transaction, index_in, index_of};
 use crate::cluster::Cluster;
 
 /// The longest time between two polls of a child.
@@ -27,10 +28,16 @@ pub(super) fn saves_of(operation: &Operation) -> Vec<&Save> {
     }
 }
 
-impl Cluster {
+/// The messages in the database, with the log of what happens to each of them.
+pub(crate) struct StoredMessages<'a> {
+    database: DatabaseView<'a>,
+    messages: &'a mut MessageLog,
+}
+
+impl StoredMessages<'_> {
     /// Returns the stored messages in ascending order.
     fn pending_messages(&mut self) -> Vec<usize> {
-        let mut pending: Vec<usize> = self.main_tables().messages.rows().values().map(index_of).collect();
+        let mut pending: Vec<usize> = self.database.main_tables().messages.rows().values().map(index_of).collect();
         pending.sort_unstable();
         pending
     }
@@ -38,7 +45,7 @@ impl Cluster {
     /// Returns the stored messages, and the states that a request saves.
     fn read_accounts(&mut self, operation: &Operation) -> (Vec<usize>, Vec<Books>) {
         let pending = self.pending_messages();
-        let tables = self.main_tables();
+        let tables = self.database.main_tables();
         let books = |save: &Save| {
             let (_, state) = tables.slots.get(&save.key)?;
             Books::decode(state.as_ref()?)
@@ -46,21 +53,21 @@ impl Cluster {
         (pending, saves_of(operation).into_iter().map(|save| books(save).unwrap_or_default()).collect())
     }
 
-    /// Carries out a request that was sent at `sent` with `execute`, and records what it does to accounts.
-    pub(super) fn record_messages(
+    /// Carries out a request that an instance has sent at `sent`, and records what it does to accounts.
+    pub(super) fn execute(
         &mut self,
-        scope: ScopeId,
+        instance: InstanceId,
         sent: Time,
+        scope: ScopeId,
         operation: &Operation,
-        execute: impl FnOnce(&mut Self) -> Answer,
     ) -> Answer {
         use Operation::{Commit, Erase, Forget, Load, Move, Poll, Save, Sweep};
-        if self.messages.sent.is_empty() || scope != self.scope() {
-            return execute(self);
+        if self.messages.sent.is_empty() || scope != self.database.main_scope {
+            return self.database.execute(instance, sent, scope, operation);
         }
 
         if let Load { loads, .. } = operation
-            && self.stores.log.restores.iter().any(|restore| sent <= restore.at)
+            && self.database.log.restores.iter().any(|restore| sent <= restore.at)
         {
             let token = |basis| if let Basis::Token { token, .. } = basis { Some(token) } else { None };
             self.messages.late_loads.extend(loads.iter().filter_map(|load| token(load.basis)));
@@ -69,13 +76,13 @@ impl Cluster {
             operation,
             Commit(_) | Save(_) | Erase { .. } | Forget(_) | Poll { .. } | Move { .. } | Sweep { .. }
         ) {
-            return execute(self);
+            return self.database.execute(instance, sent, scope, operation);
         }
 
         let waiting = self.waiting_outside();
         let whole = self.accounts_with_right_rows(operation);
         let (pending_before, books_before) = self.read_accounts(operation);
-        let answer = execute(self);
+        let answer = self.database.execute(instance, sent, scope, operation);
         let (pending_after, books_after) = self.read_accounts(operation);
         let left = self.waiting_outside();
         let still_whole = self.accounts_with_right_rows(operation);
@@ -88,7 +95,7 @@ impl Cluster {
             unmoved: if left.len() < waiting.len() { left.into_values().collect() } else { Vec::new() },
             with_right_rows: whole.len(),
             wrong_rows: whole.into_iter().find(|id| !still_whole.contains(id)),
-            at: self.now,
+            at: self.database.now,
             released,
             erased,
             pending: [pending_before, pending_after],
@@ -102,12 +109,8 @@ impl Cluster {
 
     /// Returns the messages from outside that are not moved yet, by their number in the store.
     fn waiting_outside(&mut self) -> BTreeMap<u64, usize> {
-        let rows = self.main_tables().actors.outside();
+        let rows = self.database.main_tables().actors.outside();
         rows.iter().map(|(number, row)| (*number, index_in(&row.body))).collect()
-    }
-
-    pub(in crate::cluster) fn waiting_rows(&mut self) -> Vec<OutsideRow> {
-        self.main_tables().actors.outside().values().cloned().collect()
     }
 
     /// Returns the accounts that a request may change, and whose stored rows are those of their stored state.
@@ -119,7 +122,7 @@ impl Cluster {
             _ => saves_of(operation).iter().map(|save| save.key.id().clone()).collect(),
         };
         ids.retain(|id| self.messages.with_rows.contains(id));
-        let tables = self.main_tables();
+        let tables = self.database.main_tables();
         ids.retain(|id| {
             let key = ChildKey::new(id.clone());
             let books = tables.slots.get(&key).and_then(|(_, state)| Books::decode(state.as_ref()?));
@@ -128,8 +131,9 @@ impl Cluster {
         ids
     }
 
+    /// Whether the run with this token could not notice a restore, because the restore overtook its load or the token was issued twice.
     pub(in crate::cluster) fn is_restore_hidden(&self, token: u64) -> bool {
-        let log = &self.stores.log;
+        let log = &*self.database.log;
         self.messages.late_loads.contains(&token)
             || !log.restores.is_empty() && log.issues.iter().filter(|issue| issue.token == token).count() > 1
     }
@@ -201,35 +205,42 @@ impl Cluster {
         };
         let cancelled: Vec<usize> = pending.iter().copied().filter(is_named).collect();
         for index in &cancelled {
-            sent[*index].fate.cancelled = Some(self.now);
+            sent[*index].fate.cancelled = Some(self.database.now);
         }
         cancelled
     }
 
     fn record_fetch(&mut self, save: &Save, rows: &[MessageRow]) {
         let request = (save.token, save.number);
-        let store_clock = self.store_clock();
+        let store_clock = self.database.clock();
         for row in rows {
             let fetches = &mut self.messages.sent[index_of(row)].fate.fetches;
             if fetches.iter().all(|fetch| fetch.request != request) {
                 let is_alone = rows.len() == 1;
                 let attempt = row.attempts;
-                fetches.push(Fetch { at: self.now, request, store_clock, is_alone, attempt, is_returned: false });
+                fetches.push(Fetch {
+                    at: self.database.now,
+                    request,
+                    store_clock,
+                    is_alone,
+                    attempt,
+                    is_returned: false,
+                });
             }
         }
     }
 
     fn record_failures(&mut self, commit: &Commit) {
         for (id, _) in &commit.exchange.failures {
-            let Some(index) = self.main_tables().messages.rows().get(id).map(index_of) else { continue };
+            let Some(index) = self.database.main_tables().messages.rows().get(id).map(index_of) else { continue };
             let fate = &mut self.messages.sent[index].fate;
-            fate.reported.get_or_insert((self.now, fate.fetches.len()));
+            fate.reported.get_or_insert((self.database.now, fate.fetches.len()));
         }
     }
 
     fn record_returns(&mut self, commit: &Commit) {
         for id in &commit.exchange.returns {
-            let Some(index) = self.main_tables().messages.rows().get(id).map(index_of) else { continue };
+            let Some(index) = self.database.main_tables().messages.rows().get(id).map(index_of) else { continue };
             let Some(last) = self.messages.sent[index].fate.fetches.last_mut() else { continue };
             let (token, _) = last.request;
             if token == commit.save.token {
@@ -239,39 +250,40 @@ impl Cluster {
     }
 
     fn message_without_wake(&mut self) -> Option<usize> {
-        let latest = self.store_clock() + self.store_clock_lag_us() + micros(WAKE_MAX);
-        let messages = &self.main_tables().messages;
+        let latest = self.database.clock() + self.database.clock_lag_us() + micros(WAKE_MAX);
+        let messages = &self.database.main_tables().messages;
         let is_late =
             |row: &&MessageRow| messages.wakes().get(&row.to).is_none_or(|wake| wake.at > row.next_at.max(latest));
         messages.rows().values().find(is_late).map(index_of)
     }
 
-    /// Returns the token with which a child of the main scope can save.
-    pub(in crate::cluster) fn stored_token(&mut self, id: &ChildId) -> Option<u64> {
-        self.main_tables().slots.get(&ChildKey::new(id.clone())).map(|(slot, _)| slot.token)
-    }
-
     /// Retries or deletes all messages to a child.
-    pub(crate) fn edit_messages(&mut self, to: &ChildId, edit: fn(Vec<MessageId>) -> Edit) {
-        let rows = self.main_tables().messages.rows().values();
+    pub(crate) fn edit(&mut self, to: &ChildId, edit: fn(Vec<MessageId>) -> Edit) {
+        let rows = self.database.main_tables().messages.rows().values();
         let edit = edit(rows.filter(|row| row.to.id() == to).map(|row| row.id).collect());
         if matches!(&edit, Edit::Delete(ids) if !ids.is_empty()) {
-            self.messages.deletions.push((self.now, to.clone()));
+            self.messages.deletions.push((self.database.now, to.clone()));
         } else if matches!(&edit, Edit::Retry(ids) if !ids.is_empty()) {
-            self.messages.retries.push((self.now, to.clone()));
+            self.messages.retries.push((self.database.now, to.clone()));
         }
-        self.execute_for_operator(&Operation::EditMessages(edit));
+        self.database.execute_for_operator(&Operation::EditMessages(edit));
     }
 
     /// Returns the messages that are due within the horizon: those that have a receiver, and the others.
     fn upcoming_messages(&mut self) -> (Vec<MessageRow>, Vec<MessageRow>) {
-        let until = self.store_clock() + micros(HORIZON);
-        let tables = self.main_tables();
+        let until = self.database.clock() + micros(HORIZON);
+        let tables = self.database.main_tables();
         let exists = |row: &MessageRow| tables.rows.get(&row.to).is_some_and(|child| !child.record.is_ended());
         let rows = tables.messages.rows().values().filter(|row| row.due <= until);
         let (mut awaited, mut others): (Vec<_>, Vec<_>) = rows.cloned().partition(exists);
         awaited.extend(others.extract_if(.., |row| self.messages.sent[index_of(row)].spec.is_some()));
         (awaited, others)
+    }
+}
+
+impl Cluster {
+    pub(crate) fn stored_messages(&mut self) -> StoredMessages<'_> {
+        StoredMessages { database: self.stores.database(self.now, &self.options), messages: &mut self.messages }
     }
 
     /// Runs a healed cluster until its messages are delivered, and records those that are not. `healing` is the time that its nodes may
@@ -279,16 +291,16 @@ impl Cluster {
     pub(crate) fn await_messages(&mut self, healing: Duration) {
         /// Ends the wait for a message that is tried again and again.
         const ATTEMPTS_MAX: u32 = 20;
-        let from = self.store_clock();
+        let from = self.database().clock();
         loop {
-            let (awaited, others) = self.upcoming_messages();
-            let now = self.store_clock();
+            let (awaited, others) = self.stored_messages().upcoming_messages();
+            let now = self.database().clock();
             let is_late = |row: &&MessageRow| {
                 now > row.next_at.max(from) + micros(healing + WAKE_MAX) || row.attempts > ATTEMPTS_MAX
             };
 
             let mut late: Vec<usize> = awaited.iter().filter(is_late).map(index_of).collect();
-            let waiting = self.waiting_outside();
+            let waiting = self.stored_messages().waiting_outside();
             if now > from + micros(healing + WAKE_MAX) {
                 late.extend(waiting.values());
             }
@@ -297,7 +309,7 @@ impl Cluster {
             if are_delivered || !late.is_empty() {
                 self.messages.undelivered = Some(late);
                 for row in &others {
-                    self.edit_messages(row.to.id(), Edit::Delete);
+                    self.stored_messages().edit(row.to.id(), Edit::Delete);
                 }
                 return;
             }

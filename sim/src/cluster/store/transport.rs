@@ -1,4 +1,5 @@
-//! Takes requests to the store and answers back. Either may be lost, repeated, held or delayed for any time.
+//! Takes requests to the store and answers back. Either may be lost, repeated, held or delayed for any time. A script's hook decides
+//! first, then the path of the node, and each copy that gets through becomes an event in the simulator's queue.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -9,10 +10,12 @@ use haulout::proto::store::{Answer, Loaded, Operation, PROGRESS_INTERVAL, StoreR
 use haulout::proto::{InstanceId, Time};
 
 use super::messages::saves_of;
-use super::{StoreEvent, StoreInput};
+use super::saved_state::Savers;
+use super::{StoreEvent, StoreInput, Stores};
+use crate::base::event_queue::Queue;
 use crate::base::random::Random;
 use crate::checker::store_log::{Effect, NEVER, StoreFault};
-use crate::cluster::{Cluster, Treatment};
+use crate::cluster::{Cluster, Scheduled, Treatment};
 use crate::{Link, NodeIdx};
 
 /// The path between a node and its store.
@@ -120,7 +123,7 @@ impl Message {
     }
 }
 
-/// See the module.
+/// The paths between the nodes and their store, and the messages that wait on them.
 pub(super) struct Transport {
     random: Random,
     /// The faulty paths, each with the index of its fault.
@@ -151,11 +154,20 @@ impl Transport {
     }
 }
 
-impl Cluster {
-    /// Sets the path between a node and its store.
-    pub fn set_store_path(&mut self, node: NodeIdx, path: StorePath) {
-        let transport = &mut self.stores.transport;
-        let faults = &mut self.stores.log.faults;
+/// The transport at one moment, with the queue in which it schedules arrivals.
+struct TransportView<'a> {
+    now: Time,
+    transport: &'a mut Transport,
+    faults: &'a mut Vec<StoreFault>,
+    /// Notes which saves are repeated on their way, because an error says nothing about those.
+    savers: &'a mut Savers,
+    queue: &'a mut Queue<Scheduled>,
+}
+
+impl TransportView<'_> {
+    fn set_path(&mut self, node: NodeIdx, path: StorePath) {
+        let transport = &mut *self.transport;
+        let faults = &mut *self.faults;
         if transport.path(node) == path {
             return;
         }
@@ -177,54 +189,30 @@ impl Cluster {
         }
         let waiting: Vec<_> = transport.clogged.extract_if(.., |message| message.node == node).collect();
         for message in waiting {
-            self.travel_store_path(message, Duration::ZERO);
+            self.travel(message, Duration::ZERO);
         }
     }
 
-    /// Passes every request to a store and every answer from now on to `hook`, which decides its fate. This is not recorded as a fault, so
-    /// it excuses nothing.
-    pub fn on_store_message(&mut self, hook: impl FnMut(StoreMessage<'_>) -> Treatment + 'static) {
-        self.stores.transport.hook = Some(Box::new(hook));
-    }
-
-    /// Releases the messages that the hook has held, in the order in which they were sent.
-    pub fn release_store_messages(&mut self) {
-        for (place, message) in std::mem::take(&mut self.stores.transport.held).into_iter().enumerate() {
-            self.schedule_store(Duration::from_nanos(place as u64), StoreEvent::Arrival(message));
+    fn release_held(&mut self) {
+        for (place, message) in std::mem::take(&mut self.transport.held).into_iter().enumerate() {
+            self.schedule(Duration::from_nanos(place as u64), StoreEvent::Arrival(message));
         }
-    }
-
-    pub(super) fn send_to_store(&mut self, node: NodeIdx, boot: u32, request: StoreRequest) {
-        let Some(instance) = self.instance(node) else { return };
-        self.trace.numbered(self.now, node, "store request", request.ticket, &request.operation);
-        if !matches!(
-            request.operation,
-            Operation::Load { .. }
-                | Operation::Save(_)
-                | Operation::Commit(_)
-                | Operation::Forget(_)
-                | Operation::ReadRows(_)
-                | Operation::ReadSlots(_)
-        ) {
-            self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
-        }
-        self.dispatch(Message { node, boot, instance, sent: self.now, request: Rc::new(request), result: None });
     }
 
     fn dispatch(&mut self, message: Message) {
         let answer = message.result.as_ref().and_then(|result| result.as_ref().ok());
         let seen = StoreMessage { node: message.node, operation: &message.request.operation, answer };
-        let treatment = match &mut self.stores.transport.hook {
+        let treatment = match &mut self.transport.hook {
             Some(hook) => hook(seen),
             None => Treatment::Pass,
         };
         let delays = match treatment {
             Treatment::Pass => {
-                self.travel_store_path(message, Duration::ZERO);
+                self.travel(message, Duration::ZERO);
                 return;
             }
             Treatment::Hold => {
-                self.stores.transport.held.push(message);
+                self.transport.held.push(message);
                 return;
             }
             Treatment::Drop => Vec::new(),
@@ -234,15 +222,15 @@ impl Cluster {
         };
 
         if delays.len() > 1 && message.result.is_none() {
-            self.note_repeated(&message.request.operation);
+            self.savers.note_repeated(&message.request.operation);
         }
         for delay in delays {
-            self.travel_store_path(message.clone(), delay);
+            self.travel(message.clone(), delay);
         }
     }
 
-    fn travel_store_path(&mut self, mut message: Message, extra: Duration) {
-        let transport = &mut self.stores.transport;
+    fn travel(&mut self, mut message: Message, extra: Duration) {
+        let transport = &mut *self.transport;
         let StorePath { link, requests, answers, states } = transport.path(message.node);
         let requests = if is_for_states(&message.request.operation) { requests.max(states) } else { requests };
         let passage = if message.result.is_some() { answers } else { requests };
@@ -268,11 +256,11 @@ impl Cluster {
 
         for after in [duplicate, replay].into_iter().flatten() {
             if message.result.is_none() {
-                self.note_repeated(&message.request.operation);
+                self.savers.note_repeated(&message.request.operation);
             }
-            self.schedule_store(delay + after, StoreEvent::Arrival(message.clone()));
+            self.schedule(delay + after, StoreEvent::Arrival(message.clone()));
         }
-        self.schedule_store(delay, StoreEvent::Arrival(message));
+        self.schedule(delay, StoreEvent::Arrival(message));
     }
 
     /// Returns how long the states in a message take, behind those that are on their way, and reports the progress to its node.
@@ -280,15 +268,60 @@ impl Cluster {
         if message.bytes() == 0 {
             return Duration::ZERO;
         }
-        let busy_until = self.stores.transport.busy_until.entry(message.node).or_default();
+        let busy_until = self.transport.busy_until.entry(message.node).or_default();
         *busy_until =
             self.now.max(*busy_until) + Duration::from_secs_f64(message.bytes() as f64 / bandwidth.max(1) as f64);
         let takes = busy_until.since(self.now);
         for after in (1..).map(|step| PROGRESS_INTERVAL * step).take_while(|after| *after < takes) {
             let progress = StoreInput::Progress(message.request.scope, message.request.ticket);
-            self.schedule_store(after, StoreEvent::Input(message.node, message.boot, progress));
+            self.schedule(after, StoreEvent::Input(message.node, message.boot, progress));
         }
         takes
+    }
+
+    fn schedule(&mut self, after: Duration, event: StoreEvent) {
+        self.queue.push(self.now + after, Scheduled::Store(Box::new(event)));
+    }
+}
+
+impl Cluster {
+    /// Sets the path between a node and its store.
+    pub fn set_store_path(&mut self, node: NodeIdx, path: StorePath) {
+        self.store_transport().set_path(node, path);
+    }
+
+    /// Passes every request to a store and every answer from now on to `hook`, which decides its fate. This is not recorded as a fault, so
+    /// it excuses nothing.
+    pub fn on_store_message(&mut self, hook: impl FnMut(StoreMessage<'_>) -> Treatment + 'static) {
+        self.stores.transport.hook = Some(Box::new(hook));
+    }
+
+    /// Releases the messages that the hook has held, in the order in which they were sent.
+    pub fn release_store_messages(&mut self) {
+        self.store_transport().release_held();
+    }
+
+    fn store_transport(&mut self) -> TransportView<'_> {
+        let Stores { transport, savers, log, .. } = &mut self.stores;
+        TransportView { now: self.now, transport, faults: &mut log.faults, savers, queue: &mut self.queue }
+    }
+
+    pub(super) fn send_to_store(&mut self, node: NodeIdx, boot: u32, request: StoreRequest) {
+        let Some(instance) = self.instance(node) else { return };
+        self.trace.numbered(self.now, node, "store request", request.ticket, &request.operation);
+        if !matches!(
+            request.operation,
+            Operation::Load { .. }
+                | Operation::Save(_)
+                | Operation::Commit(_)
+                | Operation::Forget(_)
+                | Operation::ReadRows(_)
+                | Operation::ReadSlots(_)
+        ) {
+            self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
+        }
+        let message = Message { node, boot, instance, sent: self.now, request: Rc::new(request), result: None };
+        self.store_transport().dispatch(message);
     }
 
     pub(super) fn store_message_arrives(&mut self, message: Message) {
@@ -296,16 +329,20 @@ impl Cluster {
         match result {
             Some(result) => {
                 if let Ok(answer) = &result {
-                    self.note_delivery(instance, sent, request.scope, &request.operation, answer);
+                    self.stores.confirmations.note_delivery(instance, sent, request.scope, &request.operation, answer);
                 }
                 let input = StoreInput::Result(request.scope, request.ticket, result);
                 self.store_event(StoreEvent::Input(node, boot, input));
             }
             None => {
-                let execute = |cluster: &mut Self| cluster.execute(instance, sent, request.scope, &request.operation);
-                let answer = self.record_messages(request.scope, sent, &request.operation, execute);
+                let answer = self.stored_messages().execute(instance, sent, request.scope, &request.operation);
+                let uses_main_store = self.lease_of(instance).is_some();
+                if uses_main_store {
+                    self.lead_recorder().note_served(instance, sent, request.scope, &request.operation);
+                }
                 self.trace.numbered(self.now, node, "store commit", request.ticket, &());
-                self.dispatch(Message { node, boot, instance, sent, request, result: Some(Ok(answer)) });
+                let message = Message { node, boot, instance, sent, request, result: Some(Ok(answer)) };
+                self.store_transport().dispatch(message);
             }
         }
     }

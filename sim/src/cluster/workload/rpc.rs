@@ -589,7 +589,7 @@ impl Cluster {
 
     /// Lets a run take its next request, unless it is busy.
     fn work(&mut self, at: NodeIdx, boot: u32, to: Target) {
-        if !self.serve_account(at, boot, &to) {
+        if !self.serve_account(at, &to) {
             return;
         }
 

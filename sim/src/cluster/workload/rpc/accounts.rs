@@ -141,17 +141,17 @@ impl Cluster {
     }
 
     /// Lets an account make its next request and take its next message. Returns whether the run may take a call instead.
-    pub(super) fn serve_account(&mut self, at: NodeIdx, boot: u32, to: &Target) -> bool {
+    pub(super) fn serve_account(&mut self, at: NodeIdx, to: &Target) -> bool {
         let reader = self.slots[at.0].process.as_ref().and_then(|process| process.rpc_state.as_ref()?.runs.get(to));
         match reader.map(|reader| reader.entry).filter(|entry| self.accounts.runs.contains_key(entry)) {
             Some(entry) if !self.is_authorised(entry) => false,
-            Some(entry) => self.poll_account(at, boot, entry, to),
+            Some(entry) => self.poll_account(at, entry, to),
             None => true,
         }
     }
 
     /// Returns whether the account waits for a call.
-    fn poll_account(&mut self, at: NodeIdx, boot: u32, entry: usize, to: &Target) -> bool {
+    fn poll_account(&mut self, at: NodeIdx, entry: usize, to: &Target) -> bool {
         let now = self.now;
         let Some(process) = &mut self.slots[at.0].process else { return false };
         let local = process.local(now);
@@ -195,7 +195,7 @@ impl Cluster {
         let Some((generation, row)) = account.mailbox.take() else { return true };
         let until = now + state.random.duration(WORK);
         account.busy_until = until;
-        self.handle_message(boot, entry, generation, row);
+        self.handle_message(entry, generation, row);
         self.continue_account(entry, until);
         false
     }
@@ -203,14 +203,11 @@ impl Cluster {
     /// Takes the steps of a call that a run has taken, if that is an account.
     pub(super) fn follow_steps(&mut self, entry: usize, call: usize) {
         let Some(steps) = self.accounts.steps.remove(&call) else { return };
-        if self.accounts.runs.contains_key(&entry) {
-            self.take_steps(entry, &steps);
-        }
+        self.with_handler(entry, |handler| handler.take_steps(&steps));
     }
 
     /// Carries out an output that concerns durable messages or an account. Any other is passed on to the store.
     pub(in crate::cluster) fn follow_accounts(&mut self, at: NodeIdx, boot: u32, output: Output) {
-        self.note_result(at, &output);
         let entry = match &output {
             Output::Loaded { run, .. } | Output::Saved { run, .. } | Output::Committed { run, .. } => {
                 self.entry_of(at, *run)
@@ -221,6 +218,9 @@ impl Cluster {
             }
             _ => None,
         };
+        if let Some(entry) = entry {
+            self.lead_recorder().note_result(entry, &output);
+        }
 
         let mut next = self.now;
         match (output, entry.and_then(|entry| self.accounts.runs.get_mut(&entry))) {

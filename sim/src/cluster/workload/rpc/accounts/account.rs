@@ -64,7 +64,7 @@ struct QueuedCommit {
     change: StateChange,
 }
 
-/// See the module.
+/// What one run of an account holds in memory: its books, its mailbox, its uncommitted changes and its request to the store.
 pub(super) struct Account {
     pub(super) run: RunId,
     pub(super) mailbox: Mailbox,

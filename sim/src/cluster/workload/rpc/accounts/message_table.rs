@@ -80,7 +80,7 @@ impl Cluster {
         if let Some(Found::Rows { rows: found, .. }) = found {
             let is_own = rows.versions[from..].contains(&RowMap::from_iter(found));
             let of = self.journal.runs()[entry].id.clone();
-            let is_restore_hidden = self.is_restore_hidden(token);
+            let is_restore_hidden = self.stored_messages().is_restore_hidden(token);
             self.messages.reads.push(RowRead { at: self.now, of, is_own, is_restore_hidden });
         }
     }

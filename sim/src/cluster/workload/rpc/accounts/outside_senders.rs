@@ -1,5 +1,6 @@
 //! Users who send accounts messages from outside. They reach the database directly, as SQL does.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +12,11 @@ use haulout::proto::store::outside_messages::{self, Admission, OutsideRow};
 use haulout::proto::store::request_keys::{Digest, GENERATED_BYTES, GENERATED_PREFIX};
 use haulout::proto::store::{Answer, Operation};
 
+use super::Accounts;
 use crate::NodeIdx;
 use crate::checker::message_log::{Fate, Sent};
 use crate::cluster::Cluster;
+use crate::cluster::store::DatabaseView;
 use crate::scenario::MessagePlan;
 
 /// The sender of all of them, which stands for their order.
@@ -65,23 +68,42 @@ impl Cluster {
         });
     }
 
+    pub(crate) fn outside_senders(&mut self) -> OutsideSenders<'_> {
+        let Accounts { retention, without_keys, plans, .. } = &mut self.accounts;
+        let database = self.stores.database(self.now, &self.options);
+        OutsideSenders { database, retention: *retention, without_keys, sent: &mut self.messages.sent, plans }
+    }
+}
+
+/// The senders outside the cluster. They have the database and the record of sent messages, and reach no node.
+pub(crate) struct OutsideSenders<'a> {
+    database: DatabaseView<'a>,
+    /// For how long the store keeps the key of a message.
+    retention: Duration,
+    /// The accounts whose keys may be deleted at any time.
+    without_keys: &'a mut BTreeSet<ChildId>,
+    sent: &'a mut Vec<Sent>,
+    plans: &'a mut Vec<MessagePlan>,
+}
+
+impl OutsideSenders<'_> {
     /// Sends messages with keys, which are generated ones if they have a time. Returns those that are stored.
-    pub(crate) fn send_from_outside(&mut self, plan: &MessagePlan, within: Option<Duration>) -> Vec<OutsideSend> {
+    pub(crate) fn send(&mut self, plan: &MessagePlan, within: Option<Duration>) -> Vec<OutsideSend> {
         let mut stored = Vec::new();
         for to in &plan.names() {
-            if let Some(send) = self.send_one_from_outside(to, plan, within) {
+            if let Some(send) = self.send_one(to, plan, within) {
                 stored.push(send);
             }
         }
         stored
     }
 
-    fn send_one_from_outside(&mut self, to: &str, plan: &MessagePlan, within: Option<Duration>) -> Option<OutsideSend> {
+    fn send_one(&mut self, to: &str, plan: &MessagePlan, within: Option<Duration>) -> Option<OutsideSend> {
         let spec = plan.spec.as_ref().and_then(|spec| spec.spec(to).ok()?.into_on_demand().ok()).map(Arc::new);
         let to = ChildId::new(to).ok()?;
         let from = ChildId::new(SENDER).ok()?;
-        let now = self.store_clock();
-        let index = self.messages.sent.len();
+        let now = self.database.clock();
+        let index = self.sent.len();
         let [due, deadline] = [plan.after, within].map(|after| after.map(|after| now + micros(after)));
         let row = OutsideRow {
             to: ChildKey::new(to.clone()),
@@ -94,24 +116,24 @@ impl Cluster {
             deadline,
             sent: None,
         };
-        if !self.append_outside(&row) {
+        if !self.append(&row) {
             return None;
         }
 
         let delay = plan.after.unwrap_or_default();
         let fate = Fate::default();
-        self.messages.sent.push(Sent { at: self.now, from, to, spec, cents: 0, alarm: None, due, delay, fate });
-        self.accounts.plans.push(plan.clone());
+        self.sent.push(Sent { at: self.database.now, from, to, spec, cents: 0, alarm: None, due, delay, fate });
+        self.plans.push(plan.clone());
         Some(OutsideSend { row, at: now })
     }
 
     /// Sends them again, as far as their keys are promised. The copy of a message with a generated key may arrive at any time.
-    pub(crate) fn repeat_from_outside(&mut self, sends: &[OutsideSend]) {
+    pub(crate) fn repeat(&mut self, sends: &[OutsideSend]) {
         for OutsideSend { row, at } in sends {
-            let is_retained = self.store_clock() <= at + micros(self.accounts.retention);
-            let may_be_deleted = self.accounts.without_keys.contains(row.to.id()) && may_lose_key(row, *at);
+            let is_retained = self.database.clock() <= at + micros(self.retention);
+            let may_be_deleted = self.without_keys.contains(row.to.id()) && may_lose_key(row, *at);
             if row.deadline.is_some() || is_retained && !may_be_deleted {
-                self.append_outside(row);
+                self.append(row);
             }
         }
     }
@@ -120,17 +142,18 @@ impl Cluster {
     ///
     /// Returns `false` while a message waits to be moved whose key may go. If that is a copy, it would rightly count as a new message.
     pub(crate) fn give_up_keys(&mut self, of: &ChildId) -> bool {
-        let now = self.store_clock();
-        if self.waiting_rows().iter().any(|row| row.to.id() == of && may_lose_key(row, now)) {
+        let now = self.database.clock();
+        let waiting = self.database.main_tables().actors.outside();
+        if waiting.values().any(|row| row.to.id() == of && may_lose_key(row, now)) {
             return false;
         }
-        self.accounts.without_keys.insert(of.clone());
+        self.without_keys.insert(of.clone());
         true
     }
 
-    fn append_outside(&mut self, row: &OutsideRow) -> bool {
-        let answer =
-            self.execute_for_operator(&Operation::Send { messages: vec![row.clone()], admission: Admission::OptedIn });
+    fn append(&mut self, row: &OutsideRow) -> bool {
+        let send = Operation::Send { messages: vec![row.clone()], admission: Admission::OptedIn };
+        let answer = self.database.execute_for_operator(&send);
         matches!(answer, Some(Answer::Sent { results, .. }) if results == [outside_messages::Sent::Done])
     }
 }
