@@ -1,5 +1,18 @@
-//! What this node has asked of its store, and what it has been granted: its lease, its locks, its unstored changes and the loads and saves
-//! of its runs. The runner makes requests here; `durability` sends them and acts on the answers.
+//! The state of this node's requests to its store.
+//!
+//! Any request or answer may be lost, repeated or late, and the database may be away for a long time. So the runner does not send requests
+//! itself. It records here what it needs, and that stays recorded until the store has answered. The scope's `durability` part sends the
+//! requests in batches and acts on the answers.
+//!
+//! Each purpose has its own [`Channel`]s, so that a slow request of one sort does not make the others queue here:
+//!
+//! - `lease` and `locks`: the session, and the locks of exclusive children.
+//! - `journal`: the changes of children that the store has not confirmed.
+//! - `saves` and `reads`: the states and tables of runs. `health` tracks whether loads and saves work.
+//! - `wakes` and `message_mover`: the delivery of durable messages.
+//! - `sweeps`: the removal of data that is no longer needed.
+//!
+//! Codes such as (L3) name the rules in `docs/internals/`.
 
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::store_gate::store_only;
@@ -28,7 +41,7 @@ pub(super) use saves::{Action, DoneCommit, Findings, Saves};
 pub(super) use sweeps::Sweeps;
 pub(super) use wakes::Wakes;
 
-/// See the module.
+/// Everything that one scope of this node has asked of its store or has been granted by it.
 #[derive(Debug)]
 pub(crate) struct StoreState {
     pub(super) lease: Lease,
@@ -40,9 +53,9 @@ pub(crate) struct StoreState {
     pub(super) reads: Reads,
     /// `None` unless this node has actors or accepts messages from outside.
     pub(super) sweeps: Option<Sweeps>,
-    /// `None` unless it accepts those.
+    /// `None` unless this node accepts messages from outside.
     pub(super) outside: Option<Outside>,
-    /// The kinds of which a run has asked to load here.
+    /// The kinds of which a run has asked to load here. They are published, so that members know which children need the store (F1).
     pub(super) loading_kinds: OrdSet<Kind>,
 }
 
@@ -62,7 +75,7 @@ impl StoreState {
         }
     }
 
-    /// Returns all channels, that of the session first.
+    /// Returns all channels, beginning with those of the session and the journal.
     pub(super) fn channels(&self) -> impl Iterator<Item = &Channel> {
         let optional = [
             self.wakes.as_ref().map(|wakes| &wakes.channel),

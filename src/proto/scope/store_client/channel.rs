@@ -1,4 +1,8 @@
 //! One request to the store at a time, with its timeout and the delay before a retry.
+//!
+//! A request may never be answered, and a fixed timeout would fail every request to a slow database. So a channel adapts its timeout to the
+//! recent ones that expired and to the last latency, and backs off after failures. It does not keep the request: its owner builds a new one
+//! from what is still to be done. Each request has a new ticket, so a late answer is never taken for that of a retry.
 
 use std::time::Duration;
 
@@ -38,17 +42,21 @@ impl InFlight {
     }
 }
 
-/// See the module.
+/// The request in flight, if there is one, and how the last requests have ended.
 #[derive(Debug, Default)]
 pub(crate) struct Channel {
     in_flight: Option<InFlight>,
+    /// The next request is not sent before this time.
     ready_at: Time,
+    /// The number of failures since the last success, which sets the backoff.
     failures: u32,
+    /// How many of those were timeouts. Each doubles the next timeout.
     timeouts: u32,
-    /// For how long the last request that has succeeded was silent.
+    /// How long the last successful request waited for its answer, counted from its last progress.
     latency: Duration,
     /// When the first of the consecutive failed requests was sent, and the last error.
     failing: Option<(Time, StoreError)>,
+    /// When a request last succeeded.
     succeeded: Time,
 }
 
@@ -73,7 +81,8 @@ impl Channel {
         self.latency
     }
 
-    /// Returns a timeout, lengthened after earlier ones have expired or the last answer was slow.
+    /// Lengthens a timeout if earlier ones have expired or the last answer was slow. Otherwise a slow database would answer nothing in time
+    /// (T2).
     pub(crate) fn stretched(&self, timeout: Duration) -> Duration {
         let doubled = timeout * (1 << self.timeouts.min(DOUBLINGS_MAX));
         let longest = timeout * (1 << DOUBLINGS_MAX);
@@ -84,7 +93,8 @@ impl Channel {
         self.send_outliving(cx, scope, timeout, timeout, operation);
     }
 
-    /// Sends a request that the back end keeps for `lifetime`, although this channel is free again after `timeout`.
+    /// Sends a request that the back end works on for up to `lifetime`, although this channel is free again after `timeout`. That is for
+    /// requests which are still useful when they succeed late.
     pub(crate) fn send_outliving(
         &mut self,
         cx: &mut Context,
@@ -157,7 +167,8 @@ impl Channel {
         self.in_flight.filter(|request| request.until() <= now).map(|request| request.ticket)
     }
 
-    /// Returns when to look at the channel again, if its next request is due at `due`.
+    /// Returns when the request in flight times out, or else when the next one can be sent. `due` is when the owner wants to send it:
+    /// `Time::ZERO` for at once, and `None` if there is nothing to send.
     pub(crate) fn deadline(&self, due: Option<Time>) -> Option<Time> {
         match self.in_flight {
             Some(request) => Some(request.until()),
@@ -173,12 +184,15 @@ impl Channel {
     /// Returns since when requests have been failing, and the last error.
     pub(crate) fn failing(&self, now: Time) -> Option<(Time, &StoreError)> {
         let (since, error) = self.failing.as_ref()?;
+        // If nothing was retried, the failure would otherwise be reported until the channel is next used, which may be never.
         let is_recent = self.is_busy() || now.since(self.ready_at) < FAILURE_AGE_MAX;
         is_recent.then_some((*since, error))
     }
 
-    /// Returns the last error if requests have kept failing for `duration`. The time after a failure counts only while a retry is
-    /// pending, because another channel may have taken the work over. A much later request is not a retry.
+    /// Returns the last error if requests have kept failing for `duration`.
+    ///
+    /// The time after a failure counts only until the retry is due, or while that is in flight, because another channel may have taken the
+    /// work over. A request that is sent much later is not a retry, and does not revive the old failure.
     pub(crate) fn failing_for(&self, now: Time, duration: Duration) -> Option<&StoreError> {
         let (since, error) = self.failing.as_ref()?;
         let next = self.in_flight.map_or(now, |request| request.sent);

@@ -1,4 +1,8 @@
-//! Whether this node's loads and saves work, and when it has to probe the store to know that.
+//! Tracks whether this node's loads and saves work.
+//!
+//! A node should not stop a child that can't save, or take over one that can't load. Its lease does not tell, because renewals use another
+//! connection and other rows. So the node records the results of its loads and saves. If there is no recent one, it sends a *probe*: a
+//! request that needs what loads and saves need, and changes nothing.
 
 use std::time::Duration;
 
@@ -29,20 +33,25 @@ impl Class {
 /// Consecutive failed requests of one class.
 #[derive(Debug)]
 struct Failure {
-    /// When the first and the last of them were sent, and when the last has failed.
+    /// When the first of them was sent.
     first_sent: Time,
+    /// When the last of them was sent.
     last_sent: Time,
+    /// When the last of them failed.
     last: Time,
     error: StoreError,
 }
 
-/// See the module.
+/// The recent results of loads, saves and probes, and when the next probe is wanted.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
+    /// Indexed by [`Class`]. `None` if that class is not failing.
     failures: [Option<Failure>; 3],
-    /// When a save or probe was last committed, and when any request was.
+    /// When a save or probe was last committed.
     saved: Option<Time>,
+    /// When a request of any class was last answered.
     succeeded: Option<Time>,
+    /// The earliest time for which a probe was asked.
     probe_due: Option<Time>,
     /// When a request last succeeded after one had failed.
     recovered: Time,
@@ -80,7 +89,8 @@ impl Health {
         lasting.map(|failure| (&failure.error, failure.last_sent)).max_by_key(|(_, sent)| *sent)
     }
 
-    /// Returns since when no request of a class could have succeeded, and the error.
+    /// Returns since when requests of a class have been failing, and the error. Failing probes count too, because a probe needs only what
+    /// loads and saves need.
     pub(super) fn blocked_since(&self, class: Class) -> Option<(Time, &StoreError)> {
         let failure = self.failures[class as usize].as_ref().or(self.failures[Class::Probe as usize].as_ref())?;
         Some((failure.first_sent, &failure.error))
@@ -91,15 +101,23 @@ impl Health {
         self.probe_due = Some(self.probe_due.map_or(at, |due| due.min(at)));
     }
 
-    /// Returns when to probe. `is_tried` says whether a request of a class is waiting, whose result will tell more than a probe.
+    /// Returns when to probe. `is_tried` says whether a request of a class is queued or in flight. Its result will tell more than a probe.
     pub(super) fn probe_due(&self, is_tried: impl Fn(Class) -> bool) -> Option<Time> {
         if is_tried(Class::Probe) {
             return None;
         }
-        let untried = Class::ALL.into_iter().filter(|class| !is_tried(*class));
-        let failed = untried.filter_map(|class| Some(self.failures[class as usize].as_ref()?.last)).max();
+        // Only an answer ends a failure. If no request of the failed class is left to bring one, a probe has to.
+        let mut failed = None;
+        for class in Class::ALL {
+            if !is_tried(class)
+                && let Some(failure) = &self.failures[class as usize]
+            {
+                failed = failed.max(Some(failure.last));
+            }
+        }
         match failed {
             Some(at) => Some(at + PROBE_PAUSE),
+            // Each failed class is being retried, or a save is about to show what the probe would.
             None if self.has_failure() || is_tried(Class::Save) => None,
             None => self.probe_due,
         }
@@ -111,7 +129,8 @@ impl Health {
         *failure = Some(Failure { first_sent, last_sent: sent, last: now, error: error.clone() });
     }
 
-    /// Notes an answer. It ends the failure of its class and of probes, and a probe ends those that no waiting request can disprove.
+    /// Notes an answer, which ends the failure of its class and that of probes. The answer to a probe also ends the failures of the other
+    /// classes, unless a request of that class is waiting and will give a better result.
     pub(super) fn note_answer(&mut self, now: Time, class: Class, is_tried: impl Fn(Class) -> bool) {
         if self.has_failure() {
             self.recovered = now;

@@ -1,7 +1,11 @@
-//! The children whose state on this node the store has not confirmed (D3, D4).
+//! The children whose record on this node the store has not confirmed.
 //!
-//! An entry names a child and not a change. Each write sends what the node holds at that moment, and the entry stays until the store
-//! answers that it holds the same.
+//! A change takes effect in the cluster at once, but survives a full stop only when the store has it. Meanwhile the child may change again,
+//! and a write may fail or be overtaken. So an entry names a child and not a change. Each write sends what the node holds at that moment,
+//! and the entry stays until the store answers that it holds the same (D3, D4).
+//!
+//! Entries are numbered and written oldest first. Code that waits for its changes takes a *barrier*, which is the current number, and waits
+//! until no entry up to that number is left.
 
 use std::time::Duration;
 
@@ -34,23 +38,28 @@ pub(crate) struct Entry {
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub(crate) key: ChildKey,
+    /// The version that was sent, or `None` if the node had no record of the child.
     pub(crate) held: Option<Dot>,
+    /// Whether the write asks the store to record this node as the runner of a temporary child.
     pub(crate) runs_here: bool,
     entry: Entry,
 }
 
-/// See the module.
+/// The queue of children to write, and the write in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) channel: Channel,
     queued: OrdMap<ChildKey, Entry>,
+    /// The queued children by their serial numbers.
     order: OrdMap<u64, ChildKey>,
-    /// Sorted by child.
+    /// The entries of the write in flight, sorted by child for [`contains`](Self::contains).
     sent: Vec<Sent>,
     /// The lowest serial number in `sent`.
     first_sent: Option<u64>,
+    /// The last serial number that was given out.
     serial: u64,
-    /// The temporary children that are to start here, each with the version for which the store has recorded that.
+    /// The temporary children that are about to start here, each with the version for which the store has recorded this node as its runner,
+    /// if any. Without that record, such a child could run a second time after a full stop (D4).
     runners: OrdMap<ChildKey, Option<Dot>>,
 }
 
@@ -68,6 +77,7 @@ impl Journal {
 
     fn insert(&mut self, key: &ChildKey, serial: u64, versions: impl IntoIterator<Item = Dot>) {
         let entry = self.queued.entry(key.clone()).or_insert_with(|| Entry { serial: u64::MAX, ..Entry::default() });
+        // An entry keeps its earliest place, or a barrier could pass before the change that it waits for is stored.
         if serial < entry.serial {
             self.order.remove(&entry.serial);
             entry.serial = serial;
@@ -84,7 +94,7 @@ impl Journal {
         self.queued.len() + self.sent.len()
     }
 
-    /// Returns a mark for everything that is queued now.
+    /// Returns a mark for everything that is queued or in flight now.
     pub(crate) fn barrier(&self) -> u64 {
         self.serial
     }
@@ -148,12 +158,14 @@ impl Journal {
             entry.versions.sort_unstable();
             entry.versions.dedup();
 
-            let removed = entry
-                .versions
-                .iter()
-                .copied()
-                .filter(|version| Some(*version) != held && table.has_seen(*version))
-                .collect();
+            // A version that this node has seen and no longer holds has ended, so the store has to remove it too.
+            let mut removed: SmallVec<[Dot; 1]> = SmallVec::new();
+            for &version in &entry.versions {
+                if Some(version) != held && table.has_seen(version) {
+                    removed.push(version);
+                }
+            }
+            // The store records a runner for the version that is sent, so that must be the version which waits to run.
             let runs_here = self.runners.contains_key(&key) && table.run(&key).map(|run| run.version()) == held;
             bytes += record.as_ref().map_or(0, |record| record.value.spec.payload_bytes());
             changes.push(Change { key: key.clone(), removed, record, runs_here });
@@ -161,6 +173,7 @@ impl Journal {
         }
 
         sort_by(&mut self.sent, |one, other| one.key.cmp(&other.key));
+        // The server shows no progress while it writes, so it gets a second more for each megabyte.
         let timeout = self.channel.stretched(REQUEST_TIMEOUT + Duration::from_micros(bytes as u64));
         let write = Operation::Write { instance: table.me(), top: table.desired().top(), changes };
         self.channel.send(cx, table.scope(), timeout, write);

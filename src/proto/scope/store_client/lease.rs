@@ -1,4 +1,12 @@
-//! This node's session in the store, the lease that its renewals extend, and the sessions of the other nodes (L1 to L4).
+//! This node's session in the store, the lease that its renewals extend, and the sessions of the other nodes.
+//!
+//! The locks of exclusive children belong to a session. They must become free when their node dies, but never while its runs may still be
+//! alive, and no wall clocks are compared for that. So each node keeps renewing its session with a rising number, and each answer lists all
+//! sessions. A node deletes another's session when its number has not changed for the length of its lease.
+//!
+//! Both sides err towards safety. The holder counts its lease from when it *sent* a renewal, and uses only nine tenths of it. An observer
+//! counts from when the number *arrived*, and waits the whole length. So the holder has aborted its runs before any other node frees its
+//! locks (L1 to L4).
 
 use std::time::Duration;
 
@@ -15,6 +23,7 @@ const WATCHED_MIN: Duration = Duration::from_millis(2_500);
 /// The delay before an expiry is tried again. It fails if another transaction has locked the session's row.
 const EXPIRY_RETRY: Duration = Duration::from_millis(50);
 
+/// What the lease means for this node's exclusive children.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Phase {
     /// Exclusive children may start.
@@ -30,8 +39,9 @@ enum Phase {
 #[derive(Clone, Copy, Debug)]
 struct Own {
     id: u64,
-    /// The number of the last request, and of the last one that was acknowledged.
+    /// The number of the last request.
     sent: u64,
+    /// The number of the last request that the store has acknowledged, or `u64::MAX` once it is known to have lost commits.
     acknowledged: u64,
 }
 
@@ -39,19 +49,23 @@ struct Own {
 #[derive(Debug)]
 struct Peer {
     session: Session,
+    /// Since when this node has watched it.
     first_seen: Time,
     /// When it may be deleted, if its number is still the same.
     expires: Time,
+    /// Whether its number has changed since `first_seen`.
     is_renewed: bool,
 }
 
-/// See the module.
+/// This node's session and lease, and what it has observed of the other sessions.
 #[derive(Debug, Default)]
 pub(crate) struct Lease {
     pub(crate) channel: Channel,
-    /// The session of another node, which this one has renewed as its own. It is deleted, because it may have this node's locks.
+    /// The id of a session that this node has renewed as its own, although a restored store had given that id to another node. That session
+    /// may have got this node's locks, so it is deleted before a new one is opened.
     pub(crate) shared: Option<u64>,
     length: Duration,
+    /// `None` until a session is open, and after it has been abandoned.
     own: Option<Own>,
     /// The renewals that have timed out since the last acknowledged one, each with its number (L8). Their answers still count.
     late: Vec<(InFlight, u64)>,
@@ -62,8 +76,9 @@ pub(crate) struct Lease {
     renewed: Time,
     /// When the next request is due, for a renewal or an expiry.
     due: Time,
+    /// The other sessions in the last answer, by id.
     peers: OrdMap<u64, Peer>,
-    /// The highest token or session id that this node has seen (S5).
+    /// The highest token or session id that this node has seen. Requests carry it, so that tokens do not fall after a restore (S5).
     floor: u64,
 }
 
@@ -77,17 +92,19 @@ impl Lease {
         self.length
     }
 
+    /// Returns the time between two renewals.
     pub(crate) fn interval(&self) -> Duration {
         (self.length / 10).min(INTERVAL_MAX)
     }
 
-    /// After how long without an answer the next renewal is sent. With the default lease and a fast database, a request that is lost at
-    /// the end of a 4 s outage is repeated in time.
+    /// Returns how long a renewal may be unanswered before the next is sent (L8). With the default lease and a fast database, a request
+    /// that is lost at the end of a 4 s outage is repeated in time.
     pub(crate) fn timeout(&self) -> Duration {
         (self.channel.latency() * 3 / 2).clamp(self.length * 3 / 20, self.timeout_max())
     }
 
-    /// Two renewals that take longer would not keep the lease.
+    /// Returns the longest timeout. Exclusive children stop 70 % of a lease after the last successful renewal was sent, and both that
+    /// renewal and the next have to be answered by then.
     fn timeout_max(&self) -> Duration {
         self.length * 7 / 20
     }
@@ -99,6 +116,7 @@ impl Lease {
 
     /// Remembers the renewal in flight, which is about to time out.
     pub(crate) fn keep_late(&mut self, cx: &Context) {
+        // The answer to a renewal that is a whole lease old could not extend anything.
         self.late.retain(|(request, _)| cx.now().since(request.sent) < self.length);
         // Its answer may still extend the lease. Otherwise slow commits would end every lease, although each renewal succeeds.
         if !cx.lacks(Rule::LateRenewalsCount)
@@ -137,7 +155,7 @@ impl Lease {
         self.until
     }
 
-    /// When exclusive children are told to stop (L6).
+    /// Returns when exclusive children are told to stop. That leaves them a fifth of the lease before they are aborted (L6).
     fn stop_at(&self) -> Time {
         self.until - self.length / 5
     }
@@ -147,7 +165,7 @@ impl Lease {
         self.phase == Phase::Valid && now < self.stop_at()
     }
 
-    /// Whether the last renewals have succeeded.
+    /// Whether the lease is valid and the last renewal is no older than usual, which shows that the store answers this node now.
     pub(crate) fn is_fresh(&self, now: Time) -> bool {
         self.is_valid(now) && now.since(self.renewed) <= self.interval() + self.timeout() + self.channel.latency()
     }
@@ -162,6 +180,7 @@ impl Lease {
         self.enter(Phase::Lapsed, self.phase == Phase::Ending && now >= self.until)
     }
 
+    /// Enters a phase if that is due, and returns whether it was.
     fn enter(&mut self, phase: Phase, is_due: bool) -> bool {
         if is_due {
             self.phase = phase;
@@ -213,6 +232,7 @@ impl Lease {
     pub(crate) fn skip(&mut self, unwatched: Duration) {
         for peer in self.peers.values_mut() {
             peer.expires = peer.expires + unwatched;
+            // The pause must not count as a time in which a live node would have renewed.
             if !peer.is_renewed {
                 peer.first_seen = peer.first_seen + unwatched;
             }
@@ -237,7 +257,8 @@ impl Lease {
         if has_last_renewal { self.renewed } else { Time::ZERO }
     }
 
-    /// Makes every later answer show lost commits too. Only the first renewal after a restore finds the old number.
+    /// Makes [`has_lost_commits`](Self::has_lost_commits) hold for every later answer. Only the first renewal after a restore finds the old
+    /// number, so the loss would be missed if that answer is late.
     pub(crate) fn note_lost_commits(&mut self) {
         if let Some(own) = &mut self.own {
             own.acknowledged = u64::MAX;
@@ -262,6 +283,7 @@ impl Lease {
         if let Some(own) = &mut self.own {
             own.acknowledged = number;
         }
+        // The answers to earlier renewals would now shorten the lease.
         self.late.retain(|(_, late)| *late > number);
 
         // Other nodes may count from the commit, which can be long before the answer arrives but never before the sending.
@@ -270,15 +292,21 @@ impl Lease {
         let usable = if cx.lacks(Rule::LeaseHasMargin) { self.length } else { self.length * 9 / 10 };
         self.until = from + usable;
         self.renewed = sent;
+        // An answer can be so late that exclusive children would have to stop again at once.
         if cx.now() < self.stop_at() {
             self.phase = Phase::Valid;
         }
 
         let has_ended = self.observe(cx, sent, sessions);
-        self.due = self.peers.values().map(|peer| peer.expires).fold(sent + self.interval(), Time::min);
+        // Other sessions are deleted by a renewal, so the next one is brought forward if one of them expires sooner.
+        self.due = sent + self.interval();
+        for peer in self.peers.values() {
+            self.due = self.due.min(peer.expires);
+        }
         has_ended
     }
 
+    /// Updates the other sessions from an answer, and returns whether one of them has ended.
     fn observe(&mut self, cx: &Context, sent: Time, sessions: Vec<Session>) -> bool {
         let mut before = std::mem::take(&mut self.peers);
         // A number may have been written just before it arrived. Counting from earlier could expire a lease that is still valid.
@@ -294,6 +322,8 @@ impl Lease {
             let peer = match before.remove(&session.id) {
                 None => Peer { session, first_seen: cx.now(), expires, is_renewed: false },
                 Some(old) if old.session.number != session.number => Peer { session, expires, is_renewed: true, ..old },
+                // It had expired when the request was sent, and is still there. Without a delay, renewals would follow each other without
+                // pause.
                 Some(old) if old.expires <= sent => Peer { expires: cx.now() + EXPIRY_RETRY, ..old },
                 Some(old) => old,
             };
@@ -320,9 +350,21 @@ impl Lease {
     /// Returns a node that may be alive and that this one must join rather than begin a cluster, and whether it is certainly alive (M2). Of
     /// two nodes that have not settled, the one with the older session may begin.
     pub(crate) fn awaited<'a>(&'a self, cx: &'a Context) -> Option<(&'a Session, bool)> {
-        let goes_first = |peer: &&Peer| peer.session.is_settled || self.id().is_none_or(|id| peer.session.id < id);
-        let is_watched = |peer: &Peer| self.renewed.since(peer.first_seen) >= WATCHED_MIN;
-        let awaited = self.strangers(cx).filter(goes_first).filter(|peer| peer.is_renewed || !is_watched(peer));
-        awaited.map(|peer| (&peer.session, peer.is_renewed && is_watched(peer))).max_by_key(|(_, is_alive)| *is_alive)
+        let mut awaited: Option<(&Session, bool)> = None;
+        for peer in self.strangers(cx) {
+            let goes_first = peer.session.is_settled || self.id().is_none_or(|id| peer.session.id < id);
+            let is_watched = self.renewed.since(peer.first_seen) >= WATCHED_MIN;
+            let seems_dead = is_watched && !peer.is_renewed;
+            if !goes_first || seems_dead {
+                continue;
+            }
+            let is_alive = is_watched && peer.is_renewed;
+            let has_found_alive = matches!(awaited, Some((_, true)));
+            // A node that is certainly alive is preferred, because only that one is reported to the operator.
+            if is_alive || !has_found_alive {
+                awaited = Some((&peer.session, is_alive));
+            }
+        }
+        awaited
     }
 }

@@ -1,4 +1,9 @@
-//! The locks of the exclusive children on this node (L2, L5, L7). Changes travel with the renewals of the session.
+//! The locks of the exclusive children on this node.
+//!
+//! An exclusive child may start only with its lock, which the store grants to one session at a time. Requests to acquire and release locks
+//! travel with the renewals of the session. They may fail, and a child may change its mind while one is in flight. So each lock has the
+//! step that this node wants or has reached, which is sent until the store acknowledges it. A serial number tells whether an answer is
+//! still about that step (L2, L5, L7).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,8 +17,10 @@ const CHANGES_MAX: usize = 1_024;
 /// The shortest delay before a change is tried again. In a planned move the old node's release arrives within about that time.
 const RETRY_MIN: Duration = Duration::from_millis(1);
 
+/// How far a lock has come. It normally goes through these in order, and is forgotten when the store has released it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
+    /// To be acquired.
     Wanted,
     /// Granted for a version, with a token that no run has had.
     Granted(Dot, u64),
@@ -28,6 +35,7 @@ struct Lock {
     step: Step,
     /// Changes with the step. An answer counts only if its request was sent for this one.
     serial: u64,
+    /// When the step began.
     since: Time,
     /// When to send the step, unless it is in flight or needs no request.
     due: Option<Time>,
@@ -42,16 +50,20 @@ pub(crate) struct Sent {
     pub(crate) version: Option<Dot>,
 }
 
-/// See the module.
+/// The locks that this node holds, wants or has to release, and the changes in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
     locks: BTreeMap<ChildKey, Lock>,
+    /// The locks that need a request, by the time at which it is due.
     due: BTreeSet<(Time, ChildKey)>,
+    /// The changes of the renewal in flight: the releases, and then the acquisitions.
     sent: Vec<Sent>,
+    /// The last serial number that was given to a step.
     serial: u64,
 }
 
 impl Locks {
+    /// Begins a step. Any answer to an earlier step of this lock is ignored from now on.
     fn set(&mut self, now: Time, key: &ChildKey, step: Step) {
         store_only!();
         self.schedule(key, None);
@@ -61,6 +73,7 @@ impl Locks {
         self.schedule(key, needs_request.then_some(now));
     }
 
+    /// Sets or clears the time of a lock's next request, in the lock and in the index.
     fn schedule(&mut self, key: &ChildKey, due: Option<Time>) {
         store_only!();
         let Some(lock) = self.locks.get_mut(key) else { return };
@@ -81,6 +94,7 @@ impl Locks {
         match self.step(key) {
             Some(Step::Granted(granted, _)) if granted == version => return true,
             Some(Step::Wanted) => {}
+            // A grant is for one version and one run, so any other needs a new token.
             _ => self.set(now, key, Step::Wanted),
         }
         false
@@ -108,7 +122,7 @@ impl Locks {
         }
     }
 
-    /// Releases a lock that this node does not know that it holds.
+    /// Releases a lock that this node has no record of, but that the store says it holds. A restore can bring released locks back.
     pub(crate) fn release_unknown(&mut self, now: Time, key: &ChildKey) {
         if self.step(key).is_none() {
             self.set(now, key, Step::Unwanted);
@@ -138,7 +152,7 @@ impl Locks {
         runs
     }
 
-    /// Sends all waiting changes with the next renewal, because a session has ended or is about to.
+    /// Sends all waiting changes with the next renewal. Another session has ended or is about to, so its locks may be free.
     pub(crate) fn hurry(&mut self, now: Time) {
         for (_, key) in self.due.split_off(&(now, ChildKey::lowest())) {
             self.schedule(&key, Some(now));
@@ -172,7 +186,7 @@ impl Locks {
             }
         }
 
-        // Releases first, as in the renewal and its answer.
+        // The releases come first, as in the renewal and its answer, so that results can be matched by position.
         let acquisitions: Vec<Sent> = self.sent.extract_if(.., |sent| sent.version.is_some()).collect();
         self.sent.extend(acquisitions);
         &self.sent
@@ -194,13 +208,14 @@ impl Locks {
         self.locks.get(&sent.key).filter(|lock| lock.serial == sent.serial).map(|lock| now.since(lock.since))
     }
 
-    /// Tries a change again after as long as it has waited so far, and at most `retry_max`.
+    /// Tries a change again after as long as it has waited so far, and at most `retry_max`. That is an exponential backoff.
     pub(crate) fn retry(&mut self, now: Time, retry_max: Duration, sent: &Sent) {
         if let Some(waited) = self.waited(now, sent) {
             self.schedule(&sent.key, Some(now + waited.min(retry_max).max(RETRY_MIN)));
         }
     }
 
+    /// Forgets a lock that the store has released, unless it has been asked for again meanwhile.
     pub(crate) fn released(&mut self, now: Time, sent: &Sent) {
         if self.waited(now, sent).is_some() {
             self.locks.remove(&sent.key);

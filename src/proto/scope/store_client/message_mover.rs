@@ -1,6 +1,10 @@
-//! Opts in to messages from outside, and moves them to the durable messages (O1, O2).
+//! Opts in to messages from outside, and moves them to the durable messages.
 //!
-//! A sender's transaction notifies nobody. So each poll reports whether messages wait, and a node that has found some polls for more.
+//! A program outside the cluster sends a message by appending a row in its own transaction, which notifies nobody. So a node first tells
+//! the store which kinds it accepts, and each of its polls for durable messages then reports whether such rows wait. If they do, the node
+//! *moves* them: one transaction drops the repeats and turns the rest into durable messages (O1, O2).
+//!
+//! Polls can be a second apart. So a node that has found messages keeps moving at a short interval for a while, in case more follow.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +21,9 @@ use crate::proto::store::messages::micros;
 use crate::proto::store::outside_messages::{AcceptedKind, Moved, OutsideStatus};
 use crate::proto::store::{Answer, Operation};
 
-/// After a message, the node polls at this interval for this long.
+/// The time between two moves while messages are arriving.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// How long the node keeps that up after the last message.
 const POLL_TIME: Duration = Duration::from_millis(1_200);
 /// A move of this many messages is followed by the next at once.
 const BACKLOG: usize = 32;
@@ -28,16 +33,20 @@ const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 const WARNED_ACTORS_MAX: usize = 8;
 
-/// See the module.
+/// When this node has to opt in or move messages next, and the request in flight.
 #[derive(Debug)]
 pub(crate) struct Outside {
     pub(crate) channel: Channel,
     kinds: Arc<[AcceptedKind]>,
+    /// How long the keys of moved messages are kept, to detect repeats.
     retention: Duration,
-    /// When to opt in, unless the store has that.
+    /// When to opt in. `None` once the store has recorded that.
     accept_at: Option<Time>,
+    /// Whether the store has refused a request for lack of tables or rights, since the last successful opt-in.
     is_refused: bool,
+    /// When the next move is due. `None` if it takes a poll or a send of this node to cause one.
     move_at: Option<Time>,
+    /// Until when moves follow each other at [`POLL_INTERVAL`].
     polls_until: Time,
     refusal_warnings: LogThrottle<()>,
     conflict_warnings: LogThrottle<ChildKey>,
@@ -66,6 +75,7 @@ impl Outside {
     /// Acts on what a poll has reported, or on a message that this node has sent.
     pub(crate) fn note(&mut self, now: Time, status: OutsideStatus) {
         match status {
+            // The store has forgotten the opt-in, as after the restore of an older backup.
             OutsideStatus::Closed => {
                 self.accept_at.get_or_insert(now);
             }
@@ -74,7 +84,7 @@ impl Outside {
         }
     }
 
-    /// `may_move` says whether this node can reach children.
+    /// Returns when the next request is due or times out. `may_move` says whether this node can wake the receivers of what it moves.
     pub(crate) fn deadline(&self, may_move: bool) -> Option<Time> {
         let move_at = if may_move { self.move_at } else { None };
         self.channel.deadline(self.accept_at.or(move_at))
@@ -95,7 +105,8 @@ impl Outside {
         self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), operation);
     }
 
-    /// Handles the result of a request. Returns that of a move, with when it was sent. The next poll brings one again that has failed.
+    /// Handles the result of a request. For a move, returns when it was sent and what it has moved. A failed move is not retried here,
+    /// because the next poll reports its messages again.
     pub(crate) fn handle(
         &mut self,
         cx: &mut Context,
@@ -112,6 +123,7 @@ impl Outside {
         }
 
         let (sent, moved) = self.channel.finish(cx, result)?;
+        // An answer without a move is that to the opt-in.
         let Some(moved) = moved else {
             self.accept_at = None;
             self.is_refused = false;
@@ -119,6 +131,7 @@ impl Outside {
         };
 
         let count = moved.messages.len() + moved.repeats;
+        // If another node is moving, messages are arriving too.
         if count > 0 || moved.is_busy {
             self.polls_until = cx.now() + POLL_TIME;
         }

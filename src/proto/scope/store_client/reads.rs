@@ -1,4 +1,7 @@
-//! Batches what this node's runs read of their tables and recorded calls, and repeats it until the store answers (W4, W5).
+//! Batches what this node's runs read of their tables and recorded calls.
+//!
+//! A handler must not take an outage for a missing row, or see rows that do not belong to its state. So a read is repeated until the store
+//! answers, for up to a lease, and carries the run's token and last confirmed commit for the store to check (W4, W5).
 //!
 //! Reads have requests of their own, so they wait for no commit, not even one of their own run.
 
@@ -16,10 +19,12 @@ use crate::proto::{Output, RunId, ScopeId, Time};
 /// A request takes no further read once it has this many queries.
 const QUERIES_TARGET: usize = 256;
 
+/// The queries that a run has asked together.
 #[derive(Debug)]
 struct Pending {
     run: RunId,
     key: ChildKey,
+    /// Identifies the read to its run.
     number: u64,
     queries: Vec<Query>,
     asked: Time,
@@ -43,13 +48,13 @@ fn fits(batch: &[Pending], results: &[Option<Found>]) -> bool {
     queries().count() == results.len() && !queries().zip(results).any(|(query, found)| is_misfit(query, found))
 }
 
-/// See the module.
+/// The reads that wait to be sent, and those in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     /// How long a read is repeated.
     timeout: Duration,
     queue: VecDeque<Pending>,
-    /// Two, so that one slow range does not hold up all other reads.
+    /// Each is a request with its reads. There are two, so that one slow range does not hold up all other reads.
     lanes: [(Channel, Vec<Pending>); 2],
 }
 
@@ -83,6 +88,7 @@ impl Reads {
                 && reads.len() < QUERIES_TARGET
                 && let Some(pending) = self.queue.pop_front()
             {
+                // A run that has ended or has not loaded has no token with which to read.
                 let Some((token, confirmed)) = saves.fence_of(pending.run) else {
                     pending.answer(cx, Err(LoadError::Superseded));
                     continue;
@@ -117,7 +123,7 @@ impl Reads {
             _ => Err(unexpected()),
         });
 
-        // The store works, and only an administrator can help.
+        // Missing rights are not an outage: the store works, and only an administrator can help. So the reads fail at once.
         if let Err(error @ StoreError::Permission(_)) = result {
             channel.abandon();
             for pending in &batch {
@@ -127,6 +133,7 @@ impl Reads {
             let mut all = all.into_iter();
             for pending in batch {
                 let own = Vec::from_iter(all.by_ref().take(pending.queries.len()));
+                // A result of `None` means that the store has refused the run's token or its last commit.
                 let found: Option<Vec<Found>> = own.into_iter().collect();
                 // The refusal of a run that has ended says nothing about the next one.
                 if found.is_none() && saves.fence_of(pending.run).is_some() {
@@ -136,6 +143,7 @@ impl Reads {
                 pending.answer(cx, found.ok_or(LoadError::Superseded));
             }
         } else {
+            // The request has failed. Its reads return to the front of the queue, in their order.
             let error = channel.error(cx.now());
             let failing_since = channel.failing(cx.now()).map_or(cx.now(), |(since, _)| since);
             for pending in batch.into_iter().rev() {
@@ -151,7 +159,8 @@ impl Reads {
         for pending in std::mem::take(&mut self.queue) {
             let since = failing_since.max(pending.asked);
             let failed_for = if saves.outlasts_outages(pending.run) {
-                // Only the time counts in which other requests have worked, so the run outlasts an outage but not a broken read (T5).
+                // Only the time counts in which other requests have worked, so the run outlasts an outage but not a broken read (T5). The
+                // probe finds out whether they work, in case the node has no others.
                 saves.health.probe_at(cx.now());
                 saves.health.working_since().map_or(Duration::ZERO, |working| sent.since(since.max(working)))
             } else {

@@ -1,12 +1,19 @@
-//! Batches the loads and saves of this node's runs, and repeats them until the store answers (S1 to S4). The results go to `answers`,
-//! and `verification` finds out whether the store still has what it has confirmed.
+//! Batches the loads and saves of this node's runs, and repeats them until the store answers.
+//!
+//! Thousands of runs may load or save at once, as in a takeover, and a transaction for each would be too slow. So they wait in queues, and
+//! each request takes a batch. `answers` handles the results, and `verification` finds out whether the store still has what it has
+//! confirmed.
+//!
+//! The store keeps a *slot* for each child, with its state, a token and a number. A run gets a new *token* from its first load or its lock,
+//! and numbers its loads and saves. A save applies only with the slot's token, and not after one with a higher number. So a request can be
+//! repeated safely, and neither a replaced run nor a late request can overwrite a newer state (S1 to S4).
 //!
 //! The runtime has at most one load or save of a run in progress. Time in a queue does not count against it: it fails only when the store
-//! has failed it, or every request like it, for the length of the lease. The saves of a run that has work, or whose stop waits for them,
-//! do not fail even then.
+//! has failed it, or every request like it, for the length of the lease. The saves of a run that has work, or whose stop waits for them, do
+//! not fail even then.
 //!
-//! Large loads and saves have queues and requests of their own, so small ones never wait for a transfer. A load counts as small until the
-//! store has reported the size of its state.
+//! There are two *tiers*, for small and for large loads and saves, so that small ones never wait for a long transfer. Each has its own
+//! queues and two *lanes*, and a lane has one request in flight. A load counts as small until the store has reported the size of its state.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -40,11 +47,11 @@ const BATCH_MAX: usize = 1_024;
 const BYTES_TARGET: usize = 1 << 20;
 /// A batch of large loads ends at this size. It takes two statements, so it is larger.
 const LOAD_BYTES_TARGET: usize = 4 << 20;
-/// A larger save is large. One that acknowledges a whole fetch of messages is not.
+/// The largest save in the small tier. A commit that acknowledges a whole fetch of messages still fits.
 const SMALL_SAVE_BYTES_MAX: usize = 80 << 10;
-/// What each change of a message counts towards that, beside its content.
+/// What each change of a message adds to the size of a save, beside its content.
 const ROW_BYTES: usize = 256;
-/// The same for each write to a table.
+/// What each write to a table adds to the size of a save, beside its content.
 const WRITE_BYTES: usize = 64;
 /// The most fetches in one request, which bounds its answer.
 const FETCHES_MAX: usize = 256;
@@ -52,7 +59,7 @@ const FETCHES_MAX: usize = 256;
 /// What a run asks for.
 #[derive(Debug)]
 pub(crate) enum Action {
-    /// Loads the state, unless one of these kinds has saved it.
+    /// Loads the state. The store refuses that if one of these kinds has saved it, because they are other types (S6).
     Load(Arc<[Kind]>),
     /// Saves the state, or deletes it if that is `None`. With an exchange of messages it is a commit.
     Save(Option<Bytes>, Option<Arc<Exchange>>),
@@ -66,6 +73,7 @@ impl Action {
         }
     }
 
+    /// Whether it leaves the saved state as it is. Its `None` then does not mean a delete.
     fn keeps_state(&self) -> bool {
         self.exchange().is_some_and(|exchange| exchange.keeps_state)
     }
@@ -99,6 +107,7 @@ impl Action {
             let (writes, written) = rows.size();
             bytes += written + writes * WRITE_BYTES;
         }
+        // A fetch sends little, but its answer can be large. With this weight, a batch is full at `FETCHES_MAX` fetches.
         if fetch.is_some() {
             bytes += BYTES_TARGET / FETCHES_MAX;
         }
@@ -119,39 +128,44 @@ impl Action {
 struct Pending {
     run: RunId,
     key: ChildKey,
+    /// The kind of the run. It selects the flow in the queue, and is recorded with the state.
     kind: Option<Kind>,
     action: Action,
     /// About how many bytes it sends, or the size of the state that an earlier attempt has left out.
     bytes: usize,
     /// The token of the run, if it had one when it asked.
     token: Option<u64>,
+    /// Its place among the run's loads and saves. A repetition keeps it, which is how the store recognises one.
     number: u64,
+    /// When the run asked for it. Failures of other requests before then do not count against it.
     asked: Time,
-    /// When its first attempt was sent that has failed or met a locked row.
+    /// When the first attempt was sent that has failed or met a locked row. Its timeout counts from then.
     stuck_since: Option<Time>,
-    /// Whether an attempt has gone unanswered.
+    /// Whether a request with it has failed, so that the store may have applied it without this node's knowledge.
     is_in_doubt: bool,
 }
 
-/// A run that has loaded, is loading, or is being stopped.
+/// What is known of a run that uses the store: one that has loaded, is loading, or is being stopped.
 #[derive(Debug, Default)]
 struct User {
+    /// `None` until its first load is answered, unless it has one from its lock.
     token: Option<u64>,
     /// Whether the token is from the grant of a lock, whose release also deletes an empty slot.
     is_granted: bool,
     is_loaded: bool,
+    /// The number of its last load or save, or 0 before the first.
     number: u64,
-    /// The last number that the slot is known to have had (A2).
+    /// The last number that the slot is known to have had. If the store has a lower one, it has lost commits (A2).
     confirmed: u64,
     /// When the store's answer with that number arrived.
     confirmed_at: Time,
-    /// The number of its last confirmed save that did more than fetch messages, or 0.
+    /// The number of its last confirmed save that did more than fetch messages, or 0. Only the loss of such a save loses data.
     changed: u64,
     /// Whether the store has refused the run, or has been found to lack its token or its last commit.
     is_outdated: bool,
     /// Whether the slot is known to have a state.
     has_state: bool,
-    /// Whether the store has recorded the run's kind with that state.
+    /// Whether the store has recorded the run's kind with that state. Until then, each save names the kind.
     has_kind: bool,
     /// The size of the state that it has loaded or saved last.
     bytes: usize,
@@ -167,11 +181,12 @@ struct User {
 #[derive(Debug, Default)]
 struct Lane {
     channel: Channel,
-    /// `None` while it is free, or deletes slots.
+    /// The class whose health the result shows. `None` while the lane is free, or deletes slots.
     class: Option<Class>,
     batch: Vec<Pending>,
-    forgetting: Vec<(ChildKey, u64)>,
-    /// The runs that the request verifies. If there are any, the loads of `batch` are not sent yet.
+    /// The slots that the request deletes. They are queued again if it fails.
+    unused_slots: Vec<(ChildKey, u64)>,
+    /// The runs that the request verifies. If there are any, the loads of `batch` are not sent yet, and return to their queue afterwards.
     verifying: verification::Batch,
 }
 
@@ -182,7 +197,7 @@ struct Tier {
     saves: Queue,
     /// Two, so that one request is sent while the other is committed.
     lanes: [Lane; 2],
-    /// Counts requests, so that loads, saves, unused slots and probes take turns.
+    /// Counts the turns of loads, saves, unused slots and probes, so that none of them starves the others.
     turn: usize,
 }
 
@@ -206,7 +221,7 @@ pub(crate) struct Findings {
     pub(crate) superseded: Vec<ChildKey>,
     /// The children of which the store has lost a change that it had confirmed.
     pub(crate) lost: Vec<ChildKey>,
-    /// Those of which it has lost only a load or a fetch. It may have lost changes of the run before, which this node can't know.
+    /// The children of which it has lost only a load or a fetch. It may have lost changes of the run before, which this node can't know.
     pub(crate) maybe_lost: Vec<ChildKey>,
     /// The children whose version the store regards as ended.
     pub(crate) over: Vec<ChildKey>,
@@ -218,10 +233,11 @@ pub(crate) struct Findings {
     pub(crate) commits: Vec<DoneCommit>,
     /// When their request was sent, and the store's time in its answer.
     pub(crate) clock: Option<(Time, u64)>,
+    /// The highest token that a load has returned, or 0. Later requests carry it, so that tokens do not fall after a restore (S5).
     pub(crate) highest_token: u64,
 }
 
-/// See the module.
+/// The loads and saves that are queued or in flight, and what the store has confirmed to each run.
 #[derive(Debug, Default)]
 pub(crate) struct Saves {
     pub(crate) health: Health,
@@ -229,9 +245,9 @@ pub(crate) struct Saves {
     timeout: Duration,
     users: OrdMap<RunId, User>,
     tiers: [Tier; 2],
-    /// The loads and saves that are repeated later, in the order of those times.
+    /// The loads and saves that the store has answered but not carried out, each with the time of its next attempt, earliest first.
     delayed: VecDeque<(Time, Pending)>,
-    /// The slots without a state whose runs have ended, with their tokens.
+    /// The slots without a state whose runs have ended, with their tokens. They are deleted, or the table would grow with every id (S4).
     unused: OrdMap<ChildKey, u64>,
     verification: Verification,
 }
@@ -245,6 +261,7 @@ impl Pending {
     }
 
     fn tier(&self) -> usize {
+        // A load has a size only after the store has left its state out as too large.
         let small_max = if self.class() == Class::Load { 0 } else { SMALL_SAVE_BYTES_MAX };
         if self.bytes > small_max { LARGE } else { SMALL }
     }
@@ -273,11 +290,13 @@ impl Saves {
         action: Action,
     ) -> bool {
         let user = self.users.entry(run).or_default();
+        // This is the run's first request. A run keeps its token, so later grants do not matter.
         if user.number == 0 {
             user.token = granted;
             user.is_granted = granted.is_some();
         }
         user.is_saving = matches!(action, Action::Save(..)) && user.is_loaded;
+        // A save before the load would overwrite a state that the run has never seen.
         if matches!(action, Action::Save(..)) && !user.is_loaded {
             cx.output(action.answer(run, Err(SaveError::NotLoaded)));
             return false;
@@ -344,8 +363,10 @@ impl Saves {
     /// Forgets a run that has ended. Its load or save is not sent any more.
     pub(crate) fn end_run(&mut self, table: &Table, run: RunId, key: &ChildKey) {
         store_only!();
+        // This needs the run's entry, so it comes before the removal.
         self.verify_ended(table, key, run);
         let Some(user) = self.users.remove(&run) else { return };
+        // A load creates a slot even if the run never saves. That of an exclusive run is deleted by the release of its lock.
         if !user.is_granted
             && !user.has_state
             && let Some(token) = user.token
@@ -365,10 +386,12 @@ impl Saves {
         !loads.is_empty() || !saves.is_empty() || tier == SMALL && !self.unused.is_empty()
     }
 
-    /// Returns a function that says whether a request of a class is queued or in flight.
+    /// Returns a function that says whether a request of a class is queued or in flight. It does not borrow `self`, so that it can be
+    /// passed to a method that changes `health`.
     fn tried(&self) -> impl Fn(Class) -> bool + use<> {
         let [small, large] = &self.tiers;
         let has_any = |one: &Queue, other: &Queue| !one.is_empty() || !other.is_empty();
+        // Indexed by `Class`. Probes are never queued.
         let mut tried = [has_any(&small.loads, &large.loads), has_any(&small.saves, &large.saves), false];
         for class in self.lanes().filter_map(|lane| lane.class) {
             tried[class as usize] = true;
@@ -387,16 +410,22 @@ impl Saves {
 
     /// Returns the runs that wait for their first load, with their children.
     pub(crate) fn first_loads(&self) -> Vec<(RunId, ChildKey)> {
-        let is_first = |pending: &&Pending| self.users.get(&pending.run).is_some_and(|user| !user.is_loaded);
-        let sent = self.lanes().filter(|lane| lane.class == Some(Class::Load)).flat_map(|lane| &lane.batch);
         let queued = self.tiers.iter().flat_map(|tier| tier.loads.iter());
-        queued.chain(sent).filter(is_first).map(|pending| (pending.run, pending.key.clone())).collect()
+        let sent = self.lanes().filter(|lane| lane.class == Some(Class::Load)).flat_map(|lane| &lane.batch);
+        let mut first_loads = Vec::new();
+        for pending in queued.chain(sent) {
+            if self.users.get(&pending.run).is_some_and(|user| !user.is_loaded) {
+                first_loads.push((pending.run, pending.key.clone()));
+            }
+        }
+        first_loads
     }
 
-    /// Fails the loads of the runs for which `is_given_up` holds. Other loads of their requests are sent again.
+    /// Fails the loads of the runs for which `is_given_up` holds, so that their children can start on a node whose store works (F2).
     pub(crate) fn fail_loads(&mut self, cx: &mut Context, is_given_up: impl Fn(RunId) -> bool, error: &StoreError) {
         for Tier { loads, lanes, .. } in &mut self.tiers {
             for lane in lanes {
+                // A request can only be abandoned as a whole. Its other loads are sent again.
                 if lane.class == Some(Class::Load) && lane.batch.iter().any(|pending| is_given_up(pending.run)) {
                     lane.class = None;
                     lane.channel.abandon();
@@ -428,16 +457,22 @@ impl Saves {
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
-        let of_tier = |tier: usize| {
+        let next_repeat = self.delayed.front().map(|(due, _)| *due);
+        let mut earliest = [next_repeat, self.verification.deadline()].into_iter().flatten().min();
+        for tier in [SMALL, LARGE] {
             let due = self.due(tier);
-            self.tiers[tier].lanes.iter().map(move |lane| lane.channel.deadline(due))
-        };
-        let others = [self.delayed.front().map(|(due, _)| *due), self.verification.deadline()];
-        of_tier(SMALL).chain(of_tier(LARGE)).chain(others).flatten().min()
+            for lane in &self.tiers[tier].lanes {
+                if let Some(deadline) = lane.channel.deadline(due) {
+                    earliest = Some(earliest.map_or(deadline, |earliest| earliest.min(deadline)));
+                }
+            }
+        }
+        earliest
     }
 
     /// Sends a batch on each free lane. `floor` is the highest token that this node has seen.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, floor: u64, wakes: Option<&Wakes>) {
+        // These have already waited for their turn once, so they go to the front of their queues.
         while self.delayed.front().is_some_and(|(due, _)| *due <= cx.now())
             && let Some((_, pending)) = self.delayed.pop_front()
         {
@@ -446,6 +481,7 @@ impl Saves {
 
         self.verification.send(cx, table.scope());
         for tier in [SMALL, LARGE] {
+            // A turn may find nothing of its sort to send. The loop then goes on to the next sort.
             while self.due(tier).is_some_and(|due| due <= cx.now())
                 && let Some(lane) = self.tiers[tier].lanes.iter().position(|lane| lane.channel.is_ready(cx.now()))
             {
@@ -454,6 +490,7 @@ impl Saves {
         }
     }
 
+    /// Sends the sort of request whose turn it is on a free lane, if one is waiting.
     fn take_turn(
         &mut self,
         cx: &mut Context,
@@ -468,6 +505,7 @@ impl Saves {
         let (class, operation) = match self.tiers[tier].turn % 4 {
             0 => (Some(Class::Load), self.next_loads(cx, tier, lane, table, floor)),
             1 => (Some(Class::Save), self.next_saves(tier, lane, table, wakes)),
+            // The other two turns are for unused slots and probes, which only the small tier sends.
             _ if tier == LARGE => return,
             2 => (None, self.next_unused(lane)),
             _ => (Some(Class::Probe), is_probe_due().then_some(Operation::Probe)),
@@ -477,15 +515,16 @@ impl Saves {
         let lane = &mut self.tiers[tier].lanes[lane];
         let bytes: usize =
             lane.batch.iter().filter(|pending| pending.class() == Class::Save).map(|pending| pending.bytes).sum();
-        // The last attempt may have timed out on the other lane.
+        // A channel lengthens its timeout only after its own have expired, but the last attempt may have timed out on the other lane.
         let is_in_doubt = lane.batch.iter().any(|pending| pending.is_in_doubt);
         let least = if is_in_doubt { REQUEST_TIMEOUT * 2 } else { REQUEST_TIMEOUT };
-        // The server needs time to write them, which shows no progress: a second for each megabyte.
+        // The server shows no progress while it writes the states, so it gets a second more for each megabyte.
         let timeout = lane.channel.stretched(REQUEST_TIMEOUT).max(least) + Duration::from_micros(bytes as u64);
         lane.class = class;
         lane.channel.send(cx, table.scope(), timeout, operation);
     }
 
+    /// Moves a batch of loads to a lane, and returns their request, or the verification that has to precede it.
     fn next_loads(&mut self, cx: &Context, tier: usize, lane: usize, table: &Table, floor: u64) -> Option<Operation> {
         let Tier { loads: queue, lanes, .. } = &mut self.tiers[tier];
         let mut loads = Vec::new();
@@ -494,9 +533,12 @@ impl Saves {
             && bytes < LOAD_BYTES_TARGET
             && let Some(pending) = queue.pop()
         {
+            // `end_run` does not search the queues, so the load of a run that has ended is dropped here.
             let Some(user) = self.users.get(&pending.run) else { continue };
             let Some(run) = table.run(&pending.key) else { continue };
             let Action::Load(other_kinds) = &pending.action else { continue };
+            // Only a first load takes a new token. With one for each load, a replaced run could take the state back from its successor
+            // (S1).
             let basis = match user.token {
                 Some(token) => Basis::Token { token, number: pending.number },
                 None => Basis::First { run: pending.run, version: Some(run.version()) },
@@ -509,6 +551,8 @@ impl Saves {
         }
 
         let lane = &mut lanes[lane];
+        // A load overwrites the token and number of its slot, which are the only evidence of lost commits. So a child that waits for
+        // verification has its slot read first (V3).
         if !cx.lacks(Rule::LoadsAwaitVerification) {
             lane.verifying = self.verification.before(&lane.batch);
         }
@@ -521,6 +565,7 @@ impl Saves {
         Some(Operation::Load { instance: table.me(), floor, loads })
     }
 
+    /// Moves a batch of saves to a lane, and returns their request.
     fn next_saves(&mut self, tier: usize, lane: usize, table: &Table, wakes: Option<&Wakes>) -> Option<Operation> {
         let Tier { saves: queue, lanes, .. } = &mut self.tiers[tier];
         let mut saves = Vec::new();
@@ -529,10 +574,13 @@ impl Saves {
             && bytes < BYTES_TARGET
             && let Some(pending) = queue.pop()
         {
+            // The save of a run that has ended is dropped.
             let Some(user) = self.users.get_mut(&pending.run) else { continue };
             let Some(token) = user.token else { continue };
             let state = pending.state().cloned();
             if !pending.action.keeps_state() {
+                // A delete counts from now, because the store may apply it even if no answer arrives. The slot is then cleaned up when the
+                // run ends, and its absence is not taken for a loss.
                 if state.is_none() {
                     user.has_state = false;
                     user.has_kind = false;
@@ -545,6 +593,8 @@ impl Saves {
             lanes[lane].batch.push(pending);
         }
 
+        // A commit needs the tables for messages, so the batch is one only if a save in it has an exchange. If those tables can't be used,
+        // a fetch that only comes along with a save is left out, so that the save still works.
         let batch = &self.tiers[tier].lanes[lane].batch;
         let is_refused = wakes.and_then(Wakes::refusal).is_some();
         let is_plain =
@@ -552,16 +602,20 @@ impl Saves {
         if let Some(wakes) = wakes
             && !batch.iter().all(is_plain)
         {
-            let commits = saves.into_iter().zip(batch).map(|(save, pending)| self.commit(table, wakes, save, pending));
+            let commits =
+                saves.into_iter().zip(batch).map(|(save, pending)| self.build_commit(table, wakes, save, pending));
             return Some(Operation::Commit(commits.collect()));
         }
         if saves.is_empty() { None } else { Some(Operation::Save(saves)) }
     }
 
-    fn commit(&self, table: &Table, wakes: &Wakes, save: Save, pending: &Pending) -> Commit {
+    /// Adds a run's exchange of messages to its save. A save without one becomes a commit that does nothing else.
+    fn build_commit(&self, table: &Table, wakes: &Wakes, save: Save, pending: &Pending) -> Commit {
         let Some(exchange) = pending.action.exchange().cloned() else { return save.into() };
         let Some(user) = self.users.get(&pending.run) else { return save.into() };
 
+        // A message must be able to start its receiver after that has been stopped as idle. So the commit records the child's own spec in
+        // its wake row, which also replaces a wrong one from a sender.
         let sends_to_self = || exchange.changes.sends.iter().filter(|send| send.to == save.key);
         let spec = match table.run(&save.key).map(|run| run.spec()) {
             // It may have been started as a plain child, whose kind has become an actor since.
@@ -573,6 +627,7 @@ impl Saves {
         Commit { spec: spec.cloned(), save, confirmed: user.confirmed, exchange }
     }
 
+    /// Moves a batch of unused slots to a lane, and returns the request that deletes them.
     fn next_unused(&mut self, lane: usize) -> Option<Operation> {
         let mut slots = Vec::new();
         while slots.len() < BATCH_MAX
@@ -580,7 +635,7 @@ impl Saves {
         {
             slots.push(slot);
         }
-        self.tiers[SMALL].lanes[lane].forgetting.clone_from(&slots);
+        self.tiers[SMALL].lanes[lane].unused_slots.clone_from(&slots);
         if slots.is_empty() { None } else { Some(Operation::Forget(slots)) }
     }
 }

@@ -1,4 +1,7 @@
-//! Removes the rows of dropped tables and the expired keys of requests, in bounded steps (W6, O5).
+//! Removes the rows of dropped tables and the expired keys of requests (W6, O5).
+//!
+//! Deleting a large table within a commit would block the whole batch, so the commit only hides its rows. A *sweep* removes a bounded
+//! number of them later, and is repeated while it finds more.
 //!
 //! Sweeps may be lost or repeated, and any node may make them. A node makes one after its start. It makes no more while the scope has
 //! neither tables nor keys.
@@ -14,17 +17,20 @@ use crate::proto::{ScopeId, Time};
 
 /// The first sweep leaves the store to the loads of a node that has just started.
 const FIRST_AFTER: Duration = Duration::from_secs(10);
+/// The time between two sweeps while nothing is known to wait for one.
 const INTERVAL: Duration = Duration::from_secs(60);
 /// The wait after a commit that has hidden rows, so that several share a sweep.
 const GATHER_TIME: Duration = Duration::from_secs(5);
 /// The pause between two steps, which leaves most of the database's time to others.
 const STEP_PAUSE: Duration = Duration::from_millis(100);
 
-/// See the module.
+/// When this node sweeps next, and the sweep in flight.
 #[derive(Debug)]
 pub(crate) struct Sweeps {
     pub(crate) channel: Channel,
+    /// `None` while a sweep is in flight or none is needed.
     due: Option<Time>,
+    /// From when the next sweep also scans for tables whose actor was deleted without them. At most one in each [`INTERVAL`] does.
     scan_at: Time,
 }
 
@@ -37,7 +43,7 @@ impl Sweeps {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 
-    /// Notes that this node has committed these changes, or with `None` the keys of messages.
+    /// Schedules a sweep after this node has committed these changes. `None` stands for the keys of moved messages, which expire too.
     pub(crate) fn note_write(&mut self, now: Time, changes: Option<&RowChanges>) {
         let delay = if changes.is_some_and(RowChanges::hides_rows) { GATHER_TIME } else { INTERVAL };
         self.sweep_by(now + delay);
@@ -63,8 +69,10 @@ impl Sweeps {
         self.channel.abandon();
         match result {
             Ok(Answer::Swept(Swept { has_more: true, .. })) => self.sweep_by(cx.now() + STEP_PAUSE),
-            // A scope that uses neither needs no rights.
+            // The next write resumes the sweeps. A scope that uses neither tables nor keys needs no rights on them, so a refusal is not
+            // retried.
             Ok(Answer::Swept(Swept { is_needed: false, .. })) | Err(StoreError::Permission(_)) => {}
+            // The sweep is complete or has failed. Keys expire without any write, so another one follows with the next scan.
             _ => self.sweep_by(self.scan_at.max(cx.now() + GATHER_TIME)),
         }
     }

@@ -1,10 +1,18 @@
-//! Wakes the children whose durable messages are due: polls the store for them, and makes wake calls (A8 to A11). It also follows the
-//! store's clock.
+//! Wakes the children whose durable messages are due, and follows the store's clock.
 //!
-//! Polls and wake calls may be lost or repeated, because the store keeps a child's wake time until its messages are gone.
+//! A message is a row in the store, which notifies nobody, and its receiver may run on any node or nowhere. So the store keeps a *wake row*
+//! for each child that has messages, with the time at which to wake it. Every node *polls* for the rows whose time has come, and makes a
+//! *wake call* to each of those children. That is an empty call, which starts the child if needed and makes its run fetch. For the messages
+//! that it has committed itself, a node makes the wake call without a poll (A8 to A11).
 //!
-//! A group of receivers whose wake calls are all taken is *behind* (A14). The usual polls pass over its rows, and it makes polls of its own
-//! as it gets room.
+//! A poll only postpones a wake row, which stays until the child's messages are gone. So polls and wake calls may be lost or repeated, and
+//! any wake call may be dropped here: a later poll brings the child again.
+//!
+//! Open wake calls are limited for each *group* of receivers, so that the backlog of one kind does not delay the alarms of all others. A
+//! kind has two groups: one for children that were polled before without fetching, and one for the rest. A group that has reached its limit
+//! is *behind*. The usual polls pass over its rows, and it makes polls of its own as it gets room (A14).
+//!
+//! Only the store's clock decides what is due. Its times are `u64` microseconds here, and those of this node are [`Time`]s.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +42,7 @@ use wake_calls::{WakeCall, WakeCalls};
 
 /// The longest time between two polls. It bounds the delay of a message whose sender has crashed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest one, so that alarms which are close together share a poll.
+/// The shortest time between two polls, so that alarms which are close together share one.
 const POLL_PAUSE: Duration = Duration::from_millis(20);
 /// The most children in a poll: half of a group's wake calls, so that the nodes share a backlog.
 const POLLED_MAX: usize = 256;
@@ -47,12 +55,22 @@ const WARNED_CHILDREN_MAX: usize = 8;
 /// What a poll is for.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Purpose {
-    /// It takes no children, and only reads the clock.
+    /// The poll takes no children, and only reads the clock.
     #[default]
     Clock,
-    /// It takes those of all groups that are not behind.
+    /// The poll takes the children of all groups that are not behind.
     Usual,
+    /// The poll takes only the children of this group, which is behind.
     Behind(WakeGroup),
+}
+
+/// The polls of a group that is behind.
+#[derive(Debug)]
+struct Behind {
+    /// It began where the usual cursor stood when the group fell behind.
+    cursor: Cursor,
+    /// When the group's last poll was sent.
+    polled: Time,
 }
 
 /// The specs with which messages start children that have none in their wake row, each for the ids with a prefix.
@@ -60,33 +78,38 @@ enum Purpose {
 pub(crate) struct Starts(pub(crate) Vec<(ChildId, Arc<Spec>)>);
 
 impl Starts {
+    /// Returns the spec with the longest prefix that matches.
     pub(super) fn find(&self, key: &ChildKey) -> Option<&Arc<Spec>> {
         let found = self.0.iter().filter(|(prefix, _)| key.id().as_bytes().starts_with(prefix.as_bytes()));
         found.max_by_key(|(prefix, _)| prefix.as_bytes().len()).map(|(_, spec)| spec)
     }
 }
 
-/// See the module.
+/// The schedule of this node's polls, its open wake calls, and its estimate of the store's clock.
 #[derive(Debug)]
 pub(crate) struct Wakes {
     pub(crate) channel: Channel,
     pub(crate) starts: Starts,
     /// Whether polls also ask for messages from outside.
     pub(crate) reports_outside: bool,
-    /// When the last poll was sent, and for what.
+    /// When the last poll was sent.
     polled: Option<Time>,
+    /// What the last poll was for.
     purpose: Purpose,
     /// When the next usual poll is due.
     poll_at: Time,
+    /// From when the next poll also counts the overdue messages.
     count_at: Time,
+    /// Where the next usual poll begins.
     cursor: Cursor,
-    /// The groups that are behind, each with the time of its last poll.
-    behind: OrdMap<WakeGroup, (Cursor, Time)>,
-    /// The earliest wake time that this node has committed since its last poll began, which may have missed it.
-    committed: Option<u64>,
+    /// The groups that are behind.
+    behind: OrdMap<WakeGroup, Behind>,
+    /// The earliest wake time that this node has committed since its last poll began. That poll may have missed the row, so the cursors go
+    /// back to it before the next one. If they did so at once, the answer in flight would move them on again.
+    rewind_to: Option<u64>,
     wake_calls: WakeCalls,
     soon: Soon,
-    /// What the store's clock showed at [`Time::ZERO`].
+    /// What the store's clock showed at [`Time::ZERO`]. `None` until the store has first reported its time.
     origin: Option<u64>,
     /// Why the tables for messages can't be used.
     refusal: Option<StoreError>,
@@ -112,7 +135,7 @@ impl Wakes {
             count_at: Time::ZERO,
             cursor: Cursor::default(),
             behind: OrdMap::new(),
-            committed: None,
+            rewind_to: None,
             wake_calls: WakeCalls::new(LogThrottle::new(WARN_INTERVAL, WARNED_CHILDREN_MAX)),
             soon: Soon::default(),
             origin: None,
@@ -131,11 +154,13 @@ impl Wakes {
         self.origin.is_none() && self.refusal.is_none()
     }
 
-    /// Returns why a commit with messages would fail. A node that has used the tables keeps trying instead.
+    /// Returns why a commit with messages would fail. Once the tables have worked for this node, it returns `None`, and commits are retried
+    /// as in an outage.
     pub(crate) fn refusal(&self) -> Option<&StoreError> {
         if self.origin.is_none() { self.refusal.as_ref() } else { None }
     }
 
+    /// Returns the number of overdue messages, and how long ago the oldest was due.
     pub(crate) fn overdue(&self) -> (u64, Duration) {
         self.overdue
     }
@@ -145,12 +170,15 @@ impl Wakes {
         self.wake_calls.is_open(key)
     }
 
+    /// Returns the number of messages from outside that wait to be moved, and how long ago the oldest was sent.
     pub(crate) fn unmoved(&self) -> (u64, Duration) {
         self.unmoved
     }
 
     /// Returns how many children a usual poll may take.
     fn usual_room(&self, cx: &Context) -> usize {
+        // With groups, full ones are passed over, so there is always room. Without them, all wake calls share one limit, and a poll takes
+        // half of what is left of it.
         if self.wake_calls.has_groups {
             POLLED_MAX
         } else {
@@ -161,15 +189,19 @@ impl Wakes {
     /// Returns the group that is behind, has room and has waited longest for its poll.
     fn next_behind(&self, cx: &Context) -> Option<&WakeGroup> {
         let with_room = self.behind.iter().filter(|(group, _)| self.wake_calls.wants_more(cx, group));
-        with_room.min_by_key(|(_, (_, polled))| *polled).map(|(group, _)| group)
+        with_room.min_by_key(|(_, behind)| behind.polled).map(|(group, _)| group)
     }
 
+    /// Returns when the next poll is due, or when the one in flight times out.
     fn poll_due(&self, cx: &Context, may_poll: bool) -> Option<Time> {
+        // The first poll is due at once, because loads wait for the store's clock.
         let Some(last) = self.polled else { return self.channel.deadline(Some(Time::ZERO)) };
         let is_wanted = (may_poll && self.usual_room(cx) > 0) || self.awaits_clock();
         let due = if !is_wanted {
+            // No child can be taken now, but the estimate of the clock has to stay current.
             last + POLL_INTERVAL
         } else if may_poll && self.next_behind(cx).is_some() {
+            // A group with a backlog has room again.
             last + POLL_PAUSE
         } else {
             self.poll_at.clamp(last + POLL_PAUSE, last + POLL_INTERVAL)
@@ -177,12 +209,14 @@ impl Wakes {
         self.channel.deadline(Some(due))
     }
 
-    /// `may_poll` says whether this node can reach children. If not, it only reads the clock.
+    /// Returns when [`send`](Self::send) has something to do. `may_poll` says whether this node can reach children. If not, its polls only
+    /// read the clock.
     pub(crate) fn deadline(&self, cx: &Context, may_poll: bool) -> Option<Time> {
-        self.poll_due(cx, may_poll).into_iter().chain(self.wake_calls.deadline()).chain(self.soon.deadline()).min()
+        let deadlines = [self.poll_due(cx, may_poll), self.wake_calls.deadline(), self.soon.deadline()];
+        deadlines.into_iter().flatten().min()
     }
 
-    /// Sends a poll if one is due.
+    /// Makes the wake calls that have become due or have got room, and sends a poll if one is due.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, may_poll: bool) {
         self.wake_calls.expire(cx, table);
         while let Some(key) = self.soon.pop_due(cx.now()) {
@@ -195,14 +229,15 @@ impl Wakes {
         if self.channel.is_busy() || self.poll_due(cx, may_poll).is_none_or(|due| due > cx.now()) {
             return;
         }
-        if let Some(at) = self.committed.take() {
+        if let Some(at) = self.rewind_to.take() {
             self.cursor.rewind(at);
-            for (cursor, _) in self.behind.values_mut() {
+            for Behind { cursor, .. } in self.behind.values_mut() {
                 cursor.rewind(at);
             }
         }
 
-        // Usual polls get every other turn, however many groups are behind.
+        // A usual poll that is due gets every other turn, however many groups are behind. It gets no more, so that it can't starve them
+        // either.
         let is_usual_due = self.poll_at <= cx.now() && self.purpose != Purpose::Usual;
         self.purpose = if !may_poll || self.usual_room(cx) == 0 {
             Purpose::Clock
@@ -220,29 +255,34 @@ impl Wakes {
         self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), poll);
     }
 
+    /// Returns how many children the next poll may take, and which rows it reads, according to its purpose.
     fn begin_scan(&mut self, cx: &Context) -> (usize, Scan) {
         // A row can be committed behind the cursor, where only a sweep from the start finds it.
         let may_sweep = !cx.lacks(Rule::ClaimsSweep);
         if let Purpose::Behind(group) = &self.purpose
-            && let Some((cursor, polled)) = self.behind.get_mut(group)
+            && let Some(Behind { cursor, polled }) = self.behind.get_mut(group)
         {
             *polled = cx.now();
             let scan = Scan { from: cursor.begin(cx.now(), may_sweep), groups: vec![group.clone()], is_inverted: true };
+            // It takes half of the group's room, so that other nodes get a share of the backlog.
             return (self.wake_calls.room(cx, group).div_ceil(2), scan);
         }
         if self.purpose == Purpose::Clock {
-            // The polls begin as soon as they may.
+            // The usual poll stays due, so that it is sent as soon as this node can take children.
             self.poll_at = cx.now();
             return (0, Scan::default());
         }
+        // The answer and this node's commits bring that forward if a child is due sooner.
         self.poll_at = cx.now() + POLL_INTERVAL;
         let from = self.cursor.begin(cx.now(), may_sweep);
         let groups = self.behind.keys().cloned().collect();
         (self.usual_room(cx), Scan { from, groups, is_inverted: false })
     }
 
+    /// Moves the cursor of the poll that has been answered, and decides when the next one is due. `clock` is the store's time in the
+    /// answer.
     fn end_scan(&mut self, cx: &Context, sent: Time, scanned: Scanned, clock: u64) {
-        // Groups are polled separately, so that the backlog of one kind does not delay the alarms of all others.
+        // A store with an older schema ignores groups and cursors, and returns the earliest rows of any group.
         self.wake_calls.has_groups = scanned != Scanned::Unsupported && !cx.lacks(Rule::KindsKnockApart);
         if !self.wake_calls.has_groups {
             self.behind.clear();
@@ -262,11 +302,12 @@ impl Wakes {
                 }
             }
             Purpose::Behind(group) => {
-                let Some((cursor, _)) = self.behind.get_mut(group) else { return };
+                let Some(Behind { cursor, .. }) = self.behind.get_mut(group) else { return };
                 let has_more = cursor.end(sent, cx.now(), up_to, clock);
                 if !has_more {
                     self.behind.remove(group);
-                    // The usual polls go on from where this one has ended, which includes what was committed meanwhile.
+                    // The group has caught up, so the usual polls include it again. One follows at once, for rows that have become due
+                    // meanwhile.
                     self.poll_at = cx.now();
                 }
             }
@@ -288,6 +329,7 @@ impl Wakes {
             self.note_refusal(cx, table, error);
         }
         let Some((sent, polled)) = self.channel.finish(cx, result) else {
+            // The poll is repeated as soon as the channel's backoff allows.
             self.poll_at = cx.now();
             return None;
         };
@@ -297,6 +339,8 @@ impl Wakes {
         self.end_scan(cx, sent, scanned, now);
         for (key, Wake { spec, polls, .. }) in wakes {
             let wake_call = WakeCall { start: spec, polls, carried: None };
+            // The poll has postponed the row, so no node gets this child again for a second or more. Its wake call therefore waits for
+            // room.
             if let Err((group, wake_call)) = self.wake_call(cx, table, &key, wake_call) {
                 self.wake_calls.queue(key, &group, wake_call);
             }
@@ -316,7 +360,7 @@ impl Wakes {
         let (_, wait_before) = self.unmoved;
         let wait = Duration::from_micros(now.saturating_sub(unmoved.oldest.unwrap_or(now)));
         self.unmoved = (unmoved.count, wait);
-        // After a full stop or a long transaction, old messages wait for a moment.
+        // After a full stop or a long transaction, old messages wait for a moment. So the warning needs two counts in a row.
         if wait_before.min(wait) >= UNMOVED_TOO_LONG && self.unmoved_warnings.note(cx.now(), ()).is_some() {
             line!(
                 SCOPE,
@@ -334,7 +378,7 @@ impl Wakes {
         let late = Duration::from_micros(now.saturating_sub(oldest));
         self.overdue = (messages, late);
         self.count_at = cx.now() + COUNT_INTERVAL;
-        // After a full stop, messages are overdue for a moment.
+        // After a full stop, messages are overdue for a moment. So the warning needs two counts in a row.
         if before.min(messages) > 0 && self.overdue_warnings.note(cx.now(), ()).is_some() {
             line!(
                 SCOPE,
@@ -359,7 +403,10 @@ impl Wakes {
         }
     }
 
-    /// Moves the estimate of the store's clock as little as possible, given that it showed `time` between `sent` and now.
+    /// Updates the estimate of the store's clock, given that it showed `time` at some moment between `sent` and now.
+    ///
+    /// The estimate changes only if it contradicts that, and then as little as possible, so that it does not jump with each answer's
+    /// latency. The first estimate is the lowest possible one.
     pub(crate) fn note_clock(&mut self, cx: &mut Context, table: &Table, sent: Time, time: u64) {
         let origin_if = |at: Time| time.min(TIME_MAX).saturating_sub(micros(at.since(Time::ZERO)));
         let origin = self.origin.unwrap_or(0).clamp(origin_if(cx.now()), origin_if(sent));
@@ -371,33 +418,35 @@ impl Wakes {
 
     /// Polls again when the store's clock shows this time, at the latest.
     fn poll_by(&mut self, at: u64) {
-        self.poll_at = self.poll_at.min(self.local(at));
+        self.poll_at = self.poll_at.min(self.local_time(at));
     }
 
-    /// Returns when the store's clock shows this time.
-    fn local(&self, at: u64) -> Time {
+    /// Converts a time of the store's clock to one of this node's.
+    fn local_time(&self, at: u64) -> Time {
         Time::ZERO + Duration::from_micros(at.saturating_sub(self.origin.unwrap_or(0)))
     }
 
-    /// Polls a wake time that this node has committed.
+    /// Makes sure that a poll finds a wake time which this node has committed, as soon as that time has come.
     fn note_wake(&mut self, at: u64) {
-        self.committed = Some(self.committed.map_or(at, |earlier| earlier.min(at)));
+        self.rewind_to = Some(self.rewind_to.map_or(at, |earlier| earlier.min(at)));
         self.poll_by(at);
     }
 
-    /// Acts on the times that a commit has returned for its own child. The run fetches what is due already.
+    /// Schedules the next wake of a child from the result of its own commit. `now` is the store's time.
     pub(crate) fn note_own_times(&mut self, now: u64, key: &ChildKey, committed: &Committed) {
+        // A time that has already come needs no poll, because the run fetches what is due by itself.
         if let Some(at) = committed.wake_at
             && at > now
         {
             self.note_wake(at);
         }
+        // Only a commit that has touched the child's own messages knows when the next is due. Any other must not clear that time.
         if committed.fetched.has_more.is_some() {
-            self.soon.set(key, committed.wake_call_at.map(|at| self.local(at)));
+            self.soon.set(key, committed.wake_call_at.map(|at| self.local_time(at)));
         }
     }
 
-    /// Acts on a commit that the store has made at its time `now`. The sender learns of its own messages from the answer.
+    /// Counts a commit that the store has made at its time `now`, and wakes the receivers of its messages.
     pub(crate) fn note_commit(
         &mut self,
         cx: &mut Context,
@@ -412,6 +461,7 @@ impl Wakes {
         cx.count().durable_messages_done += changes.done.len() as u64;
         cx.count().durable_messages_failed += failures.len() as u64;
 
+        // The sender needs no wake call for messages to itself, because it learns of them from the answer.
         let to_others = changes.sends.iter().filter(|send| send.to != *from);
         let mut sends = to_others.map(|send| (&send.to, &send.spec, send.due.unwrap_or(now)));
         self.note_sends(cx, table, now, &mut sends, carried);
@@ -435,6 +485,7 @@ impl Wakes {
         sends: &mut dyn Iterator<Item = (&ChildKey, &Option<Arc<Spec>>, u64)>,
         carried: &[Carried],
     ) {
+        // One wake call is enough for all messages to a child.
         let mut receivers = OrdMap::new();
         for (to, spec, due) in sends {
             if due > now {
@@ -445,13 +496,14 @@ impl Wakes {
         }
         for (to, start) in receivers {
             let carried = carried.iter().find(|carried| carried.row.to == to).cloned().map(Box::new);
+            // No poll has postponed this row. So if its group has no room, it is left to a poll and is not queued.
             if self.wake_call(cx, table, &to, WakeCall { start, polls: 0, carried }).is_err() {
                 self.note_wake(now);
             }
         }
     }
 
-    /// Makes a wake call, or returns the wake call with its group, which is then behind.
+    /// Makes a wake call. If its group has no room, marks that as behind, and returns the group and the wake call.
     fn wake_call(
         &mut self,
         cx: &mut Context,
@@ -459,18 +511,23 @@ impl Wakes {
         key: &ChildKey,
         mut wake_call: WakeCall,
     ) -> Result<(), (WakeGroup, WakeCall)> {
+        // The store groups a row by the spec that it has there. So the kind is taken before a spec from `starts` is filled in below.
         let kind = wake_call.start.as_ref().map(|spec| spec.kind.clone());
-        // Children without a spec share their groups, so those that are down must not take the places of the others.
+        // Children without a spec share their groups, so those that are down count as repeats, or they would take the places of the others.
         let is_down = || !table.claims(key).any(|(_, claim)| claim.state == ClaimState::Running);
+        // `polls` includes the poll that has just returned the child.
         let is_repeat = wake_call.polls > 1 || kind.is_none() && is_down();
         let group = self.wake_calls.counted_in(WakeGroup { kind, is_repeat });
+        // An actor that was started as a plain child has no spec in its wake row. If it no longer exists, the spec for its id starts it.
         if wake_call.start.is_none() && table.live(key).is_none() {
             wake_call.start = self.starts.find(key).cloned();
         }
 
         let Err(wake_call) = self.wake_calls.try_wake(cx, table, key, &group, wake_call) else { return Ok(()) };
         if self.wake_calls.has_groups {
-            self.behind.entry(group.clone()).or_insert_with(|| (self.cursor.fork(cx.now()), Time::ZERO));
+            self.behind
+                .entry(group.clone())
+                .or_insert_with(|| Behind { cursor: self.cursor.fork(cx.now()), polled: Time::ZERO });
         }
         Err((group, wake_call))
     }

@@ -1,4 +1,10 @@
 //! Passes the results of loads and saves to their runs, and decides which are repeated and which have failed.
+//!
+//! A short outage or a locked row should not fail a run. So a request that fails as a whole returns its batch to the front of the queues,
+//! and a load or save that the store could not carry out is repeated alone after a delay. The run gets an error only when that has gone on
+//! for the length of the lease (T3), or when the store has refused it for good.
+//!
+//! This code answers the runs. Anything else that a result calls for, such as stopping a run, is returned as [`Findings`].
 
 use std::time::Duration;
 
@@ -17,10 +23,11 @@ use crate::proto::{Output, Time};
 
 /// The delay before a load or save is repeated that met a locked row.
 const BUSY_RETRY: Duration = Duration::from_millis(25);
-/// The same for a save that the database has rejected. It is longer, because each attempt splits the batch that it is in.
+/// The delay before a save is repeated that the database has rejected. It is longer, because the back end has to split each batch with that
+/// save to find it.
 const REJECTED_RETRY: Duration = Duration::from_millis(250);
 
-/// Why a request has failed.
+/// Why a request has failed. A run with work waits out an outage, but not a refusal, which may never end (T5).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Trouble {
     /// The store or a row is not available for now.
@@ -47,9 +54,9 @@ impl Saves {
         let mut lanes = self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes);
         let Some(lane) = lanes.find(|lane| lane.channel.awaits(ticket)) else { return findings };
         let batch = std::mem::take(&mut lane.batch);
-        let forgetting = std::mem::take(&mut lane.forgetting);
+        let unused_slots = std::mem::take(&mut lane.unused_slots);
         let class = lane.class.take();
-        // The time of a transfer does not count as a failure, even if the request then fails.
+        // Failures count from the last progress, because the time of a transfer is not a failure even if the request then fails.
         let sent = lane.channel.in_flight().map_or(cx.now(), |request| request.progressed);
         let verifying = std::mem::take(&mut lane.verifying);
 
@@ -60,7 +67,7 @@ impl Saves {
         });
         let Some((began, answer)) = lane.channel.finish(cx, result) else {
             let error = lane.channel.error(cx.now());
-            for (key, token) in forgetting {
+            for (key, token) in unused_slots {
                 self.unused.entry(key).or_insert(token);
             }
             // The store may have committed the batch although the request failed, so its saves are in doubt from now on.
@@ -68,14 +75,14 @@ impl Saves {
                 let stuck_since = pending.stuck_since.or(Some(sent));
                 self.queue_of(&pending).push_front(Pending { is_in_doubt: true, stuck_since, ..pending });
             }
-            // A damaged row would fail on every node.
+            // A damaged row would fail on every node, so it does not count against this node's health.
             if let Some(class) = class
                 && !matches!(error, StoreError::Corrupt(_))
             {
                 self.health.note_failure(cx.now(), class, sent, &error);
             }
-            // The content of one save may be the cause, although the store could not tell. Repeated for ever, it would keep failing those
-            // that share its requests.
+            // If renewals work, the content of one save may be the cause, although the store could not tell which. Repeated for ever, that
+            // save would keep failing those that share its requests.
             let is_refusal = has_lease && matches!(error, StoreError::Corrupt(_) | StoreError::Database(_));
             let trouble = if is_refusal { Trouble::Refusal } else { Trouble::Outage };
             return self.expire(cx, &error, trouble);
@@ -84,12 +91,15 @@ impl Saves {
         if let Some(class) = class {
             self.health.note_answer(cx.now(), class, self.tried());
         }
-        let mut late = Vec::new();
+        // If the database has changed since the request was sent, the old one may have answered, and the new one may lack these commits.
+        // The runs are queued for verification at the end, when their entries show what this answer has confirmed (V1).
+        let mut to_verify = Vec::new();
         if verifying.is_empty() && self.verification.may_predate_change(began) {
-            late.extend(batch.iter().map(|pending| (pending.key.clone(), pending.run)));
+            to_verify.extend(batch.iter().map(|pending| (pending.key.clone(), pending.run)));
         }
 
         match answer {
+            // The request was the verification that these loads had to wait for. They can be sent next.
             Answer::Slots { generation, slots } => {
                 self.compare(cx, table, verifying, &Slots { sent: began, generation, slots }, &mut findings);
                 for load in batch.into_iter().rev() {
@@ -113,17 +123,19 @@ impl Saves {
             Answer::SavedOrRejected(results) => {
                 self.saved_or_rejected(cx, batch, results, sent, has_lease, &mut findings);
             }
+            // A probe commits like a save, so it shows that a save would work.
             _ if class == Some(Class::Probe) => self.health.note_saved(cx.now()),
             _ => {}
         }
 
-        for (key, run) in late {
+        for (key, run) in to_verify {
             self.verify_late(&key, run, began);
         }
         findings
     }
 
-    /// Notes that a request has failed without which none of these can be sent.
+    /// Notes that a request has failed which loads and saves have to wait for: the first poll, or the one for the store's id. It counts as
+    /// a failed probe. Otherwise they would wait for ever, because they are never sent.
     pub(crate) fn note_blocked(&mut self, cx: &mut Context, sent: Time, error: &StoreError) -> Findings {
         self.health.note_failure(cx.now(), Class::Probe, sent, error);
         self.expire(cx, error, Trouble::Outage)
@@ -133,10 +145,14 @@ impl Saves {
     fn expire(&mut self, cx: &mut Context, error: &StoreError, trouble: Trouble) -> Findings {
         let now = cx.now();
         self.fail_where(cx, |saves, pending| {
-            let blocked = saves.health.blocked_since(pending.class());
-            let blocked_since = blocked.map(|(since, _)| since.max(pending.asked));
-            let since = blocked_since.into_iter().chain(pending.stuck_since).min();
-            let error = blocked.map_or(error, |(_, error)| error);
+            // A load or save that was never sent is stuck too, for as long as all requests like it have failed since it was asked for.
+            let mut since = pending.stuck_since;
+            let mut error = error;
+            if let Some((blocked_since, blocking_error)) = saves.health.blocked_since(pending.class()) {
+                let blocked_since = blocked_since.max(pending.asked);
+                since = Some(since.map_or(blocked_since, |stuck_since| stuck_since.min(blocked_since)));
+                error = blocking_error;
+            }
             saves.is_overdue(now, pending, since, trouble).then(|| error.clone())
         })
     }
@@ -149,6 +165,7 @@ impl Saves {
         self.fail_where(cx, |_, _| Some(error.clone()))
     }
 
+    /// Fails each queued load or save for which `failure` returns an error, and keeps the others in their order.
     fn fail_where(&mut self, cx: &mut Context, failure: impl Fn(&Saves, &Pending) -> Option<StoreError>) -> Findings {
         let mut findings = Findings::default();
         let queued = self.tiers.iter_mut().flat_map(|tier| tier.loads.take_all().chain(tier.saves.take_all()));
@@ -161,11 +178,13 @@ impl Saves {
         findings
     }
 
+    /// Whether a load or save has been stuck for too long, and has to fail.
     fn is_overdue(&self, now: Time, pending: &Pending, stuck_since: Option<Time>, trouble: Trouble) -> bool {
         if stuck_since.is_none_or(|since| now.since(since) < self.timeout) {
             return false;
         }
         let Some(user) = self.users.get(&pending.run) else { return true };
+        // Failing would lose the state of a stopping run (P3), or end a run and repeat its tasks (T5). Neither applies to a load.
         let keeps_trying = user.is_patient || (user.outlasts_outages && trouble == Trouble::Outage);
         !(user.is_saving && keeps_trying)
     }
@@ -180,6 +199,7 @@ impl Saves {
         }
     }
 
+    /// Answers a save, and reports its end so that a stop which waits for it can go on.
     fn end_save(
         &mut self,
         cx: &mut Context,
@@ -210,9 +230,11 @@ impl Saves {
         self.delayed.insert(position, (due, pending));
     }
 
-    /// Handles results among which some may be rejections (W8). Those say nothing about this node's health, and delay no other save.
+    /// Handles results among which some may be rejections: saves whose data the database refuses (W8). Those say nothing about this node's
+    /// health, and delay no other save.
     ///
-    /// Rows fail at once, because an index of the user refuses the same value again. Anything else is repeated like a failed request.
+    /// A rejected commit with rows fails at once, because an index that the user has added would refuse the same value again. Any other is
+    /// repeated like a failed request.
     fn saved_or_rejected(
         &mut self,
         cx: &mut Context,
@@ -238,6 +260,7 @@ impl Saves {
         }
     }
 
+    /// Handles the result of one load.
     fn loaded(
         &mut self,
         cx: &mut Context,
@@ -250,6 +273,7 @@ impl Saves {
         let run = pending.run;
         let key = pending.key.clone();
         let Some(user) = self.users.get_mut(&run) else {
+            // The run has ended meanwhile, and its load has left an empty slot behind.
             if let Loaded::State(token, None) = loaded {
                 self.unused.entry(key).or_insert(token);
             }
@@ -263,12 +287,15 @@ impl Saves {
                 user.is_loaded = true;
                 user.has_state = state.is_some();
                 user.bytes = state.as_ref().map_or(0, Bytes::len);
+                // A load that takes a new token leaves the slot at number 0. Only one with a token stores its own number.
                 user.confirmed = if pending.token.is_some() { pending.number } else { 0 };
                 user.confirmed_at = cx.now();
                 findings.highest_token = findings.highest_token.max(token);
                 cx.count().states_loaded += 1;
                 cx.output(Output::Loaded { run, result: Ok((token, state)) });
             }
+            // The store has left the state out. With a size above 0, the load is repeated in the large tier. That is progress, so its
+            // timeout begins again.
             Loaded::Large(bytes) => {
                 let pending = Pending { bytes: bytes.clamp(1, SAVED_BYTES_MAX), stuck_since: None, ..pending };
                 self.queue_of(&pending).push_back(pending);
@@ -282,6 +309,7 @@ impl Saves {
                 findings.other_kind.push(key);
                 cx.output(superseded());
             }
+            // The version has ended and its run is stopping, so there is no point in trying again.
             Loaded::Over if table.is_stopping(&key, run) => cx.output(superseded()),
             // The version may only have lost to a concurrent one with the same spec, which the run then adopts.
             Loaded::Over => {
@@ -292,8 +320,10 @@ impl Saves {
         }
     }
 
+    /// Handles the result of one save or commit.
     fn saved(&mut self, cx: &mut Context, pending: Pending, sent: Time, result: Committed, findings: &mut Findings) {
         let Committed { saved, fetched, .. } = result;
+        // This comes before the run is looked up, because the receivers of its messages have to be woken even if it has ended.
         if saved == Saved::Done {
             if let Some(exchange) = pending.action.exchange() {
                 let without_messages = Fetched { messages: Vec::new(), ..fetched };
@@ -304,7 +334,8 @@ impl Saves {
         }
 
         let Some(user) = self.users.get_mut(&pending.run) else {
-            // The request that was to delete the slot may have overtaken the one that has deleted its state.
+            // The run has ended. If this save has deleted its state, the request to delete the slot may have come first and found the state
+            // still there. So the slot is queued again.
             if saved == Saved::Done
                 && pending.state().is_none()
                 && let Some(token) = pending.token

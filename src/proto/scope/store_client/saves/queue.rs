@@ -1,11 +1,14 @@
-//! A queue of loads or saves that is fair by bytes, between kinds and between sizes. A backlog of one holds up no other.
+//! A queue of loads or saves that is fair by bytes, between kinds and between sizes.
+//!
+//! In a single line, a takeover of many large states would time out the first calls to all other children. So each kind and size has a line
+//! of its own, called a *flow*, and the flow that has been served the fewest bytes goes next (T4).
 
 use std::collections::VecDeque;
 
 use super::Pending;
 use crate::spec::Kind;
 
-/// What a load or save costs beside its bytes.
+/// What a load or save costs beside its bytes. Without it, a flow of loads, which have no size yet, would never use up its turn.
 const REQUEST_BYTES: usize = 1_024;
 
 /// The requests of one kind whose sizes are within a factor of four, in order of arrival. It is never empty.
@@ -13,12 +16,12 @@ const REQUEST_BYTES: usize = 1_024;
 struct Flow {
     kind: Option<Kind>,
     size_class: u32,
-    /// How many bytes it has had. The flow with the fewest goes next.
+    /// How many bytes have been taken from it. The flow with the fewest goes next.
     served: u64,
     waiting: VecDeque<Pending>,
 }
 
-/// See the module.
+/// The flows that have requests waiting.
 #[derive(Debug, Default)]
 pub(super) struct Queue(Vec<Flow>);
 
@@ -43,6 +46,7 @@ impl Queue {
         self.flow_of(&pending).push_front(pending);
     }
 
+    /// Returns the line in which a request waits, and creates it if needed. The caller must add the request, because no flow may be empty.
     fn flow_of(&mut self, pending: &Pending) -> &mut VecDeque<Pending> {
         let size_class = (pending.bytes + REQUEST_BYTES).ilog2() / 2;
         let at = self.0.iter().position(|flow| flow.size_class == size_class && flow.kind == pending.kind);
@@ -51,6 +55,7 @@ impl Queue {
         }
 
         let at = self.0.len();
+        // A new flow begins level with the one that is next. Beginning at 0, it would have the queue to itself until it had caught up.
         let served = self.0.iter().map(|flow| flow.served).min().unwrap_or(0);
         self.0.push(Flow { kind: pending.kind.clone(), size_class, served, waiting: VecDeque::new() });
         &mut self.0[at].waiting

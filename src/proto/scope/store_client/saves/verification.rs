@@ -1,7 +1,9 @@
-//! Finds the runs that are ahead of the store, because the database has lost commits that it had confirmed (V1 to V3).
+//! Finds the runs that are ahead of the store, because the database has lost commits that it had confirmed.
 //!
-//! A run that only reads sends the store nothing that it could refuse. So when the database has changed, the node compares the last
-//! confirmed commit of each run with the run's slot. A refusal does not say why, so a run that has met one is compared too.
+//! That can happen in a failover or a restore. A run that only reads sends the store nothing that it could refuse, and would answer for
+//! ever from a state that the store lacks. So when the database has changed, the node reads the slot of each run and compares it with the
+//! run's last confirmed commit. A slot's token and number only rise, so lower ones prove a loss. A refusal does not say why, so a run that
+//! has met one is compared too (V1 to V3).
 
 use super::{BATCH_MAX, Findings, Pending, Saves, User};
 use crate::error::StoreError;
@@ -17,8 +19,9 @@ use crate::proto::{Rule, RunId, ScopeId, Time};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Confirmed {
     run: RunId,
+    /// The run's token, and its last confirmed number.
     position: SlotPosition,
-    /// See [`User::changed`].
+    /// The number of its last confirmed save that did more than fetch messages, or 0.
     changed: u64,
     /// When the answer arrived.
     at: Time,
@@ -31,12 +34,14 @@ pub(super) struct Confirmed {
 /// The runs whose slots one request reads.
 pub(super) type Batch = Vec<(ChildKey, Confirmed)>;
 
-/// See the module.
+/// The runs that wait for their slots to be compared, and what is known of changes of the database.
 #[derive(Debug, Default)]
 pub(super) struct Verification {
     pub(super) channel: Channel,
-    /// An entry stays until its answer has arrived, also if its run ends.
+    /// What has to be compared for each child. An entry stays until its answer has arrived, even if its run ends, so that a loss is still
+    /// reported.
     unverified: OrdMap<ChildKey, Confirmed>,
+    /// The entries of the request in flight on `channel`.
     sent: Batch,
     /// The [generation](crate::proto::store::Renewed::generation) in the last renewal.
     generation: Option<u64>,
@@ -85,6 +90,7 @@ impl Verification {
         if !user.is_loaded || user.is_outdated {
             return;
         }
+        // A newer entry replaces the older one, but the change of the database that put that at risk is still unchecked.
         let was_at_risk = self.unverified.get(key).is_some_and(|earlier| earlier.is_at_risk);
         let confirmed = Confirmed {
             run,
@@ -121,7 +127,8 @@ impl Saves {
         }
     }
 
-    /// Verifies all runs that have loaded. See [`note_generation`](Self::note_generation).
+    /// Verifies all runs that have loaded. Commits that were confirmed before `intact_until` are known to have survived, so the caller
+    /// passes the current time if it has no sign of a loss.
     pub(crate) fn verify_all(&mut self, cx: &Context, table: &Table, intact_until: Time) {
         if cx.lacks(Rule::RunsAreVerified) {
             return;
@@ -131,6 +138,7 @@ impl Saves {
         if intact_until < cx.now() {
             verification.loss_suspected_at = Some(cx.now());
         }
+        // The entries of runs that have ended are not reached by the loop below.
         for confirmed in verification.unverified.values_mut() {
             confirmed.is_at_risk |= confirmed.at >= intact_until;
         }
@@ -166,11 +174,12 @@ impl Saves {
 
     /// Keeps the last commit of a run that ends while the store fails, because a failover may be the cause (V2).
     pub(super) fn verify_ended(&mut self, table: &Table, key: &ChildKey, run: RunId) {
+        // An entry that the run already has is brought up to date, because this is the last chance for that.
         let is_unverified = self.verification.unverified.get(key).is_some_and(|confirmed| confirmed.run == run);
         if is_unverified || self.health.has_failure() {
             self.verify_failed(key, run);
         }
-        // A delete terminates the child before it erases the state.
+        // A delete terminates the child before it erases the state. So the slot of a terminated child may vanish without any loss.
         if table.live(key).is_none()
             && let Some(confirmed) = self.verification.unverified.get_mut(key)
         {
@@ -178,7 +187,7 @@ impl Saves {
         }
     }
 
-    /// Handles the result of the verification's own request.
+    /// Handles the result of the verification's own request. After a failure the entries are still there, and are sent again.
     pub(super) fn handle_verified(
         &mut self,
         cx: &mut Context,
@@ -194,7 +203,7 @@ impl Saves {
         findings
     }
 
-    /// Compares a batch with its slots.
+    /// Compares a batch with its slots. Runs whose slot does not match are superseded, and losses are reported.
     pub(super) fn compare(&mut self, cx: &Context, table: &Table, batch: Batch, read: &Slots, findings: &mut Findings) {
         let has_changed = self.verification.generation.is_some_and(|known| known != read.generation);
         if has_changed && self.verification.may_predate_change(read.sent) {
@@ -203,6 +212,7 @@ impl Saves {
         }
 
         for ((key, confirmed), slot) in batch.into_iter().zip(&read.slots) {
+            // Another request has verified the entry meanwhile, or it was replaced by one that this answer may be too old for.
             if self.verification.unverified.get(&key) != Some(&confirmed) {
                 continue;
             }
@@ -216,14 +226,19 @@ impl Saves {
             let user = self.users.get_mut(&confirmed.run);
             let is_terminated = user.is_some() && table.live(&key).is_none();
             let is_lost = match slot {
+                // A higher token only means that another run has taken over.
                 Some(slot) => *slot < confirmed.position || cx.lacks(Rule::NewerTokensAreNoLoss),
+                // Slots are also deleted on purpose: empty ones, and those of deleted children. So a missing slot is a loss only if it had
+                // a state, and the database has changed in a way that may have lost it.
                 None => confirmed.has_state && !is_terminated && (confirmed.is_at_risk || has_changed),
             };
+            // Whatever the cause, the store no longer has what this run relies on, so the run has to stop.
             if let Some(user) = user {
                 user.is_outdated = true;
                 findings.superseded.push(key.clone());
             }
 
+            // Data is certainly lost only if the slot is below a save of this run that changed something.
             let last_change = SlotPosition { number: confirmed.changed, ..confirmed.position };
             if is_lost && confirmed.changed > 0 && *slot < Some(last_change) {
                 findings.lost.push(key);

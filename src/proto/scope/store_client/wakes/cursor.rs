@@ -1,29 +1,33 @@
-//! Where the next poll begins (A16). A poll from the start would pass the backlog of other groups each time, and in PostgreSQL the rows
-//! that a long snapshot keeps.
+//! Where the next poll for wake rows begins.
 //!
-//! A row can appear behind a cursor: its due time was in the past, or its commit was slow. So a sweep from the start follows each second,
-//! or less often if it takes long.
+//! A poll from the start would pass the backlog of other groups each time, and in PostgreSQL the dead rows that a long snapshot keeps. So a
+//! poll begins where the last one ended (A16).
+//!
+//! A row can appear behind that cursor: its due time was in the past, or its commit was slow. So a *sweep* from the start follows each
+//! second, or less often if it takes long. A sweep may need several polls, and ends when it has caught up with the cursor.
 
 use std::time::Duration;
 
 use crate::proto::Time;
 use crate::proto::store::messages::{WakePosition, micros};
 
-/// How far a cursor stays behind the store's clock, for the rows that were locked or not yet committed when it came by.
+/// How far a cursor stays behind the store's clock, so that the next poll finds the rows that were locked or not yet committed.
 const MARGIN: Duration = Duration::from_millis(250);
 /// The next sweep begins after this many times the duration of the last one's polls, within these limits.
 const SWEEP_PAUSE_FACTOR: u32 = 10;
 const SWEEP_PAUSE_MIN: Duration = Duration::from_secs(1);
 const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// A position among the wake rows, and the state of the sweep behind it.
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
+    /// Where the next poll begins that is not part of a sweep.
     position: WakePosition,
     /// How far the sweep under way has come, and how long its polls have taken.
     sweep: Option<(WakePosition, Duration)>,
+    /// When the next sweep may begin.
     sweep_at: Time,
-    /// Whether the last poll was part of the sweep. They alternate, so that a long sweep holds up nothing.
+    /// Whether the last poll was part of the sweep. Such polls alternate with the others, so that a long sweep does not delay new rows.
     is_sweeping: bool,
 }
 
@@ -54,7 +58,9 @@ impl Cursor {
         }
     }
 
-    /// Notes that this poll has come up to a position, or to the end at the store's time `clock`. Returns whether rows may be left.
+    /// Records the answer to a poll, and returns whether due rows may be left.
+    ///
+    /// `up_to` is where the poll has stopped at a limit, or `None` if it has seen all rows that were due at the store's time `clock`.
     pub(super) fn end(&mut self, sent: Time, now: Time, up_to: Option<WakePosition>, clock: u64) -> bool {
         let is_cut = up_to.is_some();
         let reached = up_to.unwrap_or((clock.saturating_sub(micros(MARGIN)), None));
@@ -62,6 +68,7 @@ impl Cursor {
             && let Some((_, took)) = self.sweep.take()
         {
             let took = took + now.since(sent);
+            // The sweep goes on until it reaches the cursor. The other polls cover the rows from there on.
             if is_cut && reached < self.position {
                 self.sweep = Some((reached, took));
                 return true;
@@ -70,6 +77,7 @@ impl Cursor {
         }
 
         let (time, _) = self.position;
+        // The cursor normally only advances. But if the store's clock was set back, all new rows would appear behind it.
         let is_clock_set_back = clock < time;
         if reached > self.position || is_clock_set_back {
             self.position = reached;

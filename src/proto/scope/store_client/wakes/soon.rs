@@ -1,4 +1,7 @@
-//! The runs on this node whose next message is due within half a second (A17). The node wakes them without a poll.
+//! The runs on this node whose next message is due within half a second.
+//!
+//! If polls woke them, each frequent alarm would rewrite its wake row several times, and in PostgreSQL leave dead rows that later commits
+//! have to pass. So the node makes their wake calls from a timer. Their wake rows stay up to a second ahead, in case the run ends (A17).
 
 use crate::proto::Time;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -7,10 +10,11 @@ use crate::proto::crdt::ChildKey;
 /// Times are rounded up to this many nanoseconds, so that the fetches for alarms which are close together share a request.
 const STEP_NANOS: u64 = 10_000_000;
 
-/// See the module.
+/// The time of the next wake call for each of those children.
 #[derive(Debug, Default)]
 pub(super) struct Soon {
     times: OrdMap<ChildKey, Time>,
+    /// The same entries, earliest first.
     order: OrdSet<(Time, ChildKey)>,
 }
 

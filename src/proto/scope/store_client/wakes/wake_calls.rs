@@ -1,4 +1,9 @@
-//! The open wake calls of a node. Each group of receivers has a limit of its own, so one that does not answer holds up no other (A11, A14).
+//! The open wake calls of a node. A wake call makes a child fetch its durable messages, and starts it if needed.
+//!
+//! Without a limit, a backlog of messages would flood the cluster with such calls. With a single limit, receivers that do not answer would
+//! take all of its places. So each group of receivers has a limit of its own, and a child has at most one open call (A11, A14).
+//!
+//! A call that fails or finds no place is not lost, because the child's wake row stays in the store for a later poll.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,8 +21,9 @@ use crate::proto::store::messages::WakeGroup;
 use crate::proto::{Output, Rule, Time};
 use crate::spec::Spec;
 
-/// The most open wake calls of a group. Repeats get fewer, because their receivers have failed before and cost a start each time.
+/// The most open wake calls of a group.
 const WAKE_CALLS_MAX: usize = 512;
+/// The limit for children that were polled before. It is lower, because they have failed before and cost a start each time.
 const REPEATS_MAX: usize = 64;
 /// The most polled children of a group that wait for their wake call. One poll brings fewer, and the next ones pass over the group.
 const WAITING_MAX: usize = 1_024;
@@ -30,33 +36,38 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 /// A failed wake call is logged from this poll on, 15 s after the first. A failover takes less.
 const POLLS_REPORTED: u32 = 5;
 
-/// A reason for a wake call.
+/// A wake call that is to be made.
 #[derive(Debug)]
 pub(super) struct WakeCall {
+    /// The spec with which to start the child, if it is on demand.
     pub(super) start: Option<Arc<Spec>>,
     /// How often the child was polled since it last handled its messages.
     pub(super) polls: u32,
-    /// The message that it carries. Only its first call does.
+    /// A message that the call carries, which saves the run a fetch (A19).
     pub(super) carried: Option<Box<Carried>>,
 }
 
+/// A wake call that has no result yet.
 #[derive(Debug)]
 struct Open {
     wake_call: WakeCall,
+    /// The group in which it takes a place.
     group: WakeGroup,
     sent: Time,
-    /// Whether another message has become due, which the fetch for this wake call may miss.
-    is_repeated: bool,
+    /// Whether another message has become due since it was sent. The fetch that it causes may miss that one.
+    must_call_again: bool,
 }
 
+/// The places of one group. It exists only while one is taken.
 #[derive(Debug, Default)]
 struct Group {
-    /// Its open wake calls, and the failed ones that keep their place.
+    /// The number of its open wake calls, and of the failed ones that keep their place.
     taken: usize,
+    /// The wake calls that get the next free places.
     waiting: VecDeque<(ChildKey, WakeCall)>,
 }
 
-/// See the module.
+/// The wake calls that are open or wait for a place, and the places that each group has taken.
 #[derive(Debug)]
 pub(super) struct WakeCalls {
     open: OrdMap<ChildKey, Open>,
@@ -77,7 +88,8 @@ impl WakeCalls {
         WakeCalls { open: OrdMap::new(), groups: OrdMap::new(), failed: VecDeque::new(), has_groups: true, warnings }
     }
 
-    /// Returns the group that counts a wake call for this one.
+    /// Returns the group whose limit applies to a wake call of this group. That is the shared default group if the store does not support
+    /// groups, or if there are too many.
     pub(super) fn counted_in(&self, group: WakeGroup) -> WakeGroup {
         let fits = self.groups.len() < GROUPS_MAX || self.groups.contains_key(&group);
         if self.has_groups && fits { group } else { WakeGroup::default() }
@@ -93,7 +105,7 @@ impl WakeCalls {
         limit(group).saturating_sub(taken)
     }
 
-    /// Whether a group has enough room to be worth a poll.
+    /// Whether a group has enough room to be worth a poll. Otherwise each call that ends would cause a poll for one child.
     pub(super) fn wants_more(&self, cx: &Context, group: &WakeGroup) -> bool {
         self.room(cx, group) >= limit(group) / 8
     }
@@ -111,13 +123,15 @@ impl WakeCalls {
         group: &WakeGroup,
         mut wake_call: WakeCall,
     ) -> Result<(), WakeCall> {
+        // Only a call that is made at once carries its message. After one that is queued or repeated, the run fetches it.
         let carried = wake_call.carried.take();
-        if let Some(Open { wake_call: open, is_repeated, .. }) = self.open.get_mut(key) {
+        // A child has one open call at a time. The new one is merged into that, and follows when it has succeeded.
+        if let Some(Open { wake_call: open, must_call_again, .. }) = self.open.get_mut(key) {
             if wake_call.start.is_some() {
                 open.start = wake_call.start;
             }
             open.polls = wake_call.polls.max(open.polls);
-            *is_repeated = true;
+            *must_call_again = true;
         } else if self.room(cx, group) == 0 {
             return Err(wake_call);
         } else {
@@ -126,7 +140,8 @@ impl WakeCalls {
             let body = carried.map(|carried| carried.encode()).unwrap_or_default();
             cx.output(Output::WakeCall { scope: table.scope(), id, start, body, timeout: WAKE_CALL_TIMEOUT });
             self.groups.entry(group.clone()).or_default().taken += 1;
-            self.open.insert(key.clone(), Open { wake_call, group: group.clone(), sent: cx.now(), is_repeated: false });
+            self.open
+                .insert(key.clone(), Open { wake_call, group: group.clone(), sent: cx.now(), must_call_again: false });
         }
         Ok(())
     }
@@ -140,9 +155,10 @@ impl WakeCalls {
 
     /// Handles the result of a wake call. A later poll repeats one that has failed.
     pub(super) fn end(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, result: Result<(), CallError>) {
-        let Some(Open { wake_call, group, sent, is_repeated }) = self.open.remove(key) else { return };
+        let Some(Open { wake_call, group, sent, must_call_again }) = self.open.remove(key) else { return };
         let Err(error) = result else {
-            if is_repeated && let Some(calls) = self.groups.get_mut(&group) {
+            // At the front of the queue, it gets the place that is freed next.
+            if must_call_again && let Some(calls) = self.groups.get_mut(&group) {
                 calls.waiting.push_front((key.clone(), wake_call));
             }
             self.release(cx, table, &group);
@@ -158,6 +174,7 @@ impl WakeCalls {
             );
         }
 
+        // Without groups, a place that is kept would be missing for the receivers of all other kinds.
         if self.has_groups && cx.now().since(sent) < FAILURE_PAUSE {
             self.failed.push_back((cx.now() + FAILURE_PAUSE, group));
         } else {
@@ -179,11 +196,12 @@ impl WakeCalls {
         }
     }
 
-    /// Frees a place in a group, for the wake call that has waited longest.
+    /// Frees a place in a group, and gives it to the next wake call that waits.
     fn release(&mut self, cx: &mut Context, table: &Table, group: &WakeGroup) {
         if let Some(calls) = self.groups.get_mut(group) {
             calls.taken -= 1;
         }
+        // A wake call takes no place if its child has an open one, so it may take several to fill the place.
         while self.room(cx, group) > 0
             && let Some(calls) = self.groups.get_mut(group)
             && let Some((key, wake_call)) = calls.waiting.pop_front()
