@@ -1,11 +1,19 @@
-//! Keeps a scope and its store in step: sends the requests that `store` has queued, and acts on the answers. The rule numbers refer to
-//! `docs/internals/store.md`.
+//! Keeps a scope and its store in step.
 //!
-//! `commands` holds a command until the store has been read, and its reply until the change is committed, and `deletions`
-//! adds the erasing of a state to that. `merge` takes rows from the
-//! store, and `compare` does that for all children. `backfill` stores what members without a store have changed. `session` renews the
-//! lease and changes locks, and `closing` ends it. `status` decides whether this node may use its store, and reports on it.
-//! `waking` wakes the receivers of durable messages, and moves those from outside.
+//! Gossip decides which children exist and where they run, but a full stop of the cluster forgets all that. So the store is one more
+//! replica of the children's records, and also grants locks and keeps saved states. The other parts only record in `store_client` what they
+//! need from it. This part sends those requests, passes each answer to the code that waits for it, and applies the result to the rest of
+//! the scope. Requests go out in [`Durability::flush`], after a batch of inputs, so that many changes share a transaction.
+//!
+//! - `commands` holds a command until its child has been read from the store, and its reply until the change is committed. `applies` does
+//!   the same for a whole set of children, and `deletions` adds the erasing of a state.
+//! - `merge` takes rows from the store into the table, and `compare` does that for all children.
+//! - `backfill` stores what members without a store have changed.
+//! - `session` renews the lease and changes locks, and `closing` ends the session of a leaving node.
+//! - `status` decides whether this node may use its store, and reports on it. `other_server` detects a copy of the database.
+//! - `waking` wakes the receivers of durable messages, and moves those from outside.
+//!
+//! Codes such as (D2) name the rules in `docs/internals/store.md`.
 
 use super::api::{Api, ApiState};
 use super::delivery::DeliveryState;
@@ -44,7 +52,7 @@ use compare::Comparisons;
 use deletions::Deletions;
 use status::Status;
 
-/// See the module.
+/// The commands, comparisons and repairs that wait for the store, and this node's view of that store.
 #[derive(Debug)]
 pub(crate) struct DurabilityState {
     commands: Commands,
@@ -53,10 +61,11 @@ pub(crate) struct DurabilityState {
     comparisons: Comparisons,
     backfill: Backfill,
     status: Status,
+    /// `None` until this node leaves and its last run has ended.
     closing: Option<Closing>,
-    /// How many children were checked for locks that a restore has brought back.
+    /// The position in the table at which the search goes on for locks that a restore has brought back.
     locks_checked: usize,
-    /// When the earliest timer fires.
+    /// When the earliest timer that was set fires. Another is set only for an earlier time.
     timer: Option<Time>,
 }
 
@@ -106,12 +115,14 @@ impl Durability<'_> {
         with_writer!(self, Api { state: self.api })
     }
 
-    /// Returns all channels, that of the session first.
+    /// Returns all channels, that of the session first. Timeouts are handled in this order.
     fn channels(&self) -> impl Iterator<Item = &Channel> {
         let DurabilityState { commands, comparisons, deletions, .. } = &*self.state;
         let mut store = self.store.channels();
         let own = [&commands.channel, &comparisons.channel, &deletions.channel];
-        [store.next(), store.next()].into_iter().flatten().chain(own).chain(store)
+        let session = store.next();
+        let journal = store.next();
+        session.into_iter().chain(journal).chain(own).chain(store)
     }
 
     /// Restarts the timeout of a request that is making progress.
@@ -147,6 +158,7 @@ impl Durability<'_> {
         self.publish_loading_kinds(cx);
         self.check_ready(cx);
 
+        // This node has the wrong store and sends it nothing, so its runs would otherwise wait for ever (M3).
         if let Some(refusal) = self.state.status.refusal() {
             self.store.reads.refuse_all(cx, refusal);
             let findings = self.store.saves.refuse_all(cx, refusal);
@@ -157,6 +169,7 @@ impl Durability<'_> {
     /// Handles the result of a request. One that has timed out before is ignored, unless it is a renewal.
     pub(crate) fn handle_result(&mut self, cx: &mut Context, ticket: u64, result: Result<Answer, StoreError>) {
         store_only!();
+        // The lease may have run out since the last input. That has to take effect before a renewal extends it (L6).
         self.check_lease(cx);
         self.note_changes(cx);
 
@@ -185,6 +198,7 @@ impl Durability<'_> {
             let findings = self.store.reads.handle(cx, &mut self.store.saves, ticket, result);
             self.runner().handle_findings(cx, findings);
         } else {
+            // Anything else is a load or save, or the answer to a request that has timed out, which `saves` ignores.
             let has_lease = self.store.lease.is_fresh(cx.now());
             let findings = self.store.saves.handle(cx, self.table, ticket, result, has_lease);
             self.note_commits(cx, &findings);
@@ -199,6 +213,7 @@ impl Durability<'_> {
             self.state.timer = None;
         }
 
+        // A timeout is handled as a failed request. A renewal is remembered first, because its answer may still extend the lease.
         let overdue: Vec<u64> = self.channels().filter_map(|channel| channel.overdue(cx.now())).collect();
         if self.store.lease.channel.overdue(cx.now()).is_some() {
             self.store.lease.keep_late(cx);
@@ -226,6 +241,7 @@ impl Durability<'_> {
         // Records must not reach a database that may turn out to be another than the cluster's.
         let may_send = may_use_store && self.state.status.knows_id();
         let may_poll = self.may_poll(cx);
+        // A run that has loaded must know the store's time, so loads wait for the first poll (A9).
         let may_load = !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock);
         if may_send {
             self.send_reads(cx);
@@ -247,6 +263,8 @@ impl Durability<'_> {
             self.store.saves.send(cx, self.table, self.store.lease.floor(), self.store.wakes.as_ref());
         }
 
+        // One timer serves the earliest of all deadlines. Requests that may not be sent are left out: they are due at once, so the timer
+        // would fire without pause.
         let store = &self.store;
         let state = &self.state;
         let requests = [

@@ -1,7 +1,10 @@
-//! Makes an apply durable. It concerns children that it does not list, so all children are compared with the store before it begins.
+//! Makes an apply durable.
 //!
-//! They are compared again afterwards, because it may have relied on another node's change that is not stored yet. In a scope in which
-//! nothing else happens, both comparisons end at the checksum.
+//! An apply also concerns children that it does not list, so reading a few rows is not enough. All children are compared with the store
+//! before it begins. They are compared again when its own changes are committed, because it may have relied on another node's change that
+//! is not stored yet. The reply waits until those differences are written too.
+//!
+//! In a scope in which nothing else happens, both comparisons end at the checksum.
 
 use std::time::Duration;
 
@@ -14,17 +17,18 @@ use crate::proto::{Command, Reply, RequestId, Rule, Time};
 /// How often waiting applies are checked for their timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The steps of an apply, in order.
 #[derive(Debug)]
 enum Step {
-    /// Waits for this comparison.
+    /// Waits for the comparison with this number, before the command is carried out.
     Read(u64, Box<Command>),
     /// Is carried out as the subcommand of this parent.
     Run(u32),
-    /// Waits for this barrier of the journal.
+    /// Waits until the journal has passed this barrier, so that its own changes are stored.
     Commit(u64),
-    /// Waits for this comparison.
+    /// Waits for the second comparison, which has this number.
     Verify(u64),
-    /// Waits for the barrier behind what that comparison has found.
+    /// Waits until the journal has passed this barrier, so that what the second comparison has found is stored.
     Repair(u64),
 }
 
@@ -32,6 +36,7 @@ enum Step {
 struct Apply {
     request: RequestId,
     step: Step,
+    /// The reply to give at the end. `None` until the apply has been carried out.
     reply: Option<Reply>,
     /// When it last made progress.
     since: Time,
@@ -66,6 +71,7 @@ impl Durability<'_> {
     /// Takes the steps that are possible now. Returns the apply unless it has ended.
     fn advance_apply(&mut self, cx: &mut Context, mut apply: Apply) -> Option<Apply> {
         loop {
+            // A barrier covers only what is in the journal, so the changes of the last step have to get there first.
             self.note_changes(cx);
             let comparisons = &mut self.state.comparisons;
             let journal = &self.store.journal;
@@ -113,6 +119,7 @@ impl Durability<'_> {
             }
             Step::Run(_) | Step::Commit(_) | Step::Repair(_) => &journal.channel,
         };
+        // A large apply may take long. It fails only if the channel that it waits for has had no success either.
         if cx.now().since(apply.since.max(channel.succeeded())) < COMMAND_TIMEOUT {
             return Some(apply);
         }

@@ -1,4 +1,8 @@
-//! Copies into the store the changes that are in no journal, because a member without the store has made them (D6).
+//! Copies into the store the changes that members without the store have made.
+//!
+//! Such members exist during the deploy that adds the store. Their changes are in no journal, so a full stop right after that deploy would
+//! lose them. So a node that has met one waits until all members have the store, then compares all children with it and writes the
+//! differences. Only then does it report the scope as durable (D6).
 
 use super::Durability;
 use super::compare::Repair;
@@ -50,12 +54,14 @@ impl Durability<'_> {
             return;
         }
 
+        // A member without the store can still make changes, so a comparison that has begun does not count.
         if !state.status.is_shared_by_all() {
             state.backfill.repair = Repair::Due;
         } else if self.sync.is_settled() {
             state.backfill.repair.advance(&mut state.comparisons, &self.store.journal);
         }
 
+        // A node that joins later gets those changes from this one, and learns from this flag that it needs a backfill too.
         let is_backfilling = state.backfill.is_pending();
         self.roster.change_store(cx, self.table, |store| store.is_backfilling = is_backfilling);
         self.report_status(cx);

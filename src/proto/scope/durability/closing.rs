@@ -1,5 +1,8 @@
-//! What a leaving node does after its last run has ended: it writes its last changes, repairs the store if no other member stays to do
-//! that (D7), and deletes its session (L7).
+//! Ends the session of a leaving node, after its last run has ended.
+//!
+//! If the node just went away, its last changes would be lost, and its locks would stay taken until its lease expires. So it writes those
+//! changes, and then deletes its session (L7). If no other member stays that could repair the store later, it first compares all children
+//! with it (D7). The store may be down, so the node waits only while that makes progress.
 
 use std::time::Duration;
 
@@ -13,13 +16,14 @@ use crate::proto::{Rule, Time};
 /// How long a leaving node waits for a store that makes no progress.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// How far a leaving node has come in ending its session, and how long it still waits.
 #[derive(Debug)]
 pub(super) struct Closing {
     began: Time,
+    /// When the node stops waiting, unless the store makes progress first.
     until: Time,
     pub(super) step: CloseStep,
-    /// `None` while another member with the store stays.
+    /// The last comparison with the store, and the writing of its differences. `None` while another member with the store stays.
     repair: Option<Repair>,
 }
 
@@ -51,14 +55,15 @@ impl Durability<'_> {
         let closing = state.closing.get_or_insert(new);
         closing.until = closing.until.max((progress + CLOSE_TIMEOUT).min(deadline));
 
-        // Members that leave together may learn of each other only after they have deleted their sessions.
+        // This is checked at every step, because members that leave together may learn of each other only after they have deleted their
+        // sessions.
         if self.sync.is_settled() && !state.status.has_successor() && !cx.lacks(Rule::LastNodeRepairsStore) {
             closing.repair.get_or_insert(Repair::Due);
         }
 
         let is_written =
             store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle() && state.deletions.is_idle();
-        // With a change in flight the checksums would differ, and all rows would be read.
+        // The comparison waits for an empty journal. With a change in flight the checksums would differ, and all rows would be read.
         if store.journal.len() == 0
             && let Some(repair) = &mut closing.repair
         {
@@ -66,11 +71,13 @@ impl Durability<'_> {
         }
         let is_repairing = closing.is_repairing() || closing.repair.is_some() && state.backfill.is_under_way();
 
-        // A release also deletes an empty slot. It may wait for a locked row, so it gets only a part of the time.
+        // Deleting the session frees its locks too, but only a release also deletes an empty slot. A release may wait for a locked row, so
+        // it gets only a part of the time.
         let is_released = store.locks.is_empty() || cx.now().since(closing.began) > CLOSE_TIMEOUT / 2;
         let may_delete = is_written && !is_repairing && is_released && !store.lease.channel.is_busy();
         if closing.step == CloseStep::Flush && may_delete {
             closing.step = store.lease.id().map_or(CloseStep::Done, CloseStep::Delete);
+            // The lease ends before the request is sent, because other nodes can get the locks as soon as the session is deleted.
             self.store.lease.abandon(cx.now());
             self.publish_lease(cx);
         }

@@ -1,5 +1,14 @@
-//! Makes a start, update or terminate durable: reads its child from the store, carries it out as a subcommand, and answers it when the
-//! store has confirmed the child (D2, D3). The report of a completion waits in the same way (D4).
+//! Makes a start, update or terminate durable.
+//!
+//! A reply that a user has got must still be true after a full stop, and the store may know more about a child than this node does. So a
+//! command goes through three stages (D2, D3):
+//!
+//! 1. It is *unread* until its child's row has been read from the store and merged.
+//! 2. It is *deciding* while the API carries it out, as it would without a store. That happens as a subcommand, so that the reply comes
+//!    back here.
+//! 3. It is *uncommitted* until the store has confirmed the child. Then the user gets the reply.
+//!
+//! The report of a completed child waits for the store in the same way (D4).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -33,8 +42,8 @@ struct Unread {
     key: ChildKey,
     command: Command,
     since: Time,
-    /// Whether it is the last step of a delete, which has nothing to do unless this node or the store knows of a new version.
-    is_repeated: bool,
+    /// Whether it is the second terminate of a delete, which has nothing to do unless this node or the store knows of a new version.
+    ends_delete: bool,
 }
 
 /// A reply that waits for the journal.
@@ -42,27 +51,30 @@ struct Unread {
 struct Uncommitted {
     request: RequestId,
     reply: Reply,
+    /// The barrier that the journal has to pass.
     barrier: u64,
     since: Time,
 }
 
-/// See the module.
+/// The commands in each stage, and the read in flight.
 #[derive(Debug, Default)]
 pub(super) struct Commands {
     pub(super) channel: Channel,
-    /// The commands that a user still waits for, including applies.
+    /// The commands that a user still waits for, including applies, each with the function that makes its error reply.
     open: OrdMap<RequestId, Failure>,
     unread: VecDeque<Unread>,
     /// How many of the first unread commands the read in flight is for.
     reading: usize,
-    /// The versions that it names, and the serial number of this node's next write when it was sent.
+    /// The versions that the read in flight names, and the serial number of this node's next write when it was sent.
     asked: (OrdMap<ChildKey, Option<Dot>>, u64),
-    /// The commands that are being carried out, by the number of their subcommand.
+    /// The commands that are being carried out, by the number under which their subcommand is answered.
     deciding: OrdMap<u32, (RequestId, ChildKey)>,
     uncommitted: VecDeque<Uncommitted>,
+    /// The reports of completed children, each with the barrier that it waits for.
     completions: VecDeque<(u64, Event)>,
-    /// The deletes that are terminating their child, and those that have done so.
+    /// The deletes whose first terminate is in one of the stages.
     deleting: OrdMap<RequestId, Deletion>,
+    /// The deletes whose first terminate is durable, until `deletions` takes them over.
     terminated: Vec<(RequestId, Deletion)>,
 }
 
@@ -74,13 +86,15 @@ pub(super) struct Deletion {
 }
 
 impl Commands {
+    /// Gives a command its reply, unless the user has stopped waiting. A delete whose child is now terminated goes on to erase the state
+    /// instead.
     pub(super) fn answer(&mut self, cx: &mut Context, request: RequestId, reply: Reply) {
         let deletion = self.deleting.remove(&request);
         if let Some(deletion) = deletion
             && promises(&reply)
         {
             self.terminated.push((request, deletion));
-            // From now on, something has been changed.
+            // The child is terminated, so a later error must not say that nothing was applied.
             if let Some(failure) = self.open.get_mut(&request) {
                 *failure = partly_deleted;
             }
@@ -93,10 +107,10 @@ impl Commands {
         std::mem::take(&mut self.terminated)
     }
 
-    /// Begins the last step of a delete.
+    /// Begins the last step of a delete, which ends any run that a call has started since the first.
     pub(super) fn terminate_again(&mut self, since: Time, scope: ScopeId, request: RequestId, key: ChildKey) {
         let command = Command::Terminate { scope, id: key.id().clone(), replicated: 0 };
-        self.unread.push_back(Unread { request, key, command, since, is_repeated: true });
+        self.unread.push_back(Unread { request, key, command, since, ends_delete: true });
     }
 
     pub(super) fn fail(&mut self, cx: &mut Context, request: RequestId, error: DurabilityError) {
@@ -117,12 +131,15 @@ impl Commands {
 
     /// Returns when the next command fails, unless the store answers.
     pub(super) fn expiry(&self, journal: &Journal) -> Option<Time> {
+        // A reply may wait behind a long journal, so its timeout begins again with each successful write.
         let uncommitted = self.uncommitted.front().map(|first| first.since.max(journal.channel.succeeded()));
         let unread = self.unread.front().map(|first| first.since);
         let since = unread.into_iter().chain(uncommitted).min()?;
         Some(since + COMMAND_TIMEOUT)
     }
 
+    /// Removes an unread command. If the read in flight is for it, that now covers one fewer, or its answer would release a command whose
+    /// child was not read.
     fn remove_unread(&mut self, at: usize) -> Option<Unread> {
         if at < self.reading {
             self.reading -= 1;
@@ -209,12 +226,13 @@ impl Durability<'_> {
                     commands.answer(cx, request, Reply::Unavailable(Unavailable::Busy));
                 }
                 (None, Some(key)) => {
-                    commands.unread.push_back(Unread { request, key, command, since: cx.now(), is_repeated: false })
+                    commands.unread.push_back(Unread { request, key, command, since: cx.now(), ends_delete: false })
                 }
             }
         }
     }
 
+    /// Reads the children of the oldest unread commands, unless a read is in flight.
     pub(super) fn send_reads(&mut self, cx: &mut Context) {
         let commands = &self.state.commands;
         if commands.unread.is_empty() || !commands.channel.is_ready(cx.now()) {
@@ -223,6 +241,8 @@ impl Durability<'_> {
         let reading = commands.unread.len().min(READS_MAX);
         let asked: OrdMap<_, _> =
             commands.unread.range(..reading).map(|unread| (unread.key.clone(), self.held(&unread.key))).collect();
+        // A call must not start a child on a state that another type has saved. Reading the kinds is needed only if the scope has such
+        // types (S6).
         let others = self.roster.kinds().others();
         let needs_kind = |unread: &Unread| match &unread.command {
             Command::SeekOrStart { spec, .. } => others.contains_key(&spec.kind),
@@ -248,12 +268,17 @@ impl Durability<'_> {
             return;
         };
 
-        let kinds: OrdMap<_, _> =
-            asked.keys().zip(kinds).filter_map(|(key, kind)| Some((key.clone(), kind?))).collect();
+        let mut saved_by = OrdMap::new();
+        for (key, kind) in asked.keys().zip(kinds) {
+            if let Some(kind) = kind {
+                saved_by.insert(key.clone(), kind);
+            }
+        }
         let read: Vec<Unread> = commands.unread.drain(..reading).collect();
         // A version that a command writes must have a higher logical clock than every row, or it could lose to an older one.
         self.table.replicas().desired.note_top(top);
 
+        // These children have to be read again before their commands can be decided.
         let mut unsure = OrdSet::new();
         for (key, asked) in asked {
             let (stored, merged) = match differences.remove(&key) {
@@ -265,7 +290,8 @@ impl Durability<'_> {
                     (stored, merged)
                 }
             };
-            // A version that has arrived since the request may be one that the store has removed.
+            // A version that has arrived from another node since the request may be one that the store has removed. One that this node has
+            // written since is too new for that.
             let is_checked = |held: Dot| {
                 let is_written_since = held.writer == self.table.me() && held.n >= next;
                 Some(held) == asked || Some(held) == stored || is_written_since
@@ -273,19 +299,21 @@ impl Durability<'_> {
             if merged == Merged::Later || !self.held(&key).is_none_or(is_checked) {
                 unsure.insert(key);
             } else if merged == Merged::Done && self.held(&key) != stored {
+                // The store lacks what this node holds. The reply may rely on that, so it has to wait for a write.
                 self.store.journal.mark(&key, stored);
             }
         }
 
         let (again, ready): (Vec<_>, Vec<_>) = read.into_iter().partition(|unread| unsure.contains(&unread.key));
         for unread in ready {
-            match self.reply_without_change(cx, &unread, kinds.get(&unread.key)) {
+            match self.reply_without_change(cx, &unread, saved_by.get(&unread.key)) {
                 Some(reply) => self.state.commands.answer(cx, unread.request, reply),
                 None => self.decide(cx, unread.request, unread.key, unread.command),
             }
         }
 
         let commands = &mut self.state.commands;
+        // What holds these children up needs a moment to pass, such as an open pull.
         if !again.is_empty() {
             commands.channel.pause(cx.now());
         }
@@ -294,10 +322,11 @@ impl Durability<'_> {
         }
     }
 
-    /// Returns the reply to a command that the read has settled, given the kind that has saved the child's state.
+    /// Returns the reply to a command that need not or must not be carried out: the last step of a delete whose child is still gone, or a
+    /// call whose child has the state of another type. `saved_by` is the kind that has saved that state.
     fn reply_without_change(&mut self, cx: &Context, read: &Unread, saved_by: Option<&Kind>) -> Option<Reply> {
         let Command::SeekOrStart { spec, .. } = &read.command else {
-            let is_deleted = read.is_repeated && self.table.live(&read.key).is_none();
+            let is_deleted = read.ends_delete && self.table.live(&read.key).is_none();
             return is_deleted.then_some(Reply::Terminated(Ok(())));
         };
 
@@ -307,12 +336,14 @@ impl Durability<'_> {
         if !other_kinds.contains(saved_by) || cx.lacks(Rule::KindsDoNotMix) {
             return None;
         }
+        // A child that exists is used whatever its spec is, so only a call that would start it is refused here.
         if !self.api().needs_start(&read.key, spec) {
             return None;
         }
         Some(Reply::Found(Err(Undelivered::other_kind("the saved state", saved_by))))
     }
 
+    /// Carries out a command whose child has been read.
     fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
         // A call promises nothing about the record, so it does not wait for the commit.
         if let Command::SeekOrStart { not, spec, is_wake_call, .. } = &command {
@@ -322,7 +353,8 @@ impl Durability<'_> {
             return;
         }
 
-        // No member is asked for the child: what it has and the store lacks was either never acknowledged, or has been terminated.
+        // Without a store, an update would search the members for a child that this node lacks. If all members have the store, that is not
+        // needed: what they have and the store lacks was either never acknowledged, or has been terminated.
         let is_unknown = self.table.live(&key).is_none() && self.state.status.is_shared_by_all();
         let parent = cx.subcommands().begin();
         let subcommand = cx.subcommands().next(parent);
@@ -335,6 +367,7 @@ impl Durability<'_> {
 
     /// Takes the replies to subcommands and the reports of completions, and holds them if the store lacks their child.
     pub(super) fn collect_replies(&mut self, cx: &mut Context) {
+        // The changes of these commands have to be in the journal before it is asked about their children.
         self.note_changes(cx);
         let commands = &mut self.state.commands;
         let journal = &self.store.journal;
@@ -390,7 +423,7 @@ impl Durability<'_> {
         }
     }
 
-    /// Fails a command whose user waits no longer, if it is waiting for the store.
+    /// Returns the error for a command whose user waits no longer, if the store is what it was waiting for.
     pub(crate) fn time_out(&mut self, cx: &mut Context, request: RequestId) -> Option<Reply> {
         store_only!();
         let commands = &mut self.state.commands;
@@ -401,6 +434,7 @@ impl Durability<'_> {
             commands.deleting.remove(&request);
             return Some(failure(DurabilityError::NotApplied(commands.channel.error(cx.now()))));
         }
+        // If the store has the child already, the command waits for something else, and the caller reports an ordinary timeout.
         let is_confirmed =
             commands.deciding.values().any(|(deciding, key)| *deciding == request && !journal.contains(key));
         if is_confirmed {
@@ -412,6 +446,7 @@ impl Durability<'_> {
     /// Fails all commands, because the node has left. Call after the API has failed their subcommands.
     pub(crate) fn close(&mut self, cx: &mut Context) {
         store_only!();
+        // This collects the replies to those subcommands, and releases what the store has confirmed.
         self.advance(cx);
         self.warn_of_unstored();
         let commands = &mut self.state.commands;

@@ -1,4 +1,11 @@
-//! Compares all children of this node with the store's, and repairs both sides (D5).
+//! Compares all children of this node with the store's, and repairs both sides.
+//!
+//! The journal covers only this node's own changes. The store can still differ: after a cold start, after a restore, or if a member has
+//! died with changes that it had not written. So the node reads a snapshot, merges its rows into the table, and journals the records that
+//! the store lacks (D5).
+//!
+//! A snapshot is expensive. The request names this node's checksum, and the store leaves the rows out if its own is the same. Each renewal
+//! also returns the store's checksum, from which one member decides when a comparison is needed.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -26,17 +33,22 @@ const BUSY_INTERVAL: Duration = Duration::from_secs(60);
 /// A snapshot that is being merged.
 #[derive(Debug)]
 struct Merging {
+    /// The rows that have not been merged yet.
     rows: VecDeque<(ChildKey, Row)>,
+    /// Every version that the store holds or has removed.
     seen: Seen,
     /// The versions of the rows that have been merged.
     stored: Seen,
+    /// Whether a row has exceeded a limit of this node, and was not merged.
     has_refused: bool,
+    /// When the next rows are merged.
     due: Time,
 }
 
 /// Checksums that disagree.
 #[derive(Debug)]
 struct Disagreement {
+    /// Since when they have disagreed, or when the last comparison for that was asked for.
     since: Time,
     /// The store's checksum and this node's.
     checksums: (u64, u64),
@@ -48,8 +60,11 @@ struct Disagreement {
 #[derive(Debug, Default)]
 pub(super) struct Comparisons {
     pub(super) channel: Channel,
+    /// The number of the last comparison that was asked for.
     wanted: u64,
+    /// The number of the last request for a snapshot. A retry gets a new one.
     begun: u64,
+    /// The number of the last comparison that has finished. It satisfies all who wait for an earlier one.
     finished: u64,
     /// The checksum that the request in flight names.
     named: Option<u64>,
@@ -57,12 +72,13 @@ pub(super) struct Comparisons {
     needs_rows: bool,
     merging: Option<Merging>,
     disagreement: Option<Disagreement>,
-    /// Whether a change may have been lost: with a member, or during an outage of the store.
+    /// Whether a change may have been lost: with a member, or during an outage of the store. Checksums that differ then cause a comparison
+    /// at once.
     pub(super) is_suspicious: bool,
 }
 
 impl Comparisons {
-    /// Asks for a comparison that begins after now, and returns its number.
+    /// Asks for a comparison that begins after now, and returns its number. One that is under way may have missed the caller's changes.
     pub(super) fn request(&mut self) -> u64 {
         self.wanted = self.begun + 1;
         self.wanted
@@ -117,7 +133,7 @@ pub(super) enum Repair {
     Due,
     /// Waits for this comparison.
     Comparing(u64),
-    /// Waits for the barrier behind what the comparison has found.
+    /// Waits until the journal has passed this barrier, so that what the comparison has found is stored.
     Writing(u64),
     #[default]
     Done,
@@ -161,6 +177,7 @@ impl Durability<'_> {
             _ => Err(unexpected()),
         });
         let Some((_, Snapshot { top, seen, rows })) = comparisons.channel.finish(cx, result) else { return };
+        // Later writes of this node need a higher logical clock than every row, or they could lose to an older one.
         self.table.replicas().desired.note_top(top);
 
         match rows {
@@ -172,6 +189,8 @@ impl Durability<'_> {
                 self.continue_comparison(cx);
             }
             None if comparisons.named == Some(self.table.desired().checksum()) => self.finish_comparison(Some(seen)),
+            // The store matches what this node held when it asked, but that has changed since. In a busy scope this could happen each time,
+            // so the next request asks for the rows.
             None => comparisons.needs_rows = true,
         }
     }
@@ -182,9 +201,11 @@ impl Durability<'_> {
             return;
         };
 
+        // A million rows at once would stall the protocol loop. The timer brings the next turn.
         for _ in 0..merging.rows.len().min(ROWS_PER_TURN) {
             let Some((key, row)) = merging.rows.pop_front() else { break };
             let stored = row.record.dot;
+            // The store has seen this node's version and holds another, so it has removed that version.
             let ended = self.held(&key).filter(|held| *held != stored && merging.seen.contains(*held));
             merging.stored.insert(stored);
             match self.merge_row(cx, &key, Some(row.clone()), ended) {
@@ -199,7 +220,8 @@ impl Durability<'_> {
 
         if merging.rows.is_empty() {
             self.compare_unstored(cx, &merging);
-            // The store's seen versions include those of its rows, and must not hide a row that was refused.
+            // The store's seen versions include those of its rows. If a refused row counted as seen here, it would look as if this node had
+            // removed it.
             let seen = if merging.has_refused { None } else { Some(merging.seen) };
             self.finish_comparison(seen);
         } else {
@@ -209,9 +231,14 @@ impl Durability<'_> {
 
     /// Handles the records that the snapshot has no row for: the store has either removed them or never had them.
     fn compare_unstored(&mut self, cx: &mut Context, merging: &Merging) {
-        let held = self.table.iter().filter_map(|(key, entry)| Some((key, entry.record()?.dot)));
-        let unstored = held.filter(|(_, held)| !merging.stored.contains(*held));
-        let unstored: Vec<(ChildKey, Dot)> = unstored.map(|(key, held)| (key.clone(), held)).collect();
+        let mut unstored: Vec<(ChildKey, Dot)> = Vec::new();
+        for (key, entry) in self.table.iter() {
+            if let Some(record) = entry.record()
+                && !merging.stored.contains(record.dot)
+            {
+                unstored.push((key.clone(), record.dot));
+            }
+        }
         for (key, held) in unstored {
             if merging.seen.contains(held) {
                 self.drop_ended(cx, &key, Some(held));
@@ -222,6 +249,7 @@ impl Durability<'_> {
     }
 
     fn finish_comparison(&mut self, seen: Option<Seen>) {
+        // With the store's seen versions, this node ignores late copies of those that the store has removed.
         if let Some(seen) = seen {
             self.table.replicas().desired.adopt_seen(seen);
         }

@@ -1,7 +1,13 @@
-//! Deletes a child with its state (S7): terminates it, erases the state, and terminates it again.
+//! Deletes a child with its state.
 //!
-//! After the first step no run of the old version can take a token, and the second makes the one that it has outdated. The third ends a
-//! run that a call has started in between, which may have loaded the state and would answer from it.
+//! Erasing the state alone is not enough: a run that is still stopping could save it again, and one that has loaded it would go on
+//! answering from it. So a delete has three steps (S7):
+//!
+//! 1. It terminates the child, after which no run of that version can take a token.
+//! 2. It erases the state and outdates the slot's token, so that a run which has that token can't save.
+//! 3. It terminates the child again, because a call may have started a run in between that has loaded the state.
+//!
+//! `commands` carries out the terminates. This file has the second step.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,8 +25,9 @@ use crate::proto::{Reply, RequestId, Rule, Time};
 
 /// The most children in one request.
 const BATCH_MAX: usize = 1_024;
+/// The most children in a request that also deletes their keys, of which each child may have very many.
 const BATCH_WITH_KEYS_MAX: usize = 64;
-/// How long erasing may take. It needs two requests, of which each gets the time of a command.
+/// How long erasing may take. It needs one request to learn the token and one to erase, and each gets the time of a command.
 const ERASE_TIMEOUT: Duration = COMMAND_TIMEOUT.saturating_mul(2);
 
 /// A command whose child is terminated, and whose state is not erased yet.
@@ -29,20 +36,22 @@ struct Erasure {
     request: RequestId,
     key: ChildKey,
     with_keys: bool,
-    /// The token of the slot, as far as it is known. It keeps a late request from erasing a later state.
+    /// The token of the slot, or 0 until the store has reported it. The store erases only if the slot still has it, so a late request can't
+    /// erase a later state.
     token: u64,
     since: Time,
 }
 
-/// See the module.
+/// The deletes that are erasing their states, and the request in flight.
 #[derive(Debug, Default)]
 pub(super) struct Deletions {
     pub(super) channel: Channel,
     /// The commands that are in the second step, oldest first.
     erasing: VecDeque<Erasure>,
-    /// The children of the request in flight, in order.
+    /// The children of the request in flight, sorted, as the results in its answer are.
     sent: Vec<ChildKey>,
-    /// The commands that it is for. One that comes later may be about a later state.
+    /// The commands that the request in flight is for. A delete of the same child that comes later may be about a later state, and needs
+    /// its own request.
     sent_for: OrdSet<RequestId>,
 }
 
@@ -70,11 +79,13 @@ impl Durability<'_> {
             return;
         }
 
+        // A request deletes the keys of all its children or of none. The oldest command decides.
         let with_keys = first.with_keys;
         let count_max = if with_keys { BATCH_WITH_KEYS_MAX } else { BATCH_MAX };
         let mut slots = OrdMap::new();
         *sent_for = OrdSet::new();
         for erasure in erasing.iter().filter(|erasure| erasure.with_keys == with_keys).take(count_max) {
+            // Several commands may delete one child, which a request names only once. Tokens only rise, so the highest is the latest.
             let token = slots.entry(erasure.key.clone()).or_insert(0);
             *token = erasure.token.max(*token);
             sent_for.insert(erasure.request);
@@ -83,13 +94,14 @@ impl Durability<'_> {
 
         let erase = Operation::Erase { floor: self.store.lease.floor(), slots: slots.into_iter().collect(), with_keys };
         let timeout = channel.stretched(REQUEST_TIMEOUT);
+        // Deleting millions of keys takes longer than the timeout. If the back end gave up then, no attempt would ever finish.
         let lifetime = if with_keys { ERASE_WITH_KEYS_MAX } else { timeout };
         channel.send_outliving(cx, self.table.scope(), timeout, lifetime, erase);
     }
 
     pub(super) fn handle_erased(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
-        // The schema may lack what deletes of keys need. That is no failure of the store, and must not hold up the other deletes.
+        // The schema may lack what deletes of keys need. That is not a failure of the store, and must not hold up the other deletes.
         let is_refused = |erasure: &Erasure| erasure.with_keys && sent_for.contains(&erasure.request);
         if let Err(error @ StoreError::Permission(_)) = &result
             && erasing.iter().any(is_refused)
@@ -109,18 +121,22 @@ impl Durability<'_> {
         let Some((_, all)) = channel.finish(cx, result) else { return };
 
         let mut done = Vec::new();
-        erasing.retain_mut(|Erasure { request, key, token, .. }| {
-            let Ok(at) = sent.binary_search(key) else { return true };
-            if !sent_for.contains(request) {
-                return true;
+        for mut erasure in std::mem::take(erasing) {
+            if sent_for.contains(&erasure.request)
+                && let Ok(at) = sent.binary_search(&erasure.key)
+            {
+                match all[at] {
+                    Erased::Done => {
+                        done.push((erasure.request, erasure.key));
+                        continue;
+                    }
+                    // Nothing was erased, because the slot has another token. The next request names that one.
+                    Erased::Token(current) => erasure.token = current,
+                    Erased::Busy => channel.pause(cx.now()),
+                }
             }
-            match all[at] {
-                Erased::Done => done.push((*request, key.clone())),
-                Erased::Token(current) => *token = current,
-                Erased::Busy => channel.pause(cx.now()),
-            }
-            all[at] != Erased::Done
-        });
+            erasing.push_back(erasure);
+        }
 
         for (request, key) in done {
             // A call may have started a run that loaded before the erase, and that run would answer from the deleted state.

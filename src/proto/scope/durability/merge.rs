@@ -1,4 +1,8 @@
 //! Merges rows from the store into the table, and handles the answers to writes.
+//!
+//! The store decides no conflicts. If it has another version of a child than the node names, it keeps that and returns its row. The node
+//! merges the row like a record from a member, and journals the child if the store does not hold the winner. Its next write then removes
+//! the loser (D1).
 
 use super::Durability;
 use crate::error::StoreError;
@@ -12,6 +16,7 @@ use crate::proto::store::{Answer, Difference, Row};
 /// The result of merging a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Merged {
+    /// The table reflects the row.
     Done,
     /// An open pull may bring the row's version. Nothing was changed.
     Later,
@@ -19,13 +24,14 @@ pub(super) enum Merged {
     Refused,
 }
 
-/// Takes the answer to a read or write apart.
+/// Returns the store's logical clock and the differences by child, from the answer to a read or write.
 pub(super) fn differences(answer: Answer) -> Result<(u64, OrdMap<ChildKey, Difference>), StoreError> {
     let Answer::Compared { top, differences } = answer else { return Err(unexpected()) };
     Ok((top, differences.into_iter().map(|difference| (difference.key.clone(), difference)).collect()))
 }
 
 impl Durability<'_> {
+    /// Returns the version of a child that this node holds.
     pub(super) fn held(&self, key: &ChildKey) -> Option<Dot> {
         self.table.record(key).map(|record| record.dot)
     }
@@ -42,12 +48,13 @@ impl Durability<'_> {
         let before = self.held(key);
         let stored = row.as_ref().map(|row| row.record.dot);
         let new = row.map(|row| row.record).filter(|record| !self.table.has_seen(record.dot));
-        // The table ignores such a version during the pull, so the row has to be merged afterwards.
+        // While a pull is open, the table ignores versions that the pull may bring. Such a row has to be merged afterwards.
         if new.as_ref().is_some_and(|record| self.table.desired().is_left_to_pull(record.dot)) {
             return Merged::Later;
         }
 
-        // If the row wins anyway, it goes first, so that the child sees an update and not a terminate.
+        // The order of the merge and the removal matters. If the row wins anyway, it goes first, so that the child sees an update and not a
+        // terminate. Otherwise the removal goes first, or the row would lose to a version that has ended.
         let row_wins = match (&new, self.table.record(key)) {
             (Some(new), Some(own)) => new.over == Some(own.dot) || (new.birth, new.dot) > (own.birth, own.dot),
             _ => false,
@@ -64,6 +71,7 @@ impl Durability<'_> {
         self.drop_ended(cx, key, ended);
 
         let held = self.held(key);
+        // If this node's version has lost to the row, the store has to remember its removal too, or a late write could bring it back.
         let has_replaced_own = before.is_some() && before != held && before != ended;
         if held != stored || has_replaced_own {
             self.store.journal.mark(key, stored.into_iter().chain(before));
@@ -71,6 +79,7 @@ impl Durability<'_> {
         Merged::Done
     }
 
+    /// Removes the version `ended`, which the store has removed, if this node still holds it.
     pub(super) fn drop_ended(&mut self, cx: &mut Context, key: &ChildKey, ended: Option<Dot>) {
         if let Some(ended) = ended
             && self.held(key) == Some(ended)
@@ -94,6 +103,7 @@ impl Durability<'_> {
         for sent in all {
             let key = &sent.key.clone();
             match differences.remove(key) {
+                // The store has recorded this node as the runner, so the temporary child may start.
                 None if sent.runs_here => {
                     let is_waiting = self.store.journal.note_runner(key, sent.held);
                     if is_waiting {
@@ -102,7 +112,9 @@ impl Durability<'_> {
                 }
                 None => {}
                 Some(Difference { row: Some(row), .. }) if Some(row.record.dot) == sent.held => {
-                    // A back end may read the row after its write, and then finds a version that another node has stored since.
+                    // The row has the version that was sent, and is still reported. Either another node is the runner of this temporary
+                    // child, or the back end has read the row after its write and found a version that another node has stored since. In
+                    // that case the write is repeated.
                     let is_taken = sent.runs_here && row.runner.is_some_and(|runner| runner != self.table.me());
                     if is_taken && self.held(key) == sent.held {
                         self.runner().end_temporary(cx, key);
@@ -110,6 +122,7 @@ impl Durability<'_> {
                         self.store.journal.retry(sent);
                     }
                 }
+                // The store holds something else. After the merge the child is written again, until both agree.
                 Some(Difference { row, is_over, .. }) => {
                     let ended = if is_over { sent.held } else { None };
                     match self.merge_row(cx, key, row, ended) {
@@ -118,6 +131,7 @@ impl Durability<'_> {
                             self.store.journal.retry(sent);
                             self.store.journal.channel.pause(cx.now());
                         }
+                        // This node can't hold the row, so another write would only get the same answer.
                         Merged::Refused => {}
                     }
                 }

@@ -1,7 +1,8 @@
 //! Notices members that write to another server than this node does, although their store has the same id (M5).
 //!
-//! A copy of a database has the id of its original. But each member renews its session only on the server that it uses, and every renewal
-//! returns all sessions there. So a member that says it has a lease, and whose session this node does not get, is on another server.
+//! A copy of a database has the id of its original, so nodes could write to both unnoticed. But each member renews its session only on the
+//! server that it uses, and every renewal returns all sessions there. So a member that says it has a lease, and whose session this node
+//! does not get, is on another server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ struct Missing {
     last_checked: Time,
 }
 
-/// See the module.
+/// The one member that is watched because its session is missing. One is enough for the report.
 #[derive(Debug, Default)]
 pub(super) struct OtherServer {
     missing: Option<Missing>,
@@ -41,6 +42,7 @@ impl OtherServer {
         let earlier = self.missing.take().filter(|earlier| now.since(earlier.last_checked) < MISSING_MIN);
         for (instance, member) in roster.others().filter(is_missing) {
             let since = earlier.as_ref().filter(|earlier| earlier.instance == instance).map(|earlier| earlier.since);
+            // The member that was watched before is preferred, or its time would begin again whenever another is missing too.
             if since.is_some() || self.missing.is_none() {
                 let name = member.record.name.clone();
                 self.missing = Some(Missing { instance, name, since: since.unwrap_or(now), last_checked: now });
@@ -50,7 +52,7 @@ impl OtherServer {
 
     /// Returns the name of a member that uses another server, if there is one.
     pub(super) fn member(&self, cx: &Context) -> Option<&Arc<str>> {
-        // The session of a member that has crashed can expire before that is declared down.
+        // The session of a member that has crashed can expire before that member is declared down.
         let missing_min = MISSING_MIN.max(2 * cx.membership().suspicion_max());
         let missing = self.missing.as_ref()?;
         (missing.last_checked.since(missing.since) >= missing_min).then_some(&missing.name)

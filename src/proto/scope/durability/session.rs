@@ -1,4 +1,11 @@
-//! Opens, renews and closes this node's session, passes grants to the runner, and ends exclusive runs with the lease (L1 to L7).
+//! Opens, renews and closes this node's session, passes grants to the runner, and ends exclusive runs with the lease.
+//!
+//! An exclusive child must never run twice, even on a node that is cut off. So it runs only while the node's session holds its lock and the
+//! session's lease lasts (L1 to L7). `Lease` and `Locks` in `store_client` keep the times and the wanted changes. This file turns them into
+//! requests, one at a time, and acts on the answers.
+//!
+//! A renewal also shows whether the database has lost commits. Its locks can't be trusted then, so the node aborts its exclusive runs and
+//! opens a new session.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,9 +23,10 @@ use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewe
 use crate::proto::{Output, Rule, Time};
 use crate::status::Event;
 
-/// After this wait for a lock, its holder is published. In a planned move the lock is free sooner.
+/// After this wait for a lock, the child's claim names its holder. In a planned move the lock is free sooner.
 const HOLDER_DELAY: Duration = Duration::from_millis(50);
 
+/// Whether the ids and leases of sessions are within their limits. A damaged row must not reach the floor of tokens or the times of expiry.
 fn are_valid(sessions: &[Session]) -> bool {
     sessions.iter().all(|session| session.id < TOKEN_MAX && LEASE_RANGE.contains(&session.lease))
 }
@@ -32,6 +40,7 @@ impl Durability<'_> {
         self.roster.change_store(cx, self.table, |store| store.has_lease = has_lease);
 
         let voids = !cx.lacks(Rule::LapsedGrantsAreVoid);
+        // A leaving node ends its lease on purpose, after its last run, so that does not count as a lost lease.
         if is_ending && self.state.closing.is_none() && voids {
             let children = self.store.locks.children();
             let left = self.store.lease.until().since(cx.now());
@@ -60,6 +69,8 @@ impl Durability<'_> {
         self.state.closing.as_ref().map(|closing| closing.step)
     }
 
+    /// Returns when the next request of the session is due, or when the one in flight times out. A change of a lock brings a renewal
+    /// forward.
     pub(super) fn session_deadline(&self) -> Option<Time> {
         let lease = &self.store.lease;
         if self.close_step() == Some(CloseStep::Done) {
@@ -72,6 +83,7 @@ impl Durability<'_> {
         lease.channel.deadline(Some(due))
     }
 
+    /// Sends the request that the session needs next, if it is due.
     pub(super) fn send_session(&mut self, cx: &mut Context) {
         if self.store.lease.channel.is_busy() || self.session_deadline().is_none_or(|due| due > cx.now()) {
             return;
@@ -81,6 +93,7 @@ impl Durability<'_> {
             _ if !self.state.status.knows_id() => Some(Operation::Identify),
             (Some(CloseStep::Delete(id)), _) => Some(Operation::Close(id)),
             (_, Some(_)) => self.renewal(cx).map(Operation::Renew),
+            // This node has renewed another node's session by mistake. That may hold its locks, and is deleted before a new one is opened.
             (_, None) if self.store.lease.shared.is_some() => self.store.lease.shared.map(Operation::Close),
             (_, None) => {
                 let me = cx.me();
@@ -96,6 +109,7 @@ impl Durability<'_> {
         let lease = &mut self.store.lease;
         let scope = self.table.scope();
         match operation {
+            // The back end keeps a renewal for a whole lease, because a late answer still extends that (L8).
             Some(renewal @ Operation::Renew(_)) => {
                 lease.channel.send_outliving(cx, scope, lease.timeout(), lease.length(), renewal);
             }
@@ -110,6 +124,7 @@ impl Durability<'_> {
         let locks = &mut self.store.locks;
         let journal = &self.store.journal;
         let expire = lease.expired(cx.now());
+        // The store expires sessions before it grants locks, so this renewal can get the locks that they held.
         if !expire.is_empty() {
             locks.hurry(cx.now());
         }
@@ -117,16 +132,22 @@ impl Durability<'_> {
         let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version());
         // If the lock were released before the completion is committed, another node could run the finished job again.
         let must_wait = |key: &ChildKey| journal.contains(key) && !cx.lacks(Rule::ReleaseAwaitsCommit);
-        // An acquisition waits for the counter, which may be what holds up the last renewal.
+        // While a renewal is overdue, the next ones change no locks. An acquisition waits for the counter of tokens, which may be what
+        // holds up that renewal (L8).
         let is_at_risk = lease.is_at_risk(cx.now());
         let changes = if is_at_risk { &[] } else { locks.take_due(cx.now(), lease.interval(), version_of, must_wait) };
         if changes.is_empty() && lease.due() > cx.now() && !is_at_risk {
             return None;
         }
 
-        let release =
-            changes.iter().filter(|change| change.version.is_none()).map(|change| change.key.clone()).collect();
-        let acquire = changes.iter().filter_map(|change| Some((change.key.clone(), change.version?))).collect();
+        let mut release = Vec::new();
+        let mut acquire = Vec::new();
+        for change in changes {
+            match change.version {
+                None => release.push(change.key.clone()),
+                Some(version) => acquire.push((change.key.clone(), version)),
+            }
+        }
         let (session, number) = lease.next_request()?;
         let is_settled = self.sync.is_settled();
         Some(Renewal { session, number, is_settled, floor: lease.floor(), expire, release, acquire })
@@ -140,7 +161,8 @@ impl Durability<'_> {
             }
             (Answer::Opened { id, sessions }, None) => *id < TOKEN_MAX && are_valid(sessions),
             (Answer::SessionGone, Some(_)) => true,
-            // A restored store may have given the id to another node, whose numbers are higher.
+            // The lease has run out, and the store ignores this renewal. A restored store may have given the id to another node, whose
+            // numbers are higher, so this node needs a new session.
             (Answer::Ignored, Some(_)) if cx.now() >= self.store.lease.until() => return Ok(Answer::SessionGone),
             // The request was repeated on its way, and the first answer is lost.
             (Answer::Ignored, Some(_)) => return Err(StoreError::Timeout),
@@ -157,9 +179,11 @@ impl Durability<'_> {
 
     pub(super) fn handle_session(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let result = result.and_then(|answer| self.checked(cx, answer));
+        // Writes may be lost during an outage, so the next checksums that differ cause a comparison at once.
         if result.is_err() {
             self.state.comparisons.is_suspicious = true;
         }
+        // The session has failed or is new. Loads and saves use other connections, so only a probe shows whether they work.
         if !matches!(result, Ok(Answer::Renewed(_) | Answer::Done)) {
             // Loads and saves use other connections, and may or may not be affected.
             self.store.saves.health.probe_at(cx.now());
@@ -170,6 +194,8 @@ impl Durability<'_> {
                 self.store.lease.open(id);
                 self.extend_lease(cx, sent, 0, sessions);
             }
+            // The store may have lost grants too, and given those locks to others. The old session is not deleted but left to expire,
+            // because its runs may not have ended yet.
             Some((_, Answer::Renewed(renewed))) if self.store.lease.has_lost_commits(cx, &renewed) => {
                 cx.event(self.table.scope(), Event::CommitsLost { affected: Vec::new(), maybe_affected: Vec::new() });
                 self.note_generation(cx, &renewed);
@@ -187,6 +213,7 @@ impl Durability<'_> {
                 self.store.saves.verify_all(cx, self.table, cx.now());
                 self.abandon_session(cx);
             }
+            // Any other answer is that to a `Close`: of a session that was shared by mistake, or else of this node's own.
             Some(_) if self.store.lease.shared.is_some() => self.store.lease.shared = None,
             Some(_) => {
                 if let Some(closing) = &mut self.state.closing {
@@ -196,6 +223,7 @@ impl Durability<'_> {
             None => {}
         }
 
+        // The request has brought no usable results for its changes of locks, so they go out again with the next renewal.
         for sent in self.store.locks.take_sent() {
             self.store.locks.retry(cx.now(), Duration::ZERO, &sent);
         }
@@ -219,12 +247,14 @@ impl Durability<'_> {
         }
     }
 
-    /// Call it before the renewal extends the lease.
+    /// Verifies the runs if the database has changed. Call it before the renewal extends the lease, which overwrites the number and the
+    /// time of the previous renewal that this needs.
     fn note_generation(&mut self, cx: &Context, renewed: &Renewed) {
         let intact_until = self.store.lease.intact_until(renewed);
         self.store.saves.note_generation(cx, self.table, renewed.generation, intact_until);
     }
 
+    /// Ends the lease at once, which aborts the exclusive runs. The next request opens a new session.
     fn abandon_session(&mut self, cx: &mut Context) {
         self.store.lease.abandon(cx.now());
         self.state.comparisons.is_suspicious = true;
@@ -236,12 +266,14 @@ impl Durability<'_> {
             self.state.status.other_server.check(cx, self.roster, &sessions);
         }
         let has_other_ended = self.store.lease.extend(cx, sent, number, sessions);
+        // The locks of that session are free now.
         if has_other_ended {
             self.store.locks.hurry(cx.now());
         }
         self.publish_lease(cx);
     }
 
+    /// Tells the runtime until when exclusive runs are authorised, and acts on the new state of the lease.
     pub(super) fn publish_lease(&mut self, cx: &mut Context) {
         cx.output(Output::Lease { scope: self.table.scope(), until: self.store.lease.until() });
         self.check_lease(cx);
@@ -253,6 +285,7 @@ impl Durability<'_> {
         self.extend_lease(cx, sent, self.store.lease.last_number(), sessions);
 
         let retry_max = self.store.lease.interval();
+        // The changes are in the order of their results: first the releases, then the acquisitions.
         let mut changes = self.store.locks.take_sent().into_iter();
         for (is_released, change) in released.into_iter().zip(changes.by_ref()) {
             if is_released {
@@ -268,6 +301,7 @@ impl Durability<'_> {
             match grant {
                 Grant::Token(token) => {
                     self.store.lease.note_token(token);
+                    // Without a valid lease no run could use the grant, and the session may expire with it. So the lock is asked for again.
                     if self.store.lease.is_valid(cx.now()) {
                         is_granted = self.store.locks.granted(cx.now(), &change, token);
                     }
@@ -278,7 +312,7 @@ impl Durability<'_> {
                         self.runner().claims().note_wait(cx, &change.key, waiting_for);
                     }
                 }
-                // The answer to a write says what has become of the child.
+                // The store has removed this version. The answer to a write says what has become of the child.
                 Grant::Over => self.store.journal.mark(&change.key, None),
                 Grant::Busy => {}
             }
@@ -289,23 +323,26 @@ impl Durability<'_> {
             }
         }
 
+        // Only one member compares, or each difference would cost a snapshot for every node.
         if self.sync.is_settled() && self.state.status.compares() {
             self.state.comparisons.note_checksums(cx, checksum, self.table.desired().checksum());
         }
     }
 
-    /// Releases the locks that other members wait for, and that only the store believes this node to hold. A restore brings released
-    /// locks back, and goes unnoticed if the answer to the next renewal is lost. Each call checks the next few children.
+    /// Releases the locks that other members wait for, and that only the store believes this node to hold.
+    ///
+    /// A restore brings released locks back, and goes unnoticed if the answer to the next renewal is lost. Nobody would ever release them,
+    /// but the claim of a waiting member names the holder. Each call checks the next few children.
     pub(crate) fn release_restored_locks(&mut self, cx: &Context) {
         store_only!();
         const CHECKED_MAX: usize = 1_024;
         let first = if self.state.locks_checked < self.table.records_len() { self.state.locks_checked } else { 0 };
         self.state.locks_checked = first + CHECKED_MAX;
-        let is_mine =
+        let waits_for_me =
             |claim: &Claim| claim.last_error.as_ref().is_some_and(|error| Claim::lock_holder(error) == Some(cx.name()));
         for (key, entry) in self.table.iter_from(first).take(CHECKED_MAX) {
             if entry.record().is_some_and(|record| record.value.spec.is_exclusive())
-                && self.table.foreign_claims(key).any(|(_, claim)| is_mine(claim))
+                && self.table.foreign_claims(key).any(|(_, claim)| waits_for_me(claim))
             {
                 self.store.locks.release_unknown(cx.now(), key);
             }

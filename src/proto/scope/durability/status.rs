@@ -1,4 +1,8 @@
-//! Decides from the members and the sessions whether this node may use its store and settle (M2, M3), and reports the status.
+//! Decides whether this node may use its store and settle, and reports the status of the store.
+//!
+//! Two databases in one scope would grant each lock twice. So members publish the id of their store, and a node whose id is not that of the
+//! member that settled first stops using its own (M3). Two clusters on one database are prevented too: a node does not settle alone while
+//! the store has the live session of a node that it should join (M2).
 
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -19,31 +23,34 @@ const FAILING_MIN: Duration = Duration::from_secs(1);
 /// How long commands wait for a node whose store keeps it from settling.
 const BLOCKED_MAX: Duration = Duration::from_secs(30);
 
-/// See the module.
+/// What this node has concluded about its store from the members, and the status that it has reported.
 #[derive(Debug)]
 pub(super) struct Status {
-    /// The id of this node's store, once it has been reached.
+    /// The id of this node's store, or [`ID_UNKNOWN`] until that has been reached.
     id: u64,
-    /// Until then, a settled member and the id of its store, with whose children this node may settle.
+    /// While the id is unknown, a settled member and the id of its store. This node may settle with that member's children, so its own
+    /// store must turn out to be the same (M4).
     trusted: Option<(Arc<str>, u64)>,
     /// How many other members say that their loads and saves fail.
     failing_others: usize,
     /// How many kinds this node has published as using the store.
-    loading_kinds: usize,
-    /// A member whose store is the scope's and not this node's.
-    other: Option<Arc<str>>,
-    /// Whether that stays so when the member has gone. This node has pulled records from it, which must never reach its own store.
+    published_kinds: usize,
+    /// A member that has the scope's store, if this node has another one.
+    other_store: Option<Arc<str>>,
+    /// Whether `other_store` stays when that member has gone. This node may have pulled records from it, which must never reach its own
+    /// store.
     is_final: bool,
     pub(super) other_server: OtherServer,
     /// A member without a store.
     without: Option<Arc<str>>,
     /// Whether this is the member that compares its children with the store's.
     compares: bool,
-    /// Whether another member stays that could do so.
+    /// Whether another member stays that could compare them, so that this one need not before it leaves (D7).
     has_successor: bool,
     /// The comparison that a cold start waits for.
-    loading: Option<u64>,
+    cold_start: Option<u64>,
     reported: StoreStatus,
+    /// Since when the status has been of this variant.
     reported_at: Time,
     /// Whether the last event has named a timeout, whose cause may be found later.
     lacks_cause: bool,
@@ -55,14 +62,14 @@ impl Status {
             id,
             trusted: None,
             failing_others: 0,
-            loading_kinds: 0,
-            other: None,
+            published_kinds: 0,
+            other_store: None,
             is_final: false,
             other_server: OtherServer::default(),
             without: None,
             compares: false,
             has_successor: false,
-            loading: None,
+            cold_start: None,
             reported: StoreStatus::Starting,
             reported_at: Time::ZERO,
             lacks_cause: false,
@@ -75,9 +82,10 @@ impl Status {
 
     /// Returns why this node must not use its store.
     pub(super) fn refusal(&self) -> Option<&'static StoreError> {
-        self.other.as_ref().map(|_| &StoreError::OtherStore)
+        self.other_store.as_ref().map(|_| &StoreError::OtherStore)
     }
 
+    /// Whether all members have a store, so that every change goes into some journal.
     pub(super) fn is_shared_by_all(&self) -> bool {
         self.without.is_none()
     }
@@ -107,8 +115,10 @@ impl Durability<'_> {
         store_only!();
         self.read_roster(cx);
         self.state.backfill.note_members(cx, self.roster);
+        // A member that has gone may have taken unwritten changes with it.
         self.state.comparisons.is_suspicious = true;
-        // Their fault may be that of the database, and they take this node's silence for health.
+        // If another member begins to fail, the database may be at fault. That member takes this node for healthy unless it says otherwise,
+        // and would pass its children on. So this node probes (F1).
         let failing = self.roster.others().filter(|(_, member)| member.is_store_failing()).count();
         let failing_before = std::mem::replace(&mut self.state.status.failing_others, failing);
         if failing > failing_before {
@@ -128,6 +138,7 @@ impl Durability<'_> {
             _ => Err(unexpected()),
         });
         let Some((_, id)) = channel.finish(cx, id) else {
+            // Loads and saves are not sent before the id is known, so this failure counts as theirs.
             let findings = self.store.saves.note_blocked(cx, sent, &channel.error(cx.now()));
             self.runner().handle_findings(cx, findings);
             return;
@@ -135,9 +146,10 @@ impl Durability<'_> {
 
         status.id = id;
         match status.trusted.take() {
-            // The member record keeps saying nothing, because this node may be the one that has settled first by now.
+            // This node has the wrong store. It does not publish that id: it may by now be the member that settled first, and all others
+            // would then stop using the right store.
             Some((node, trusted)) if trusted != id && !cx.lacks(Rule::OneStorePerScope) => {
-                status.other = Some(node);
+                status.other_store = Some(node);
                 status.is_final = true;
             }
             _ => self.roster.change_store(cx, self.table, |store| store.id = id),
@@ -147,12 +159,13 @@ impl Durability<'_> {
     /// Publishes the kinds of which a run has loaded here, if there is a new one.
     pub(super) fn publish_loading_kinds(&mut self, cx: &mut Context) {
         let kinds = &self.store.loading_kinds;
-        let published = std::mem::replace(&mut self.state.status.loading_kinds, kinds.len());
+        let published = std::mem::replace(&mut self.state.status.published_kinds, kinds.len());
         if published < kinds.len() {
             self.roster.publish_loading(cx, self.table, kinds);
         }
     }
 
+    /// Updates what follows from the members' records: whose store counts, who lacks one, and who compares.
     fn read_roster(&mut self, cx: &Context) {
         let status = &mut self.state.status;
         let is_settled = self.sync.is_settled();
@@ -161,7 +174,7 @@ impl Durability<'_> {
         let with_store = with_store.filter(|(.., store)| store.id != ID_UNKNOWN);
         let settled = with_store.clone().filter(|(_, member, _)| member.record.settled);
 
-        // The member that settled first decides. Until one has, any disagreement stops everybody.
+        // The store of the member that settled first is the scope's. Until one has settled, any disagreement stops all nodes.
         let first = settled.clone().min_by_key(|(instance, member, _)| (member.record.joined, *instance));
         let other = first.or_else(|| with_store.clone().find(|(.., store)| store.id != status.id));
         let other = other.filter(|(.., store)| store.id != status.id && !cx.lacks(Rule::OneStorePerScope));
@@ -170,13 +183,14 @@ impl Durability<'_> {
                 status.trusted = first.map(|(_, member, store)| (member.record.name.clone(), store.id));
             }
         } else if !status.is_final {
-            status.other = other.map(|(_, member, _)| member.record.name.clone());
+            status.other_store = other.map(|(_, member, _)| member.record.name.clone());
             status.is_final = other.is_some() && first.is_some() && !is_settled;
         }
 
         let without = present.filter(|(_, member)| member.store.is_none());
         status.without = without.map(|(_, member)| &member.record.name).min().cloned();
 
+        // Of the settled members that can use this store, the one with the lowest instance compares.
         let able = settled.filter(|(.., store)| store.id == status.id && store.has_lease);
         status.has_successor =
             able.clone().any(|(instance, member, _)| instance != self.table.me() && !member.is_leaving());
@@ -186,7 +200,7 @@ impl Durability<'_> {
     /// Whether this node may settle with the state of another member.
     pub(crate) fn may_settle(&mut self, cx: &mut Context) -> bool {
         self.members_changed(cx);
-        self.state.status.other.is_none()
+        self.state.status.other_store.is_none()
     }
 
     /// Whether this node may begin a cluster. It first reads the children from the store.
@@ -197,44 +211,57 @@ impl Durability<'_> {
         // A live session may belong to a cluster that this node has not reached yet, and settling would start a second one.
         let is_awaiting = lease.awaited(cx).is_some() && !cx.lacks(Rule::LiveClusterIsAwaited);
         if !may_settle || is_awaiting || !lease.is_fresh(cx.now()) {
-            status.loading = None;
+            // The store may change while this node waits, so it reads the children again when it may go on.
+            status.cold_start = None;
             return false;
         }
 
         if cx.lacks(Rule::ColdStartLoads) {
             return true;
         }
+        // After a full stop only the store knows the children. Without this comparison they would be missing (D5).
         let comparisons = &mut self.state.comparisons;
-        let loading = *status.loading.get_or_insert_with(|| comparisons.request());
+        let loading = *status.cold_start.get_or_insert_with(|| comparisons.request());
         comparisons.has_finished(loading)
     }
 
+    /// Returns the error with which requests of any sort have kept failing, if there is one.
+    fn lasting_failure(&self, now: Time) -> Option<&StoreError> {
+        let of_channels = self.channels().filter_map(|channel| channel.failing_for(now, FAILING_MIN));
+        let of_saves = self.store.saves.health.failing().map(|(error, _)| error);
+        // Any error but a timeout is preferred. It names a cause, which is probably that of the timeouts too.
+        of_channels.chain(of_saves).min_by_key(|error| **error == StoreError::Timeout)
+    }
+
+    /// Returns the first status that applies, with faults before the normal stages of a start or a deploy.
     fn current_status(&self, cx: &Context) -> StoreStatus {
         let status = &self.state.status;
-        let of_channels = self.channels().filter_map(|channel| channel.failing_for(cx.now(), FAILING_MIN));
-        let failures = of_channels.chain(self.store.saves.health.failing().map(|(error, _)| error));
-        // Any other error names a cause, which is probably that of the timeouts too.
-        let failure = failures.min_by_key(|error| **error == StoreError::Timeout);
-        if let (None, None, Some(node)) = (&status.other, failure, status.other_server.member(cx)) {
+        if let Some(node) = &status.other_store {
+            return StoreStatus::OtherStore { node: node.clone() };
+        }
+        if let Some(error) = self.lasting_failure(cx.now()) {
+            return StoreStatus::Failing(error.clone());
+        }
+        if let Some(node) = status.other_server.member(cx) {
             return StoreStatus::OtherServer { node: node.clone() };
         }
-        match (&status.other, failure, &status.without) {
-            (Some(node), ..) => StoreStatus::OtherStore { node: node.clone() },
-            (_, Some(error), _) => StoreStatus::Failing(error.clone()),
-            _ if !self.sync.is_settled() => match self.store.lease.awaited(cx) {
+        if !self.sync.is_settled() {
+            // A session that may still turn out to be a dead node's is normal after a full stop, and is not reported.
+            return match self.store.lease.awaited(cx) {
                 Some((session, true)) => {
                     StoreStatus::ClusterUnreachable { node: session.name.clone(), addr: session.addr }
                 }
                 Some((_, false)) | None => StoreStatus::Starting,
-            },
-            (.., Some(without)) => StoreStatus::Partial { without: without.clone() },
-            (.., None) if self.state.backfill.is_pending() => StoreStatus::Backfilling,
-            (.., None) => StoreStatus::Durable,
+            };
         }
+        if let Some(without) = &status.without {
+            return StoreStatus::Partial { without: without.clone() };
+        }
+        if self.state.backfill.is_pending() { StoreStatus::Backfilling } else { StoreStatus::Durable }
     }
 
-    /// Publishes whether loads and saves work, updates the status, and emits an event if it is of another kind than before, or has the
-    /// cause of a timeout.
+    /// Publishes whether loads and saves work, and updates the status. It emits an event only if the status is of another variant than
+    /// before, or names the cause of what was reported as a timeout.
     pub(super) fn report_status(&mut self, cx: &mut Context) {
         let is_failing = self.store.saves.health.failing().is_some() || self.runner.is_unfit_for_store();
         self.roster.change_store(cx, self.table, |store| store.is_failing = is_failing);

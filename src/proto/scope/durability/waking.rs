@@ -1,4 +1,8 @@
 //! Connects the polls, wake calls, moves and sweeps for durable messages and actors with the rest of the scope.
+//!
+//! `Wakes`, `Outside` and `Sweeps` in `store_client` each see only their own requests, but depend on each other's results: a poll finds
+//! messages to move, and a move or a commit has receivers to wake and leaves keys or rows to sweep. This file passes those results on. It
+//! also keeps a node from becoming ready if it can't use the tables for messages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +18,7 @@ use crate::proto::store::outside_messages::{AcceptedKind, OutsideStatus};
 use crate::spec::{ChildId, Spec};
 
 impl Durability<'_> {
+    /// Begins to poll for durable messages. The node is not ready until [`check_ready`](Self::check_ready) allows it.
     pub(crate) fn use_messages(&mut self, starts: Vec<(ChildId, Arc<Spec>)>) {
         let wakes = self.store.wakes.get_or_insert_with(Wakes::new);
         wakes.starts.0 = starts;
@@ -36,19 +41,29 @@ impl Durability<'_> {
         }
     }
 
-    /// Lets this node be ready unless it lacks the tables or the rights for messages, or is about to find that out. A rollout then stops
-    /// at the first node. An outage of the store does not count, because the other nodes have it too.
+    /// Lets this node be ready, unless it lacks the tables or the rights for messages, or has not found that out yet. A rollout with that
+    /// fault then stops at the first node. An outage of the store does not count, because the other nodes have it too.
     pub(super) fn check_ready(&mut self, cx: &mut Context) {
         let is_out = self.store.saves.health.has_failure() || self.state.status.refusal().is_some();
-        let may_be_ready = |wakes: &Wakes| wakes.refusal().is_none() && (!wakes.awaits_clock() || is_out);
-        let is_held = |outside: &Outside| outside.holds_ready(is_out || outside.channel.failing(cx.now()).is_some());
-        if self.store.wakes.as_ref().is_some_and(may_be_ready) && !self.store.outside.as_ref().is_some_and(is_held) {
-            self.api.release_ready(cx);
+        let Some(wakes) = &self.store.wakes else { return };
+        if wakes.refusal().is_some() {
+            return;
         }
+        if wakes.awaits_clock() && !is_out {
+            return;
+        }
+        if let Some(outside) = &self.store.outside
+            && outside.holds_ready(is_out || outside.channel.failing(cx.now()).is_some())
+        {
+            return;
+        }
+        self.api.release_ready(cx);
     }
 
-    /// Whether this node wakes children for the messages of others. A poll that it could not follow up would delay them.
+    /// Whether this node wakes children for the messages of others. A poll postpones the rows that it returns, so one that the node could
+    /// not follow up would delay their messages.
     pub(super) fn may_poll(&self, cx: &Context) -> bool {
+        // A draining node leaves the polls to others, unless it still runs kinds that no other member can.
         let is_needed = || cx.is_lingering() && !self.roster.do_others_know_my_kinds();
         self.sync.is_settled() && (!cx.is_draining() || is_needed())
     }
@@ -57,6 +72,7 @@ impl Durability<'_> {
         let Some(wakes) = &mut self.store.wakes else { return };
         let sent = wakes.channel.in_flight().map_or(cx.now(), |request| request.sent);
         let outside = wakes.handle(cx, self.table, result);
+        // The first poll has failed. Loads wait for it, so the failure counts as theirs.
         if wakes.awaits_clock() {
             let findings = self.store.saves.note_blocked(cx, sent, &wakes.channel.error(cx.now()));
             self.runner().handle_findings(cx, findings);
@@ -74,6 +90,7 @@ impl Durability<'_> {
         wakes.note_clock(cx, self.table, sent, moved.now);
         let mut sends = moved.messages.iter().map(|(to, spec, due)| (to, spec, *due));
         wakes.note_sends(cx, self.table, moved.now, &mut sends, &[]);
+        // The move has recorded the keys of these messages, which a sweep removes when they have expired.
         if !moved.messages.is_empty()
             && let Some(sweeps) = &mut self.store.sweeps
         {
@@ -81,6 +98,7 @@ impl Durability<'_> {
         }
     }
 
+    /// Wakes the receivers of the messages that this node's runs have just committed, and schedules sweeps for their rows.
     pub(super) fn note_commits(&mut self, cx: &mut Context, findings: &Findings) {
         let Some(wakes) = &mut self.store.wakes else { return };
         let Some((sent, now)) = findings.clock else { return };
