@@ -1,4 +1,7 @@
-//! The requests that runs have taken and not answered. `streams` has those that are answered with many items.
+//! The requests that runs have taken and not answered.
+//!
+//! A reply may come long after its request, and the caller may have given up or lost its connection by then. So each request is remembered
+//! here until it ends, with its way back and whether its caller still waits. `streams` handles those that are answered with many items.
 
 use bytes::Bytes;
 
@@ -32,7 +35,7 @@ struct Open<W> {
     waker: Option<W>,
 }
 
-/// See the module.
+/// The open requests and streams of this node's runs, by connection and call number.
 #[derive(Debug)]
 pub(super) struct Replies<W> {
     open: OrdMap<(ConnId, CallNo), Open<W>>,

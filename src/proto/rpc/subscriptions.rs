@@ -42,7 +42,7 @@ struct Buffer<W> {
     waker: Option<W>,
 }
 
-/// See the module.
+/// The streams that this node receives, for its own subscribers and for clients.
 #[derive(Debug)]
 pub(super) struct Subscriptions<W> {
     open: OrdMap<CallNo, Subscription<W>>,

@@ -38,7 +38,7 @@ fn backlog_delay(in_flight: usize) -> Duration {
     RETRY_DELAY_PER_MESSAGE.saturating_mul(u32::try_from(in_flight).unwrap_or(u32::MAX))
 }
 
-/// See the module.
+/// The records and removals that this node is sending, and what waits for their acknowledgements.
 #[derive(Debug, Default)]
 pub(crate) struct DeliveryState {
     puts: BucketMap<ChildKey, Put>,

@@ -24,7 +24,8 @@ use node_wait::NodeWaits;
 use review::Review;
 pub(crate) use trials::{Hold, Trial};
 
-/// See the module.
+/// What decides owners beside the rendezvous order: groups, absent nodes, children that stay, and trials. It also has the review of owners
+/// that is under way.
 #[derive(Debug)]
 pub(crate) struct Placement {
     rules: Rules,

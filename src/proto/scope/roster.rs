@@ -64,7 +64,7 @@ pub(crate) enum ActorChange {
     Kinds,
 }
 
-/// See the module.
+/// The members of one scope, with the indexes and the lists of candidates that are derived from their records.
 #[derive(Debug)]
 pub(crate) struct Roster {
     scope: ScopeId,

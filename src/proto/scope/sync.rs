@@ -59,7 +59,7 @@ const SERVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many members may be queued for a pull.
 const QUEUE_MAX: usize = 1_024;
 
-/// See the module.
+/// This node's own pull, the pulls that it serves, and how far it has come in settling.
 #[derive(Debug, Default)]
 pub(crate) struct SyncState {
     /// `None` once this node has settled.

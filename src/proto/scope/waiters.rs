@@ -15,7 +15,7 @@ pub(crate) use demand::ChildCall;
 use demand::Demand;
 use outcomes::Outcomes;
 
-/// See the module.
+/// The waiting commands, indexed by their child and by what they wait for.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
     /// Every waiting command, with its child.

@@ -5,7 +5,7 @@
 
 use super::messages::{Exchange, Fetched, Lookahead, MessageId, QueuePosition};
 
-/// See the module. A run has one from its first backlog on.
+/// How far a run has searched its backlog for alarms and for other messages. A run has one from its first backlog on.
 #[derive(Debug)]
 pub(super) struct Lookaheads {
     /// Where the next search for each begins.

@@ -99,7 +99,7 @@ struct Sent {
     is_open_commit: bool,
 }
 
-/// See the module.
+/// The durable messages that one run has fetched, and the state that decides its next fetch and commit.
 #[derive(Debug, Default)]
 pub struct Mailbox {
     rules: Rules,

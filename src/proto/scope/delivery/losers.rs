@@ -14,7 +14,7 @@ const KEPT_FOR: Duration = Duration::from_secs(5);
 /// How many are remembered. A service that starts more children on two nodes at once does not terminate them that soon.
 const LOSERS_MAX: usize = 16_384;
 
-/// See the module.
+/// The records that have recently lost, by child and by age.
 #[derive(Debug, Default)]
 pub(crate) struct Losers {
     by_child: BucketMap<ChildKey, SmallVec<[Record<Desired>; 1]>>,

@@ -105,7 +105,7 @@ struct Conflict {
     next: u64,
 }
 
-/// See the module.
+/// The removals that this node has queued or sent, and that not every member has acknowledged.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
     /// Those that go out with the next packets.

@@ -29,7 +29,7 @@ struct Arrival {
     removal: SeenRemoval,
 }
 
-/// See the module.
+/// The recently received removals, by child and by age.
 #[derive(Debug, Default)]
 pub(super) struct SeenRemovals {
     /// With each removal, the serial number of this node's next write when it first heard of it.

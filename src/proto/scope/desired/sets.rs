@@ -79,7 +79,7 @@ impl Applying {
     }
 }
 
-/// See the module.
+/// The applies in progress on this node, and the revisions that it has to write again.
 #[derive(Debug, Default)]
 pub(crate) struct Sets {
     applying: OrdMap<u32, Applying>,

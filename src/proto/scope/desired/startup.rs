@@ -57,7 +57,7 @@ impl Entry {
     }
 }
 
-/// See the module.
+/// This node's list of start-up children, and whether the members agree on it.
 #[derive(Debug, Default)]
 pub(crate) struct StartupList {
     pub(super) entries: OrdMap<ChildKey, Entry>,

@@ -34,7 +34,7 @@ struct Group {
     is_misfit_logged: bool,
 }
 
-/// See the module.
+/// The groups of a scope by name, and which of them have to be placed again.
 #[derive(Debug, Default)]
 pub(super) struct Groups {
     groups: OrdMap<Box<str>, Group>,

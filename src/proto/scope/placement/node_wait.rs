@@ -40,7 +40,7 @@ struct Held {
     until: Time,
 }
 
-/// See the module. Empty unless a child has the option.
+/// The absent nodes, and the children that wait for them. Empty unless a child has the option.
 #[derive(Debug, Default)]
 pub(super) struct NodeWaits {
     /// All children that have the option.

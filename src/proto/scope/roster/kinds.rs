@@ -1,4 +1,7 @@
 //! What the members say about their kinds: which of them use the store, which are actors, and which are different types.
+//!
+//! A node has to know that for kinds that it has never run, and members may disagree during a rolling update. So each member publishes what
+//! it knows in its record, and this file combines the records.
 
 use std::sync::Arc;
 
@@ -8,7 +11,7 @@ use crate::proto::crdt::Capability;
 use crate::proto::rpc::OtherKinds;
 use crate::spec::Kind;
 
-/// See the module.
+/// The kinds that use the store, those that are actors, and for each kind those of another type.
 #[derive(Debug, Default)]
 pub(crate) struct Kinds {
     /// It never shrinks, because the member that knew may be gone.

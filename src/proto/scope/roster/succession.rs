@@ -31,7 +31,7 @@ const SEARCH_MAX: Duration = Duration::from_millis(250);
 /// How long it waits for an answer before it asks again.
 const ASK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// See the module.
+/// The places that members have taken, and this node's own wait for a place or search for a successor.
 #[derive(Debug, Default)]
 pub(super) struct Succession {
     /// Members by the place that they have taken. Those that wait for one are under the empty name.

@@ -64,7 +64,7 @@ struct Reminder {
     owner: Option<InstanceId>,
 }
 
-/// See the module. Empty unless calls wait.
+/// The children that calls wait for, with their levels, and which of them hold or need a slot of the reserve. Empty unless calls wait.
 #[derive(Debug, Default)]
 pub(crate) struct Demand {
     /// Children that a child on this node has called, and whether from its `init`.

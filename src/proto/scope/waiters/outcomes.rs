@@ -1,4 +1,7 @@
-//! The outcomes of children that completed on this node, for watchers. They are not replicated.
+//! The outcomes of children that completed on this node.
+//!
+//! A completed child is removed, so a watcher that asks a moment later could not learn how it ended. The node that ran it therefore keeps
+//! the latest outcomes. They are not replicated.
 
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::ChildKey;
@@ -16,7 +19,7 @@ struct Kept {
     outcome: Outcome,
 }
 
-/// See the module.
+/// The latest outcomes by child, and the order in which they make room for new ones.
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
     kept: OrdMap<ChildKey, Kept>,

@@ -10,7 +10,7 @@ use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::desired::Writer;
 use crate::proto::{Rule, Wakeup};
 
-/// See the module. It has only children of this node's list.
+/// The placeholders that have lost or have to be written again. It has only children of this node's list.
 #[derive(Debug, Default)]
 pub(super) struct LostPlaceholders {
     /// The children whose current record has won against a placeholder.
