@@ -66,7 +66,7 @@ impl Unchecked {
             _ => None,
         };
         let last = results.iter().map(|(write, _)| write).rfind(|write| !matches!(write, Write::Keep));
-        let has_guilty = last.and_then(error_of).is_some();
+        let is_last_unreadable = last.and_then(error_of).is_some();
 
         let mut all =
             Checked { write: Write::Keep, effects: Effects::default(), handlers: results.len(), rewind: None };
@@ -75,7 +75,7 @@ impl Unchecked {
                 all.effects.append(effects.undo(UNDONE_WITH_EARLIER));
                 continue;
             }
-            let error = if has_guilty { error_of(&write) } else { None };
+            let error = if is_last_unreadable { error_of(&write) } else { None };
             let remaining = match (write, error) {
                 (Write::Unchecked(_, before), Some(error)) => {
                     all.rewind = Some(*before);

@@ -33,38 +33,38 @@ impl Specs {
 /// Runs an actor. After a failed commit it returns, and everything that waits ends in doubt (H5).
 ///
 /// This future is most of the memory of an idle actor. So it only waits for a request, and all other steps are boxed.
-pub(super) async fn run(ctx: ChildContext, registration: Arc<Registration>) -> Result<(), BoxError> {
-    let Some(mut parked) = Box::pin(start(&ctx, &registration)).await? else { return Ok(()) };
-    let mut inbox = ctx.inbox().idle_timeout(registration.options.idle_timeout);
+pub(super) async fn run(child: ChildContext, registration: Arc<Registration>) -> Result<(), BoxError> {
+    let Some(mut parked) = Box::pin(start(&child, &registration)).await? else { return Ok(()) };
+    let mut inbox = child.inbox().idle_timeout(registration.options.idle_timeout);
     let mut first = None;
     loop {
         match Box::pin(serve(parked, first, &mut inbox, &registration.options)).await? {
             Some(next) => parked = next,
             None => return Ok(()),
         }
-        ctx.set_parked(true);
+        child.set_parked(true);
         match inbox.next().await {
             Some(received) => first = Some(Box::new(received)),
             None => return Ok(()),
         }
-        ctx.set_parked(false);
+        child.set_parked(false);
     }
 }
 
 /// Loads the actor. Returns `None` if this run has ended, so that one with another spec can follow.
-async fn start(ctx: &ChildContext, registration: &Registration) -> Result<Option<Parked>, BoxError> {
+async fn start(child: &ChildContext, registration: &Registration) -> Result<Option<Parked>, BoxError> {
     let Registration { kind, specs, .. } = registration;
     // The spec of a dormant actor, of an alarm or of a caller without the actor's type may be from before the kind was exclusive.
-    let lacks_lock = kind.actor.is_exclusive && ctx.token().is_none();
+    let lacks_lock = kind.actor.is_exclusive && child.token().is_none();
     // A node that lacks the kind does not know its options.
-    let lacks_options = specs.has_options() && ctx.has_spec(&specs.plain).await?;
+    let lacks_options = specs.has_options() && child.has_spec(&specs.plain).await?;
     if lacks_lock || lacks_options {
-        ctx.update_spec(&specs.with_options).await?;
+        child.update_spec(&specs.with_options).await?;
         // The waiting requests go to the next run.
-        ctx.stopping().await;
+        child.stopping().await;
         return Ok(None);
     }
-    Parked::load(ctx, kind.clone()).await.map(Some)
+    Parked::load(child, kind.clone()).await.map(Some)
 }
 
 /// Handles requests and the outcomes of tasks until nothing is left to do. Returns `None` if the actor has stopped.

@@ -42,7 +42,7 @@ impl Batch {
 
 /// The batches that are not committed yet. Only the first can be under way.
 pub(super) struct Commits {
-    ctx: ChildContext,
+    child: ChildContext,
     batches: VecDeque<Batch>,
     /// The handlers after those, if a state of theirs has to be checked first.
     unchecked: Option<Box<Unchecked>>,
@@ -68,10 +68,10 @@ pub(super) enum Next {
 }
 
 impl Commits {
-    pub(super) fn new(ctx: ChildContext, actor: &'static ActorType, tables: Arc<Tables>) -> Self {
-        let subscribers = Subscribers::new(ctx.clone());
+    pub(super) fn new(child: ChildContext, actor: &'static ActorType, tables: Arc<Tables>) -> Self {
+        let subscribers = Subscribers::new(child.clone());
         Commits {
-            ctx,
+            child,
             batches: VecDeque::new(),
             unchecked: None,
             actor,
@@ -331,10 +331,10 @@ impl Commits {
             let Some(Batch { write, effects, confirmer, commit, .. }) = self.batches.front_mut() else { return Ok(()) };
             if commit.is_none() {
                 let begun = match std::mem::take(write) {
-                    Write::Keep if effects.need_commit() => Some(self.ctx.commit_unchanged()),
+                    Write::Keep if effects.need_commit() => Some(self.child.commit_unchanged()),
                     Write::Keep => None,
-                    Write::Save(state) | Write::Unchecked(state, _) => Some(self.ctx.commit_encoded(Some(state))),
-                    Write::Delete => Some(self.ctx.commit_encoded(None)),
+                    Write::Save(state) | Write::Unchecked(state, _) => Some(self.child.commit_encoded(Some(state))),
+                    Write::Delete => Some(self.child.commit_encoded(None)),
                 };
                 if let Some(begun) = begun {
                     *commit = Some(effects.add_to(begun).into_future());

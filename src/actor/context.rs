@@ -128,12 +128,12 @@ impl<A: Actor> ActorContext<A> {
 
     /// Returns the name of the task whose [result](super::Finish) or [failure](Task::attempt_failed) is being handled, or `None` in any other handler.
     pub fn task_name(&self) -> Option<&str> {
-        self.run.finished.as_ref().map(|job| &*job.name)
+        self.run.task.as_ref().map(|task| &*task.name)
     }
 
     /// Returns the [id](super::TaskContext::id) of that task, for example to ask another system what has become of a charge that timed out.
     pub fn task_id(&self) -> Option<&str> {
-        self.run.finished.as_ref().map(|job| &*job.id)
+        self.run.task.as_ref().map(|task| &*task.id)
     }
 
     /// Returns the input of that task, as it was started. Fields that [`prepare_attempt`](Task::prepare_attempt) fills have their default.

@@ -20,7 +20,7 @@ use super::run_context::RunContext;
 use super::state::{State, Write};
 use super::streams::AnySubscriber;
 use super::tables::{Draft, Tables};
-use super::tasks::{FailedAttempt, Finished, Job, LimitChanges, TaskRequest, TaskStep, TaskTable};
+use super::tasks::{FailedAttempt, Finished, LimitChanges, LiveTask, TaskRequest, TaskStep, TaskTable};
 use crate::for_actors::task_rows::Part;
 use crate::for_actors::{Conditions, NO_SUCH_ACTOR, store_only};
 use crate::messages::Delivery;
@@ -288,16 +288,16 @@ impl Run {
                 }
                 Ok(())
             }
-            TaskStep::Failed(job, failed) => self.attempt_failed(job, failed).await,
+            TaskStep::Failed(task, failed) => self.attempt_failed(task, failed).await,
             TaskStep::Finished(finished) => self.finish(finished).await,
         }
     }
 
     /// Passes the failure of an attempt to its handler, and commits it whether or not that succeeds (K17).
-    async fn attempt_failed(&mut self, job: Arc<Job>, failed: FailedAttempt) -> Result<(), BoxError> {
+    async fn attempt_failed(&mut self, task: Arc<LiveTask>, failed: FailedAttempt) -> Result<(), BoxError> {
         let FailedAttempt { error, rows, committed } = failed;
         let Some(&Route { name, handler: handler @ Handler::Task(_, start), .. }) =
-            self.actor.route(job.task_type.name)
+            self.actor.route(task.task_type.name)
         else {
             return Ok(());
         };
@@ -307,12 +307,12 @@ impl Run {
         for row in rows.iter().cloned() {
             ctx.effects().put_task_row(row);
         }
-        ctx.finished = Some(job.clone());
+        ctx.task = Some(task.clone());
         self.prepare()?;
         let result = self.handle(&route, Box::new(error), None).await?;
         let (result, mut effects) = self.conclude(&route, result)?;
         if result.is_err() {
-            job.monitor.count_unhandled_failure();
+            task.monitor.count_unhandled_failure();
             for row in rows {
                 effects.put_task_row(row);
             }
@@ -323,12 +323,12 @@ impl Run {
     }
 
     /// Passes the outcome of a task to its handler, whose commit ends the task (K1).
-    async fn finish(&mut self, Finished { job, outcome, failed }: Finished) -> Result<(), BoxError> {
-        let Some(route) = self.actor.route(job.task_type.name) else { return Ok(()) };
+    async fn finish(&mut self, Finished { task, outcome, failed }: Finished) -> Result<(), BoxError> {
+        let Some(route) = self.actor.route(task.task_type.name) else { return Ok(()) };
         let ctx = self.ctx.run();
         // The handler may start another task with that name.
-        ctx.effects().set_task(&job.name, None);
-        ctx.finished = Some(job);
+        ctx.effects().set_task(&task.name, None);
+        ctx.task = Some(task);
         self.prepare()?;
         let result = self.handle(route, Box::new(outcome), None).await?;
         let (result, effects) = self.conclude(route, result)?;
@@ -345,7 +345,7 @@ impl Run {
 
     /// Prepares the state and the context for a handler.
     fn prepare(&mut self) -> Result<(), BoxError> {
-        if let Some(write) = self.state.take_drawn() {
+        if let Some(write) = self.state.take_unstable() {
             self.commits.push(write, Effects::default());
         }
         self.rewind()?;
@@ -495,7 +495,7 @@ impl Run {
     fn push(&mut self, effects: Effects) {
         let ctx = self.ctx.run();
         ctx.received = None;
-        ctx.finished = None;
+        ctx.task = None;
         self.commits.push(std::mem::take(&mut self.write), effects);
     }
 }

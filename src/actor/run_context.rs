@@ -8,7 +8,7 @@ use tracing::Span;
 use super::confirmation::Confirmation;
 use super::effects::Effects;
 use super::tables::Tables;
-use super::tasks::{ASKER_NAME, Asker, Job, NewTask, checked_depth};
+use super::tasks::{ASKER_NAME, Asker, LiveTask, NewTask, checked_depth};
 use super::{ActorOptions, trace};
 use crate::for_actors::{Metadata, store_only, task_rows};
 use crate::messages::{Delivery, Message, MessageError};
@@ -29,7 +29,7 @@ pub(super) struct RunContext {
     pub(super) received: Option<Received>,
     pub(super) delivery: Option<Delivery>,
     /// The task whose outcome or failure is being handled.
-    pub(super) finished: Option<Arc<Job>>,
+    pub(super) task: Option<Arc<LiveTask>>,
 }
 
 impl RunContext {
@@ -52,7 +52,7 @@ impl RunContext {
             earlier: Confirmation::default(),
             received: None,
             delivery: None,
-            finished: None,
+            task: None,
         }
     }
 
@@ -65,7 +65,7 @@ impl RunContext {
     }
 
     pub(super) fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
-        let of_task = self.finished.iter().flat_map(|job| job.metadata.iter());
+        let of_task = self.task.iter().flat_map(|task| task.metadata.iter());
         let of_request = self.received.iter().flat_map(Received::metadata);
         of_request.filter(|(name, _)| *name != ASKER_NAME).chain(of_task)
     }
@@ -147,12 +147,11 @@ impl RunContext {
 
     /// Returns the encoded input of the task that is being handled, which must have this type.
     pub(super) fn task_input(&self, task_type: &str) -> Result<Bytes, String> {
-        let job =
-            self.finished.as_ref().ok_or("only finish and attempt_failed have a task, whose input they can read")?;
-        if job.task_type.name != task_type {
-            return Err(format!("the task is a {}, and not a {task_type}", job.task_type.name));
+        let task = self.task.as_ref().ok_or("only finish and attempt_failed have a task, whose input they can read")?;
+        if task.task_type.name != task_type {
+            return Err(format!("the task is a {}, and not a {task_type}", task.task_type.name));
         }
-        job.input().ok_or_else(|| "the store lacks the task's input".into())
+        task.input().ok_or_else(|| "the store lacks the task's input".into())
     }
 
     pub(super) fn cancel_task(&self, name: &str) {

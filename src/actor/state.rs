@@ -39,7 +39,7 @@ pub(super) struct State {
     pub(super) kind: Arc<KindState>,
     last: Snapshot,
     /// What has to be saved before the next handler, because it would not come out the same again (H9).
-    drawn: Option<Box<EncodedState>>,
+    unstable: Option<Box<EncodedState>>,
     /// The fields that only the loaded state has, until a save drops them.
     unknown_fields: Vec<String>,
 }
@@ -57,7 +57,7 @@ impl State {
 
         let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some() };
         let mut state =
-            State { value, actor, child: child.clone(), kind, last, drawn: None, unknown_fields: Vec::new() };
+            State { value, actor, child: child.clone(), kind, last, unstable: None, unknown_fields: Vec::new() };
         match saved {
             Some(saved) => state.compare_with(&saved)?,
             None => state.compare_defaults()?,
@@ -69,7 +69,8 @@ impl State {
     fn compare_defaults(&mut self) -> Result<(), BoxError> {
         let second = (self.actor.default)().encode(&self.child)?;
         let is_stable = second.is_read_like(&self.last.encoded, None);
-        self.drawn = if is_stable { None } else { Some(Box::new(self.last.encoded.with_version(self.actor.version)?)) };
+        self.unstable =
+            if is_stable { None } else { Some(Box::new(self.last.encoded.with_version(self.actor.version)?)) };
         Ok(())
     }
 
@@ -84,7 +85,7 @@ impl State {
 
         let second = self.actor.read(saved)?.encode(&self.child)?;
         if is_migrated {
-            self.drawn =
+            self.unstable =
                 if first.is_like(&second) { None } else { Some(Box::new(first.with_version(self.actor.version)?)) };
             return Ok(());
         }
@@ -98,7 +99,7 @@ impl State {
             };
             let merged = saved.with_fields_added_by(first).filter(reads_the_same);
             let to_save = merged.as_ref().unwrap_or(first);
-            self.drawn = Some(Box::new(to_save.with_version(self.actor.version)?));
+            self.unstable = Some(Box::new(to_save.with_version(self.actor.version)?));
             if merged.is_none() {
                 self.report_dropped_fields();
             }
@@ -122,13 +123,13 @@ impl State {
     }
 
     /// Returns what has to be committed before the next handler shows the state to anyone.
-    pub(super) fn take_drawn(&mut self) -> Option<Write> {
-        let drawn = self.drawn.take()?;
+    pub(super) fn take_unstable(&mut self) -> Option<Write> {
+        let unstable = self.unstable.take()?;
         if !self.last.is_stored {
             self.kind.report_stored_default();
         }
         self.last.is_stored = true;
-        Some(Write::Save(*drawn))
+        Some(Write::Save(*unstable))
     }
 
     /// Keeps the changes of a handler that has returned `Ok`. Returns what its commit does to the saved state, or why it fails after all.
@@ -175,7 +176,7 @@ impl State {
     pub(super) fn undo(&mut self, to: Option<Snapshot>) -> Result<(), BoxError> {
         if let Some(snapshot) = to {
             self.last = snapshot;
-            self.drawn = None;
+            self.unstable = None;
             self.kind.note_unreadable();
         }
         self.value = (self.actor.decode)(&self.last.encoded)?;

@@ -66,13 +66,13 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
     }
 
     /// Whether it takes its items fast enough. The first check only starts the clock, because the rest of a burst is still to come.
-    fn keeps_up(&mut self, ctx: &ChildContext) -> bool {
+    fn keeps_up(&mut self, child: &ChildContext) -> bool {
         let queued = Arc::strong_count(&self.room) - 1;
         if queued < QUEUED_MAX {
             self.behind = None;
             return true;
         }
-        let now = ctx.now();
+        let now = child.now();
         let (checked, before) = *self.behind.get_or_insert((now, usize::MAX));
         if now.duration_since(checked).is_ok_and(|since| since < CATCH_UP_WITHIN) {
             return true;
@@ -151,7 +151,7 @@ async fn forward<R: Request<Reply: Sync>>(
 
 /// The streams that are kept open, by the name of their request.
 pub(super) struct Subscribers {
-    ctx: ChildContext,
+    child: ChildContext,
     lists: Lists,
 }
 
@@ -165,8 +165,8 @@ impl Lists {
 }
 
 impl Subscribers {
-    pub(super) fn new(ctx: ChildContext) -> Self {
-        Subscribers { ctx, lists: Lists::default() }
+    pub(super) fn new(child: ChildContext) -> Self {
+        Subscribers { child, lists: Lists::default() }
     }
 
     /// Whether there is no subscriber. One that is gone counts until the next item is published.
@@ -180,7 +180,7 @@ impl Subscribers {
         let Some(list) = list else { return };
         let item = Arc::new(item);
         list.retain_mut(|to| {
-            if !to.keeps_up(&self.ctx) {
+            if !to.keeps_up(&self.child) {
                 return false;
             }
             let event = Event::Item(item.clone(), Place::Published(to.room.clone()));

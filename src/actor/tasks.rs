@@ -1,14 +1,14 @@
 //! Tasks: slow work that runs beside an actor's handlers, and whose result changes its state exactly once.
 //!
-//! `table` has the tasks of a run, and is the only place that commits their rows. Each has a `job`, which waits in a `queue` of the run's
-//! `schedule` until its time and the `limits` give it a `turn`. A `worker` then carries out one attempt, with the user's `code`.
+//! `table` has the tasks of a run, and is the only place that commits their rows. Each is a `live_task`, which waits in a `queue` of the
+//! run's `schedule` until its time and the `limits` give it a `turn`. A `worker` then carries out one attempt, with the user's `code`.
 
 mod askers;
 mod code;
 mod context;
-mod job;
 mod limits;
 mod listing;
+mod live_task;
 mod options;
 mod queue;
 mod retry;
@@ -31,8 +31,8 @@ use crate::BoxError;
 pub(super) use askers::{ASKER_NAME, Asker, Caller, REPEAT_INTERVAL};
 pub(super) use code::{TaskCode, decode_input};
 pub use context::TaskContext;
-pub(super) use job::{FailedAttempt, Job, Outcome, TaskType, checked_depth};
 pub(super) use listing::Listings;
+pub(super) use live_task::{FailedAttempt, LiveTask, Outcome, TaskType, checked_depth};
 pub use options::TaskOptions;
 pub use retry::Retry;
 pub(super) use schedule::LimitChanges;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use super::job::Job;
+use super::live_task::LiveTask;
 use crate::Received;
 use crate::for_actors::{Metadata, Urgency, micros};
 
@@ -32,7 +32,7 @@ pub(in crate::actor) struct Asker {
 /// On whose behalf a handle calls.
 #[derive(Clone)]
 pub(in crate::actor) enum Caller {
-    Attempt(Weak<Job>),
+    Attempt(Weak<LiveTask>),
     /// A handler that serves the call of an attempt.
     Handler(Asker),
 }
@@ -53,7 +53,7 @@ impl Caller {
     /// Returns metadata with the asker as it is now, if there is room for that.
     pub(in crate::actor) fn add_to(&self, metadata: &Metadata) -> Metadata {
         let asker = match self {
-            Caller::Attempt(job) => job.upgrade().map(|job| job.as_asker()),
+            Caller::Attempt(task) => task.upgrade().map(|task| task.as_asker()),
             Caller::Handler(asker) => Some(asker.clone()),
         };
         let mut marked = metadata.clone();
@@ -65,16 +65,16 @@ impl Caller {
     }
 }
 
-impl Job {
+impl LiveTask {
     /// An attempt is also pressed if a pressed one waits for it.
     fn as_asker(&self) -> Asker {
-        let is_winding_down = !self.owner.child.may_begin_work(Urgency::Ordinary);
+        let is_winding_down = !self.shared.child.may_begin_work(Urgency::Ordinary);
         Asker { id: self.id.clone(), is_pressed: is_winding_down || self.is_awaited() }
     }
 
     pub(super) fn is_awaited(&self) -> bool {
         let Some(asker) = self.asker() else { return false };
-        self.owner.pressed.lock().get(&asker).is_some_and(|until| *until > self.owner.now())
+        self.shared.pressed.lock().get(&asker).is_some_and(|until| *until > self.shared.now())
     }
 }
 

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use super::job::{Job, Outcome};
+use super::live_task::{LiveTask, Outcome};
 use super::{Task, TaskContext, TaskError, TaskLimits};
 use crate::BoxError;
 use crate::actor::{Actor, ActorContext};
@@ -28,7 +28,7 @@ pub(in crate::actor) struct TaskCode {
     pub(in crate::actor) type_id: fn() -> TypeId,
     pub(super) decode: fn(&[u8]) -> Result<Input, String>,
     /// Returns an attempt whose calls carry this metadata.
-    pub(super) begin: fn(Input, &Arc<Job>, Metadata) -> Attempt,
+    pub(super) begin: fn(Input, &Arc<LiveTask>, Metadata) -> Attempt,
     /// Takes the actor's state.
     pub(super) limits_for: fn(&dyn Any) -> TaskLimits,
     /// Takes the actor's state and the input. Returns whether the type has a function of its own.
@@ -55,11 +55,11 @@ pub(in crate::actor) fn decode_input<T: serde::de::DeserializeOwned + Send>(enco
     depth::decode_stored(encoded, || task_rows::decode(encoded))
 }
 
-fn begin<A: Actor, T: Task<A>>(input: Input, job: &Arc<Job>, attached: Metadata) -> Attempt {
-    let task: Box<T> = input.downcast().expect(OWN_TYPES);
-    let context = TaskContext::new(job.clone(), attached);
+fn begin<A: Actor, T: Task<A>>(input: Input, task: &Arc<LiveTask>, attached: Metadata) -> Attempt {
+    let input: Box<T> = input.downcast().expect(OWN_TYPES);
+    let context = TaskContext::new(task.clone(), attached);
     Box::pin(async move {
-        let output = task.run(&context).await?;
+        let output = input.run(&context).await?;
         Ok(task_rows::encode(&output).map_err(TaskError::Output))
     })
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::job::{Job, Note, UNREADABLE_CHECKPOINT};
+use super::live_task::{LiveTask, Note, UNREADABLE_CHECKPOINT};
 use super::{Caller, checked_depth};
 use crate::actor::{Actor, ActorRef, HandleStream};
 use crate::for_actors::{Metadata, outline, task_rows};
@@ -30,37 +30,37 @@ use crate::{BoxError, ChildContext, Request};
 /// }
 /// ```
 pub struct TaskContext<A> {
-    job: Arc<Job>,
+    task: Arc<LiveTask>,
     /// The trace context of this attempt.
     attached: Metadata,
     actor: PhantomData<fn() -> A>,
 }
 
 impl<A: Actor> TaskContext<A> {
-    pub(super) fn new(job: Arc<Job>, attached: Metadata) -> Self {
-        TaskContext { job, attached, actor: PhantomData }
+    pub(super) fn new(task: Arc<LiveTask>, attached: Metadata) -> Self {
+        TaskContext { task, attached, actor: PhantomData }
     }
 
     /// Returns the id of the task, such as `task-220534567000001-7`. It is the same in every attempt, and no other task of the store has
     /// it, so it serves as an idempotency key.
     pub fn id(&self) -> &str {
-        &self.job.id
+        &self.task.id
     }
 
     /// Returns the name under which a handler has started the task.
     pub fn name(&self) -> &str {
-        &self.job.name
+        &self.task.name
     }
 
     /// Returns the key of the task's actor.
     pub fn key(&self) -> &str {
-        &self.job.owner.key
+        &self.task.shared.key
     }
 
     /// Returns the number of this attempt, from 1. It also counts those that a crash or a move has cut off. After a crash it may count a
     /// first one that had not begun.
     pub fn attempt(&self) -> u32 {
-        self.job.progress().head.attempts
+        self.task.progress().head.attempts
     }
 
     /// Returns a clone of the value of this type that the node has [registered](crate::actor::ActorOptions::resource).
@@ -68,15 +68,15 @@ impl<A: Actor> TaskContext<A> {
     /// # Errors
     /// If there is none.
     pub fn resource<T: Clone + 'static>(&self) -> Result<T, BoxError> {
-        self.job.owner.options.get()
+        self.task.shared.options.get()
     }
 
     /// Returns a handle to an actor of this scope, whose calls carry the task's trace context. A task may call its own actor too.
     ///
     /// While a deploy waits for this attempt, a task that such a call has started may begin too, for as long as the attempt keeps calling.
     pub fn actor<B: Actor>(&self, key: impl Display) -> ActorRef<B> {
-        let actor = self.job.owner.child.actor(key).with_metadata(self.attached.clone());
-        actor.with_caller(Some(Caller::Attempt(Arc::downgrade(&self.job))))
+        let actor = self.task.shared.child.actor(key).with_metadata(self.attached.clone());
+        actor.with_caller(Some(Caller::Attempt(Arc::downgrade(&self.task))))
     }
 
     /// Returns the next keys of the actors of a kind that have a saved state, like
@@ -86,7 +86,7 @@ impl<A: Actor> TaskContext<A> {
     /// # Errors
     /// If the store fails, or has not answered for 60 s.
     pub async fn actor_keys<B: Actor>(&self, after: Option<&str>) -> Result<Vec<String>, BoxError> {
-        self.job.owner.child.keys_of_kind(B::KIND, after).await
+        self.task.shared.child.keys_of_kind(B::KIND, after).await
     }
 
     /// Sends an item to the actor's streams of the request `R` that are [kept open](crate::actor::Subscriber::keep_open), at once and also
@@ -95,8 +95,8 @@ impl<A: Actor> TaskContext<A> {
     where
         A: HandleStream<R>,
     {
-        let note = Note::Publish(self.job.clone(), Box::new(|subscribers| subscribers.publish::<R>(item)));
-        self.job.owner.send(note);
+        let note = Note::Publish(self.task.clone(), Box::new(|subscribers| subscribers.publish::<R>(item)));
+        self.task.shared.send(note);
     }
 
     /// Stores a value of up to 64 KiB for later attempts, in place of the last one, and returns when it is committed. It shares a commit of
@@ -112,11 +112,11 @@ impl<A: Actor> TaskContext<A> {
         &self,
         checkpoint: &C,
     ) -> impl Future<Output = Result<(), BoxError>> + Send + use<'_, A, C> {
-        let job = &self.job;
+        let task = &self.task;
         let encoded = task_rows::encode(checkpoint).and_then(checked_depth);
         async move {
             let encoded = encoded.map_err(|why| format!("the checkpoint {why}"))?;
-            job.save_checkpoint(encoded, are_equal::<C>).await;
+            task.save_checkpoint(encoded, are_equal::<C>).await;
             Ok(())
         }
     }
@@ -127,21 +127,21 @@ impl<A: Actor> TaskContext<A> {
     /// If the checkpoint is not a `C`, as after a rollback. An attempt that fails with this error does not count: the task waits until its
     /// actor runs on a version that can read the checkpoint.
     pub fn load_checkpoint<C: DeserializeOwned>(&self) -> Result<Option<C>, BoxError> {
-        let encoded = self.job.progress().checkpoint.clone();
+        let encoded = self.task.progress().checkpoint.clone();
         let checkpoint = encoded.map(|encoded| task_rows::decode(&encoded)).transpose();
-        self.job.progress().is_checkpoint_unreadable = checkpoint.is_err();
+        self.task.progress().is_checkpoint_unreadable = checkpoint.is_err();
         Ok(checkpoint.map_err(|why| format!("{UNREADABLE_CHECKPOINT}: {why}"))?)
     }
 
     /// Returns the names and values that were [stored](crate::actor::ActorContext::set_metadata) with the task.
     pub fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.job.metadata.iter()
+        self.task.metadata.iter()
     }
 
     /// Returns the context of the actor's run, for its node, its fencing token and calls to plain children. Do not load, save or open an
     /// inbox through it.
     pub fn child_context(&self) -> &ChildContext {
-        &self.job.owner.child
+        &self.task.shared.child
     }
 }
 
@@ -155,6 +155,6 @@ fn are_equal<C: Serialize + DeserializeOwned>(one: &[u8], other: &[u8]) -> bool 
 
 impl<A> fmt::Debug for TaskContext<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TaskContext").field("name", &self.job.name).field("id", &self.job.id).finish_non_exhaustive()
+        f.debug_struct("TaskContext").field("name", &self.task.name).field("id", &self.task.id).finish_non_exhaustive()
     }
 }

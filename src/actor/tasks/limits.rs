@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::job::{Note, Owner, TaskType};
+use super::live_task::{Note, RunShared, TaskType};
 use crate::for_actors::{Rate, RateUsage};
 
 /// The limits and their usage. It outlasts its run for as long as an attempt does.
 pub(super) struct ActorLimits {
-    owner: Arc<Owner>,
+    shared: Arc<RunShared>,
     task_type: Arc<TaskType>,
     state: Mutex<State>,
     /// Attempts wait for the rate while they hold this, so that only one of them takes the next place.
@@ -59,7 +59,7 @@ pub(super) struct Slot {
 
 /// The starts of the actors that were parked or stopped on this node within the last period, so that neither begins a new period.
 #[derive(Default)]
-pub(super) struct PastStarts(Mutex<Past>);
+pub(super) struct PastUsages(Mutex<Past>);
 
 #[derive(Default)]
 struct Past {
@@ -74,22 +74,22 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl ActorLimits {
     /// Begins without any limit.
-    pub(super) fn new(owner: &Arc<Owner>, task_type: &Arc<TaskType>) -> Arc<Self> {
+    pub(super) fn new(shared: &Arc<RunShared>, task_type: &Arc<TaskType>) -> Arc<Self> {
         let limits = Limits { running_max: usize::MAX, rate: None, pause_end: 0 };
         let state = Mutex::new(State { limits, taken: 0, usage: RateUsage::default(), revocations: 0 });
-        Arc::new(ActorLimits { owner: owner.clone(), task_type: task_type.clone(), state, gate: Default::default() })
+        Arc::new(ActorLimits { shared: shared.clone(), task_type: task_type.clone(), state, gate: Default::default() })
     }
 
     /// A pause revokes the turns for good, because the handler that ends it may not be committed when they come to begin.
     pub(super) fn set(&self, limits: Limits) {
-        let now = self.owner.now();
+        let now = self.shared.now();
         let state = &mut *lock(&self.state);
         if limits.pause_end > now || limits.running_max < state.taken.min(state.limits.running_max) {
             state.revocations += 1;
         }
         if limits.rate.is_some()
             && state.limits.rate.is_none()
-            && let Some((_, past)) = lock(&self.task_type.past_starts.0).by_key.remove(&self.owner.key)
+            && let Some((_, past)) = lock(&self.task_type.past_usages.0).by_key.remove(&self.shared.key)
         {
             state.usage.continue_from(past);
         }
@@ -160,9 +160,9 @@ impl ActorLimits {
     pub(super) fn hand_over(&self, now: u64) {
         let state = &mut *lock(&self.state);
         let Some(rate) = state.limits.rate else { return };
-        let past = &mut *lock(&self.task_type.past_starts.0);
+        let past = &mut *lock(&self.task_type.past_usages.0);
         if state.usage.is_recent(rate, now) {
-            past.by_key.insert(self.owner.key.clone(), (rate, state.usage.take_starts()));
+            past.by_key.insert(self.shared.key.clone(), (rate, state.usage.take_begins()));
         }
         // Cleaning up only when the map has doubled keeps the cost of each stop constant.
         if past.by_key.len() > 2 * past.kept {
@@ -188,20 +188,20 @@ impl Slot {
         state.usage.next_begin_at(state.limits.rate?)
     }
 
-    pub(super) fn note_preparation(&self, time: u64) {
-        lock(&self.limits.state).usage.note_preparation(time);
+    pub(super) fn note_commit_delay(&self, time: u64) {
+        lock(&self.limits.state).usage.note_commit_delay(time);
     }
 
     /// Counts the attempt towards the rate. Call it once, while holding the gate.
-    pub(super) fn count_start(&self, now: u64) {
+    pub(super) fn count_begin(&self, now: u64) {
         self.has_begun.store(true, Ordering::Relaxed);
         let mut state = lock(&self.limits.state);
         state.usage.release();
         if state.limits.rate.is_some() {
-            state.usage.note_start(now);
+            state.usage.note_begin(now);
             drop(state);
             // The time of the next turn may have become known.
-            self.limits.owner.send(Note::Changed);
+            self.limits.shared.send(Note::Changed);
         }
     }
 }
@@ -214,6 +214,6 @@ impl Drop for Slot {
             state.usage.release();
         }
         drop(state);
-        self.limits.owner.send(Note::Changed);
+        self.limits.shared.send(Note::Changed);
     }
 }

@@ -24,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub(in crate::actor) struct Listings {
     /// Each actor gets its tasks, or `None` if they are too many for a shared statement.
     small: SharedReads<ChildId, Option<StoredTasks>>,
-    /// A turn is for one page, so that an actor with a huge backlog does not hold up the next.
+    /// A permit is for one page, so that an actor with a huge backlog does not hold up the next.
     pages: Semaphore,
     inputs: SharedReads<InputKey, Option<Bytes>>,
 }
@@ -58,7 +58,7 @@ impl Listings {
 
     async fn read_page(&self, child: &ChildContext, pages: &mut TaskPages) -> Result<(), BoxError> {
         let messages = child.pending_messages().await?;
-        let _turn = self.pages.acquire().await;
+        let _permit = self.pages.acquire().await;
         Ok(pages.read_next(&messages).await?)
     }
 
@@ -71,17 +71,17 @@ impl Listings {
 /// Reads the values of some keys in one statement, and returns them in that order.
 type Statement<K, V> = fn(PendingMessages, Vec<K>) -> BoxCall<Result<Vec<V>, StoreError>>;
 
-/// A queue of reads, in which the reader that gets a turn reads for those that have waited longest.
+/// A queue of reads, in which the reader that gets a permit reads for those that have waited longest.
 struct SharedReads<K, V> {
     waiting: Mutex<VecDeque<(K, oneshot::Sender<V>)>>,
-    turns: Semaphore,
+    permits: Semaphore,
     keys_max: usize,
     statement: Statement<K, V>,
 }
 
 impl<K, V> SharedReads<K, V> {
     fn new(keys_max: usize, statement: Statement<K, V>) -> Self {
-        SharedReads { waiting: Mutex::default(), turns: Semaphore::new(STATEMENTS_MAX), keys_max, statement }
+        SharedReads { waiting: Mutex::default(), permits: Semaphore::new(STATEMENTS_MAX), keys_max, statement }
     }
 
     async fn read(&self, child: &ChildContext, key: impl Fn() -> K) -> V {
@@ -98,13 +98,13 @@ impl<K, V> SharedReads<K, V> {
         let (reader, mut result) = oneshot::channel();
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push_back((key, reader));
         loop {
-            let turn = tokio::select! {
+            let permit = tokio::select! {
                 biased;
                 result = &mut result => return Ok(result?),
-                turn = self.turns.acquire() => turn,
+                permit = self.permits.acquire() => permit,
             };
             let has_read = self.read_waiting(child).await?;
-            drop(turn);
+            drop(permit);
             if !has_read {
                 return Ok(result.await?);
             }

@@ -1,7 +1,7 @@
 //! The tasks of one actor and one type that wait for an attempt, and what decides when the first of them may begin (K11).
 //!
-//! Jobs whose time has not come are kept apart from those that are due, so that none of them can stand in front of a due one, whatever
-//! the store's clock does. If the tasks run in order, a job that has had an attempt counts as due through its backoffs, and so holds up
+//! Tasks whose time has not come are kept apart from those that are due, so that none of them can stand in front of a due one, whatever
+//! the store's clock does. If the tasks run in order, a task that has had an attempt counts as due through its backoffs, and so holds up
 //! the rest.
 
 use std::collections::BTreeMap;
@@ -11,8 +11,8 @@ use std::task::Context;
 use tokio::sync::oneshot;
 
 use super::TaskLimits;
-use super::job::{Hold, Job, Owner, TaskType};
 use super::limits::{ActorLimits, Limits, Room};
+use super::live_task::{Hold, LiveTask, RunShared, TaskType};
 use super::turn::{BeginOrder, Turn};
 use crate::for_actors::task_rows::Serial;
 use crate::for_actors::{
@@ -23,7 +23,7 @@ use crate::for_actors::{
 const HELD_PER_SECOND_MAX: u64 = 100;
 
 /// How long an actor whose tasks run in order keeps its slot of the node between two of them, in microseconds.
-const PLACE_KEPT_MAX: u64 = 1_000_000;
+const SLOT_KEPT_MAX: u64 = 1_000_000;
 
 /// What `limits_for` has returned, or the text of its panic.
 pub(super) type ChosenLimits = Result<TaskLimits, Arc<str>>;
@@ -32,14 +32,14 @@ pub(super) type ChosenLimits = Result<TaskLimits, Arc<str>>;
 pub(super) enum Preparations {
     Work,
     Panic(Arc<str>),
-    /// It has panicked with an earlier state. One job at a time tries again, or each handler would give a whole backlog a turn.
+    /// It has panicked with an earlier state. One task at a time tries again, or each handler would give a whole backlog a turn.
     InDoubt,
 }
 
-/// The place of a job among those that are due.
+/// The place of a task among those that are due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    /// In order, the jobs that have had an attempt come first.
+    /// In order, the tasks that have had an attempt come first.
     is_new: bool,
     /// When it has become due: for this attempt, or in order for its first.
     due: u64,
@@ -50,11 +50,11 @@ struct Rank {
 /// Why a queue gives no further turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wait {
-    /// No job is due before this time, or there is none.
+    /// No task is due before this time, or there is none.
     NotDue(Option<u64>),
-    /// A limit holds the jobs back for long enough that the actor may stop.
+    /// A limit holds the tasks back for long enough that the actor may stop.
     Held(Hold),
-    /// The jobs run in order, and one is under way.
+    /// The tasks run in order, and one is under way.
     Behind,
     /// Like `Behind`, but its attempt has just ended, so the queue keeps its slot of the node until this time.
     Finish(u64),
@@ -66,30 +66,30 @@ pub(super) enum Wait {
     Awake(Option<u64>),
 }
 
-/// The waiting jobs of one type, with their limits.
+/// The waiting tasks of one type, with their limits.
 pub(super) struct Queue {
-    owner: Arc<Owner>,
+    shared: Arc<RunShared>,
     pub(super) task_type: Arc<TaskType>,
-    due: BTreeMap<Rank, Arc<Job>>,
+    due: BTreeMap<Rank, Arc<LiveTask>>,
     /// The others, by their time.
-    later: BTreeMap<(u64, Serial), Arc<Job>>,
+    later: BTreeMap<(u64, Serial), Arc<LiveTask>>,
     /// Those of both that an attempt has asked for, by the id of its task.
-    asked: BTreeMap<(Arc<str>, Rank), Arc<Job>>,
-    /// How many jobs of this type the table has, including those that are under way.
+    asked: BTreeMap<(Arc<str>, Rank), Arc<LiveTask>>,
+    /// How many tasks of this type the table has, including those that are under way.
     pub(super) table_len: usize,
     chosen: TaskLimits,
     /// Whether a handler of this run has changed them.
     has_chosen_again: bool,
     pub(super) limits: Arc<ActorLimits>,
-    /// A panic of `limits_for` or `prepare_attempt` holds the jobs back. The status shows it with one of them.
+    /// A panic of `limits_for` or `prepare_attempt` holds the tasks back. The status shows it with one of them.
     limits_panic: Option<Arc<str>>,
     pub(super) preparations: Preparations,
-    shows_panic: Option<Arc<Job>>,
+    shows_panic: Option<Arc<LiveTask>>,
     /// Waits for the end of a grace period.
     grace: Option<(Urgency, BoxCall<()>)>,
     pub(super) ticket: Option<Ticket>,
     /// See [`Wait::Finish`]. It is `None` until the attempt with the last turn has ended.
-    place_kept_until: Option<u64>,
+    slot_kept_until: Option<u64>,
     /// The result of the last poll.
     pub(super) wait: Wait,
     /// Resolves when the attempt with the last turn has begun.
@@ -98,7 +98,7 @@ pub(super) struct Queue {
     pub(super) shown: Arc<QueueWait>,
 }
 
-impl Job {
+impl LiveTask {
     fn rank(&self, is_in_order: bool) -> Rank {
         let progress = self.progress();
         let head = &progress.head;
@@ -112,11 +112,11 @@ impl Job {
     }
 }
 
-// The jobs.
+// The tasks.
 impl Queue {
-    pub(super) fn new(owner: &Arc<Owner>, task_type: &Arc<TaskType>, chosen: ChosenLimits) -> Self {
+    pub(super) fn new(shared: &Arc<RunShared>, task_type: &Arc<TaskType>, chosen: ChosenLimits) -> Self {
         let mut queue = Queue {
-            owner: owner.clone(),
+            shared: shared.clone(),
             task_type: task_type.clone(),
             due: BTreeMap::new(),
             later: BTreeMap::new(),
@@ -124,13 +124,13 @@ impl Queue {
             table_len: 0,
             chosen: TaskLimits::default(),
             has_chosen_again: false,
-            limits: ActorLimits::new(owner, task_type),
+            limits: ActorLimits::new(shared, task_type),
             limits_panic: None,
             preparations: Preparations::Work,
             shows_panic: None,
             grace: None,
             ticket: None,
-            place_kept_until: None,
+            slot_kept_until: None,
             wait: Wait::NotDue(None),
             last_begun: None,
             shown: Arc::default(),
@@ -139,46 +139,46 @@ impl Queue {
         queue
     }
 
-    /// Adds a job, whose times, attempts and asker must not change until it is removed.
-    pub(super) fn push(&mut self, job: Arc<Job>) {
-        if let Some(asker) = job.asker() {
-            self.asked.insert((asker, job.rank(false)), job.clone());
+    /// Adds a task, whose times, attempts and asker must not change until it is removed.
+    pub(super) fn push(&mut self, task: Arc<LiveTask>) {
+        if let Some(asker) = task.asker() {
+            self.asked.insert((asker, task.rank(false)), task.clone());
         }
-        let rank = job.rank(self.chosen.is_in_order);
-        let not_before = job.not_before();
+        let rank = task.rank(self.chosen.is_in_order);
+        let not_before = task.not_before();
         if not_before == 0 || (self.chosen.is_in_order && !rank.is_new) {
-            self.due.insert(rank, job);
+            self.due.insert(rank, task);
         } else {
-            self.later.insert((not_before, job.serial), job);
+            self.later.insert((not_before, task.serial), task);
         }
     }
 
-    /// Returns whether it had the job.
-    pub(super) fn remove(&mut self, job: &Job) -> bool {
-        if let Some(asker) = job.asker() {
-            self.asked.remove(&(asker, job.rank(false)));
+    /// Returns whether it had the task.
+    pub(super) fn remove(&mut self, task: &LiveTask) -> bool {
+        if let Some(asker) = task.asker() {
+            self.asked.remove(&(asker, task.rank(false)));
         }
-        let was_due = self.due.remove(&job.rank(self.chosen.is_in_order)).is_some();
-        was_due || self.later.remove(&(job.not_before(), job.serial)).is_some()
+        let was_due = self.due.remove(&task.rank(self.chosen.is_in_order)).is_some();
+        was_due || self.later.remove(&(task.not_before(), task.serial)).is_some()
     }
 
     pub(super) fn len(&self) -> usize {
         self.due.len() + self.later.len()
     }
 
-    pub(super) fn jobs(&self) -> impl Iterator<Item = &Arc<Job>> {
+    pub(super) fn tasks(&self) -> impl Iterator<Item = &Arc<LiveTask>> {
         self.due.values().chain(self.later.values())
     }
 
-    /// Returns the job that is to begin next.
-    pub(super) fn first(&self) -> Option<&Arc<Job>> {
-        self.jobs().next()
+    /// Returns the task that is to begin next.
+    pub(super) fn first(&self) -> Option<&Arc<LiveTask>> {
+        self.tasks().next()
     }
 
     fn take_due(&mut self, now: u64) {
         while let Some(next) = self.later.first_entry().filter(|next| next.key().0 <= now) {
-            let job = next.remove();
-            self.due.insert(job.rank(self.chosen.is_in_order), job);
+            let task = next.remove();
+            self.due.insert(task.rank(self.chosen.is_in_order), task);
         }
     }
 }
@@ -200,8 +200,8 @@ impl Queue {
         }
         if self.chosen.is_in_order != was_in_order {
             let due = std::mem::take(&mut self.due).into_values();
-            for job in due.chain(std::mem::take(&mut self.later).into_values()) {
-                self.push(job);
+            for task in due.chain(std::mem::take(&mut self.later).into_values()) {
+                self.push(task);
             }
         }
 
@@ -231,7 +231,7 @@ impl Queue {
         }
     }
 
-    /// Returns what keeps all jobs from beginning because the actor says so, or has failed to.
+    /// Returns what keeps all tasks from beginning because the actor says so, or has failed to.
     pub(super) fn pause(&self, now: u64) -> Option<Hold> {
         if self.panic().is_some() {
             return Some(Hold { reason: TaskWait::Panic, until: u64::MAX });
@@ -240,7 +240,7 @@ impl Queue {
         (until > now).then_some(Hold { reason: TaskWait::Paused, until })
     }
 
-    /// Returns the limit that holds the jobs back, if it ends only at a time or through a handler.
+    /// Returns the limit that holds the tasks back, if it ends only at a time or through a handler.
     pub(super) fn hold(&self, now: u64) -> Option<Hold> {
         self.pause(now).or_else(|| self.hold_of_order(now)).or_else(|| {
             let until = self.limits.room(now).next_turn_at?;
@@ -256,16 +256,16 @@ impl Queue {
         (until > now).then_some(Hold { reason: TaskWait::Order, until })
     }
 
-    /// Whether the jobs run in order, and one is running, waits for `finish` or can't be read.
+    /// Whether the tasks run in order, and one is running, waits for `finish` or can't be read.
     fn is_behind(&self) -> bool {
         self.chosen.is_in_order && self.table_len > self.len()
     }
 
-    /// Estimates how many new jobs would begin at once. `is_listed` says whether the stored jobs are known.
+    /// Estimates how many new tasks would begin at once. `is_listed` says whether the stored tasks are known.
     pub(super) fn room(&self, now: u64, is_listed: bool) -> usize {
         let is_first_in_order = is_listed && self.table_len == 0;
         let is_held = self.pause(now).is_some() || (self.chosen.is_in_order && !is_first_in_order);
-        if is_held || !self.owner.child.may_begin_work(Urgency::Ordinary) {
+        if is_held || !self.shared.child.may_begin_work(Urgency::Ordinary) {
             return 0;
         }
         let Room { slots, begins, .. } = self.limits.room(now);
@@ -276,8 +276,8 @@ impl Queue {
 
 // The turns.
 impl Queue {
-    /// Adds the jobs that may begin to `turns`, and notes why the next may not. `cx` is woken when the node lets it begin.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: u64, turns: &mut Vec<(Arc<Job>, Turn)>) {
+    /// Adds the tasks that may begin to `turns`, and notes why the next may not. `cx` is woken when the node lets it begin.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: u64, turns: &mut Vec<(Arc<LiveTask>, Turn)>) {
         self.take_due(now);
         self.wait = loop {
             match self.next_turn(cx, now) {
@@ -298,16 +298,16 @@ impl Queue {
         if first.as_ref().map(Arc::as_ptr) == self.shows_panic.as_ref().map(Arc::as_ptr) {
             return;
         }
-        if let Some(job) = std::mem::replace(&mut self.shows_panic, first) {
-            let head = job.progress().head.clone();
-            job.monitor.clear_panic(&head);
+        if let Some(task) = std::mem::replace(&mut self.shows_panic, first) {
+            let head = task.progress().head.clone();
+            task.monitor.clear_panic(&head);
         }
-        if let (Some(job), Some(panic)) = (&self.shows_panic, self.panic()) {
-            job.monitor.report_panic(panic);
+        if let (Some(task), Some(panic)) = (&self.shows_panic, self.panic()) {
+            task.monitor.report_panic(panic);
         }
     }
 
-    fn next_turn(&mut self, cx: &mut Context<'_>, now: u64) -> Result<(Arc<Job>, Turn), Wait> {
+    fn next_turn(&mut self, cx: &mut Context<'_>, now: u64) -> Result<(Arc<LiveTask>, Turn), Wait> {
         let first = self.first().ok_or(Wait::NotDue(None))?.clone();
         if let Some(pause) = self.pause(now) {
             return Err(self.wait_for(pause, now));
@@ -315,21 +315,21 @@ impl Queue {
             return Err(Wait::NotDue(Some(first.not_before())));
         } else if let Some(hold) = self.hold_of_order(now) {
             let wait = self.wait_for(hold, now);
-            return Err(if self.is_behind() { self.keep_place(cx, now) } else { wait });
+            return Err(if self.is_behind() { self.keep_slot(cx, now) } else { wait });
         } else if matches!(self.preparations, Preparations::InDoubt) && self.limits.has_turn_pending() {
             return Err(Wait::Awake(None));
         }
 
-        let (job, urgency) = self.next_job(cx, now, first)?;
-        if !job.progress().is_committed {
+        let (task, urgency) = self.next_task(cx, now, first)?;
+        if !task.progress().is_committed {
             self.shown.set(None);
             return Err(Wait::Awake(None));
         }
         let permit = self.check_limits(cx, now)?;
 
         self.shown.set(None);
-        self.remove(&job);
-        self.place_kept_until = None;
+        self.remove(&task);
+        self.slot_kept_until = None;
         let turn = Turn {
             urgency,
             slot: self.limits.take(now),
@@ -339,18 +339,18 @@ impl Queue {
             is_in_order: self.chosen.is_in_order,
             awaits_commits: self.has_chosen_again || self.chosen.is_in_order,
         };
-        Ok((job, turn))
+        Ok((task, turn))
     }
 
-    /// Asks for the next slot of the node while the job in front is under way. Otherwise another actor's slow attempt would take the slot
-    /// each time. A `finish` that fails or a job that can't be read must not keep it for long.
-    fn keep_place(&mut self, cx: &mut Context<'_>, now: u64) -> Wait {
+    /// Asks for the next slot of the node while the task in front is under way. Otherwise another actor's slow attempt would take the slot
+    /// each time. A `finish` that fails or a task that can't be read must not keep it for long.
+    fn keep_slot(&mut self, cx: &mut Context<'_>, now: u64) -> Wait {
         let Some(ticket) = self.ticket.as_ref().filter(|_| self.task_type.options.running_max.is_some()) else {
             return Wait::Behind;
         };
         let mut wait = Wait::Slots;
         if !self.limits.has_slot_taken() {
-            let until = *self.place_kept_until.get_or_insert(now + PLACE_KEPT_MAX);
+            let until = *self.slot_kept_until.get_or_insert(now + SLOT_KEPT_MAX);
             if until <= now {
                 return Wait::Behind;
             }
@@ -369,9 +369,14 @@ impl Queue {
         if is_far { Wait::Held(hold) } else { Wait::Awake(Some(hold.until)) }
     }
 
-    /// Returns the first job, or in a grace period the first that is awaited.
-    fn next_job(&mut self, cx: &mut Context<'_>, now: u64, first: Arc<Job>) -> Result<(Arc<Job>, Urgency), Wait> {
-        if self.owner.child.may_begin_work(Urgency::Ordinary) {
+    /// Returns the first task, or in a grace period the first that is awaited.
+    fn next_task(
+        &mut self,
+        cx: &mut Context<'_>,
+        now: u64,
+        first: Arc<LiveTask>,
+    ) -> Result<(Arc<LiveTask>, Urgency), Wait> {
+        if self.shared.child.may_begin_work(Urgency::Ordinary) {
             self.grace = None;
             let urgency = if first.is_awaited() { Urgency::Awaited } else { Urgency::Ordinary };
             return Ok((first, urgency));
@@ -382,8 +387,8 @@ impl Queue {
         if let Some(awaited) = self.first_awaited(now) {
             if awaited.not_before() > now {
                 until = Some(awaited.not_before());
-            } else if self.owner.child.may_begin_work(Urgency::Awaited) {
-                // In order, an attempt that waits for one job waits for all before it too.
+            } else if self.shared.child.may_begin_work(Urgency::Awaited) {
+                // In order, an attempt that waits for one task waits for all before it too.
                 return Ok((if self.chosen.is_in_order { first } else { awaited }, Urgency::Awaited));
             } else {
                 urgency = Urgency::Awaited;
@@ -394,21 +399,21 @@ impl Queue {
         Err(Wait::Awake(until))
     }
 
-    /// Returns the first job that a pressed attempt has asked for.
-    fn first_awaited(&self, now: u64) -> Option<Arc<Job>> {
+    /// Returns the first task that a pressed attempt has asked for.
+    fn first_awaited(&self, now: u64) -> Option<Arc<LiveTask>> {
         let first_of = |asker: Arc<str>| {
-            let ((first_asker, rank), job) = self.asked.range((asker.clone(), Rank::default())..).next()?;
-            (*first_asker == asker).then_some((*rank, job))
+            let ((first_asker, rank), task) = self.asked.range((asker.clone(), Rank::default())..).next()?;
+            (*first_asker == asker).then_some((*rank, task))
         };
-        let firsts = self.owner.pressed.current(now).into_iter().filter_map(first_of);
-        firsts.min_by_key(|(rank, _)| *rank).map(|(_, job)| job.clone())
+        let firsts = self.shared.pressed.current(now).into_iter().filter_map(first_of);
+        firsts.min_by_key(|(rank, _)| *rank).map(|(_, task)| task.clone())
     }
 
     /// Has `cx` woken when work of this urgency may begin, because the move is called off.
     fn await_end_of_grace(&mut self, cx: &mut Context<'_>, urgency: Urgency) {
         self.grace.take_if(|(awaited, _)| *awaited != urgency);
         let (_, end) = self.grace.get_or_insert_with(|| {
-            let child = self.owner.child.clone();
+            let child = self.shared.child.clone();
             (urgency, Box::pin(async move { child.until_work_may_begin(urgency).await }))
         });
         if end.as_mut().poll(cx).is_ready() {
@@ -430,7 +435,7 @@ impl Queue {
         // The ticket also waits while the actor is at its own limit. A slot that it frees would otherwise go to another actor at once.
         if let Some(limits) = &self.task_type.node_limits {
             let count = if self.chosen.is_in_order { 1 } else { self.due.len().min(room.turns) };
-            let ticket = self.ticket.get_or_insert_with(|| limits.ticket(self.owner.child.id()));
+            let ticket = self.ticket.get_or_insert_with(|| limits.ticket(self.shared.child.id()));
             ticket.want(Demand { count, running_max: room.running_max }, Some(now), cx.waker());
         }
         if room.slots == 0 {
@@ -450,6 +455,6 @@ impl Queue {
 impl Drop for Queue {
     fn drop(&mut self) {
         store_only!();
-        self.limits.hand_over(self.owner.now());
+        self.limits.hand_over(self.shared.now());
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::Context;
 
 use super::TaskLimits;
-use super::job::{Job, Note, Owner, TaskType};
+use super::live_task::{LiveTask, Note, RunShared, TaskType};
 use super::queue::{ChosenLimits, Queue, Wait};
 use super::turn::Turn;
 use crate::actor::kind::KindState;
@@ -14,9 +14,9 @@ use crate::for_actors::{Awake, Ticket, Timer, abridged};
 
 /// The queues of one run.
 pub(super) struct Schedule {
-    owner: Arc<Owner>,
+    shared: Arc<RunShared>,
     kind: Arc<KindState>,
-    /// One for each type that has had a job in this run.
+    /// One for each type that has had a task in this run.
     pub(super) queues: Vec<Queue>,
     /// The limits of the types for which the actor's state gives other than the default, by their names.
     chosen: Vec<(&'static str, ChosenLimits)>,
@@ -38,10 +38,10 @@ impl LimitChanges {
 }
 
 impl Schedule {
-    pub(super) fn new(owner: Arc<Owner>, kind: Arc<KindState>) -> Self {
-        let tickets = kind.tickets.take(owner.child.id());
+    pub(super) fn new(shared: Arc<RunShared>, kind: Arc<KindState>) -> Self {
+        let tickets = kind.tickets.take(shared.child.id());
         let chosen = Vec::new();
-        Schedule { owner, kind, queues: Vec::new(), chosen, tickets, timer: None, awake: None, postpones_idle: false }
+        Schedule { shared, kind, queues: Vec::new(), chosen, tickets, timer: None, awake: None, postpones_idle: false }
     }
 
     pub(super) fn queue(&mut self, task_type: &Arc<TaskType>) -> &mut Queue {
@@ -50,7 +50,7 @@ impl Schedule {
         if known.is_none() {
             // The usual growth of a vector would reserve room for four in every actor.
             self.queues.reserve_exact(1);
-            self.queues.push(Queue::new(&self.owner, task_type, self.chosen_for(task_type)));
+            self.queues.push(Queue::new(&self.shared, task_type, self.chosen_for(task_type)));
         }
         &mut self.queues[at]
     }
@@ -92,7 +92,7 @@ impl Schedule {
         }
     }
 
-    /// Whether a schedule without jobs may be dropped. A cancelled attempt counts against the actor's limit until it has really ended.
+    /// Whether a schedule without tasks may be dropped. A cancelled attempt counts against the actor's limit until it has really ended.
     pub(super) fn is_unused(&self) -> bool {
         !self.postpones_idle && !self.queues.iter().any(|queue| queue.limits.has_slot_taken())
     }
@@ -102,8 +102,8 @@ impl Schedule {
         self.timer = None;
     }
 
-    /// Returns the jobs that may begin now. Call it again after every change, and when `cx` is woken.
-    pub(super) fn take_turns(&mut self, cx: &mut Context<'_>) -> Vec<(Arc<Job>, Turn)> {
+    /// Returns the tasks that may begin now. Call it again after every change, and when `cx` is woken.
+    pub(super) fn take_turns(&mut self, cx: &mut Context<'_>) -> Vec<(Arc<LiveTask>, Turn)> {
         for (task_type, ticket) in self.tickets.drain(..) {
             if let Some(queue) = self.queues.iter_mut().find(|queue| queue.task_type.name == task_type) {
                 queue.ticket = Some(ticket);
@@ -114,7 +114,7 @@ impl Schedule {
         if self.queues.is_empty() {
             return turns;
         }
-        let now = self.owner.now();
+        let now = self.shared.now();
         for queue in &mut self.queues {
             queue.poll(cx, now, &mut turns);
         }
@@ -130,13 +130,13 @@ impl Schedule {
     fn stay_as_needed(&mut self) {
         let is_awake = self.waits().any(|wait| matches!(wait, Wait::Awake(_) | Wait::Slots | Wait::Finish(_)));
         if is_awake != self.awake.is_some() {
-            self.awake = if is_awake { Some(self.owner.child.keep_awake()) } else { None };
+            self.awake = if is_awake { Some(self.shared.child.keep_awake()) } else { None };
         }
         // Such an actor makes room if that is needed. Otherwise it stays, because the next scan would only start it again.
         let postpones_idle = self.waits().any(|wait| wait == Wait::Node);
         if postpones_idle != self.postpones_idle {
             self.postpones_idle = postpones_idle;
-            self.owner.child.postpone_idle_timeout(postpones_idle);
+            self.shared.child.postpone_idle_timeout(postpones_idle);
         }
     }
 
@@ -155,8 +155,8 @@ impl Schedule {
             self.timer = None;
             return;
         };
-        let owner = self.owner.clone();
-        let notify = Box::new(move || owner.send(Note::TimerFired));
+        let shared = self.shared.clone();
+        let notify = Box::new(move || shared.send(Note::TimerFired));
         self.timer = Some(self.kind.timetable.set_timer(time, notify));
     }
 
@@ -164,7 +164,7 @@ impl Schedule {
     pub(super) fn leave_tickets(&mut self) {
         for queue in &mut self.queues {
             if let Some(ticket) = queue.ticket.take() {
-                self.kind.tickets.keep(&self.kind.timetable, self.owner.child.id(), queue.task_type.name, ticket);
+                self.kind.tickets.keep(&self.kind.timetable, self.shared.child.id(), queue.task_type.name, ticket);
             }
         }
     }

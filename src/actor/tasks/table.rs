@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
 use super::askers::{Asker, PressedAskers};
-use super::job::{Job, Note, Owner, Progress, TaskType};
+use super::live_task::{LiveTask, Note, Progress, RunShared, TaskType};
 use super::schedule::{LimitChanges, Schedule};
 use super::worker;
 use crate::actor::ActorOptions;
@@ -69,8 +69,8 @@ impl Drop for Spawned {
 
 struct Entry {
     /// `None` if this node does not know the task (K8).
-    job: Option<Arc<Job>>,
-    /// `None` while the job waits for a turn.
+    task: Option<Arc<LiveTask>>,
+    /// `None` while the task waits for a turn.
     worker: Option<Spawned>,
     /// Which of its parts the store has, or is about to have.
     rows: [bool; 3],
@@ -97,7 +97,7 @@ struct Change {
 
 /// The tasks of one run, by their names.
 pub(in crate::actor) struct TaskTable {
-    owner: Arc<Owner>,
+    shared: Arc<RunShared>,
     kind: Arc<KindState>,
     entries: BTreeMap<Arc<str>, Entry>,
     schedule: Schedule,
@@ -128,15 +128,15 @@ impl TaskTable {
         let (sender, notes) = mpsc::unbounded_channel();
         let pressed = PressedAskers::default();
         let listings = kind.listings.clone();
-        let owner =
-            Arc::new(Owner { child: child.clone(), key, options, grace_period, pressed, listings, notes: sender });
-        let mut schedule = Schedule::new(owner.clone(), kind.clone());
+        let shared =
+            Arc::new(RunShared { child: child.clone(), key, options, grace_period, pressed, listings, notes: sender });
+        let mut schedule = Schedule::new(shared.clone(), kind.clone());
         schedule.change_limits(schedule.limit_changes(state));
-        let listing = if may_have_tasks { Some(Listing::begin(&owner)) } else { None };
+        let listing = if may_have_tasks { Some(Listing::begin(&shared)) } else { None };
         TaskTable {
             schedule,
             listing,
-            owner,
+            shared,
             kind,
             entries: BTreeMap::new(),
             notes,
@@ -164,7 +164,7 @@ impl TaskTable {
     pub(in crate::actor) fn note_request(&self, received: &Received) {
         store_only!();
         if let Some(asker) = Asker::of(received) {
-            self.owner.pressed.note_call(&asker, self.owner.now());
+            self.shared.pressed.note_call(&asker, self.shared.now());
         }
     }
 
@@ -187,7 +187,7 @@ impl TaskTable {
         for queue in &mut self.schedule.queues {
             queue.retry_preparation();
         }
-        self.release_first_jobs()
+        self.release_first_tasks()
     }
 
     /// Adds the rows for the tasks that a handler has started or ended to its effects. [`apply`](Self::apply) follows unless it fails.
@@ -197,7 +197,7 @@ impl TaskTable {
             effects.forget_task_rows();
             return Changes(Vec::new());
         }
-        let now = self.owner.now();
+        let now = self.shared.now();
         let mut rooms = BTreeMap::new();
         let mut changes = Vec::new();
         for (name, new) in asked {
@@ -235,7 +235,7 @@ impl TaskTable {
     /// An attempt that begins at once is opened by the same commit (K4). A task that waits is not, or every stop would have to close it.
     fn new_head(&mut self, new: &NewTask, now: u64, begins_at_once: bool) -> Head {
         self.started += 1;
-        let serial = Serial { token: self.owner.child.token().unwrap_or(0), number: self.started };
+        let serial = Serial { token: self.shared.child.token().unwrap_or(0), number: self.started };
         let start_time = if new.not_before > now { new.not_before } else { 0 };
         Head {
             id: serial.to_id(),
@@ -273,35 +273,35 @@ impl TaskTable {
             }
             match new {
                 Some((new, head)) => {
-                    if let Some(job) = self.insert_new(name, new, head) {
-                        let is_near = self.is_near(&job);
-                        created.push((job, is_near));
+                    if let Some(task) = self.insert_new(name, new, head) {
+                        let is_near = self.is_near(&task);
+                        created.push((task, is_near));
                     }
                 }
                 None => self.waiters.answer(&name, effects),
             }
         }
 
-        let owner = self.owner.clone();
+        let shared = self.shared.clone();
         effects.after_commit.push(Box::new(move |_, _| {
             drop(ended);
-            for (job, is_near) in &created {
-                job.progress().is_committed = true;
+            for (task, is_near) in &created {
+                task.progress().is_committed = true;
                 if !is_near {
-                    job.unload_input();
+                    task.unload_input();
                 }
             }
-            owner.send(Note::Changed);
+            shared.send(Note::Changed);
         }));
     }
 
-    /// Whether a job that has just been queued is likely to begin soon.
-    fn is_near(&mut self, job: &Job) -> bool {
-        let is_due = job.progress().head.not_before <= self.owner.now();
-        is_due && self.schedule.queue(&job.task_type).len() <= LOADED_INPUTS_MAX
+    /// Whether a task that has just been queued is likely to begin soon.
+    fn is_near(&mut self, task: &LiveTask) -> bool {
+        let is_due = task.progress().head.not_before <= self.shared.now();
+        is_due && self.schedule.queue(&task.task_type).len() <= LOADED_INPUTS_MAX
     }
 
-    fn insert_new(&mut self, name: Arc<str>, new: NewTask, head: Head) -> Option<Arc<Job>> {
+    fn insert_new(&mut self, name: Arc<str>, new: NewTask, head: Head) -> Option<Arc<LiveTask>> {
         let task_type = self.task_type(new.task_type)?;
         let rows = [true, head.input.is_none(), false];
         self.last_arrival = self.last_arrival.max(head.created);
@@ -316,29 +316,29 @@ impl TaskTable {
             head,
             ..Progress::default()
         };
-        let job = self.new_job(&name, task_type, progress);
-        self.entries.insert(name, Entry { job: Some(job.clone()), worker: None, rows, is_cancelling: false });
-        self.enqueue(job.clone());
-        Some(job)
+        let task = self.new_live_task(&name, task_type, progress);
+        self.entries.insert(name, Entry { task: Some(task.clone()), worker: None, rows, is_cancelling: false });
+        self.enqueue(task.clone());
+        Some(task)
     }
 
     fn task_type(&self, name: &str) -> Option<Arc<TaskType>> {
         self.kind.task_types.iter().find(|task_type| task_type.name == name).cloned()
     }
 
-    /// The job has to be put into an entry.
-    fn new_job(&mut self, name: &Arc<str>, task_type: Arc<TaskType>, progress: Progress) -> Arc<Job> {
-        let child = &self.owner.child;
+    /// The task has to be put into an entry.
+    fn new_live_task(&mut self, name: &Arc<str>, task_type: Arc<TaskType>, progress: Progress) -> Arc<LiveTask> {
+        let child = &self.shared.child;
         let head = &progress.head;
-        let mut described = head.describe(child.id(), name, task_type.name, self.owner.now());
+        let mut described = head.describe(child.id(), name, task_type.name, self.shared.now());
         if progress.is_attempt_pending {
             described.attempt -= 1;
         }
         let queue = self.schedule.queue(&task_type);
         queue.table_len += 1;
         let monitor = TaskMonitor::new(child, task_type.name, described, head.start_delay(), queue.shown.clone());
-        Arc::new(Job {
-            owner: self.owner.clone(),
+        Arc::new(LiveTask {
+            shared: self.shared.clone(),
             task_type,
             name: name.clone(),
             id: head.id.clone(),
@@ -349,29 +349,29 @@ impl TaskTable {
         })
     }
 
-    fn enqueue(&mut self, job: Arc<Job>) {
-        self.schedule.queue(&job.task_type).push(job);
+    fn enqueue(&mut self, task: Arc<LiveTask>) {
+        self.schedule.queue(&task.task_type).push(task);
     }
 
-    /// Returns whether the job was waiting for a turn.
-    fn dequeue(&mut self, job: &Job) -> bool {
-        self.schedule.queue(&job.task_type).remove(job)
+    /// Returns whether the task was waiting for a turn.
+    fn dequeue(&mut self, task: &LiveTask) -> bool {
+        self.schedule.queue(&task.task_type).remove(task)
     }
 
     /// Takes a task out of the table. Its work goes on until the entry is dropped.
     fn remove(&mut self, name: &str) -> Option<Entry> {
         let entry = self.entries.remove(name)?;
-        if let Some(job) = &entry.job {
-            self.dequeue(job);
-            self.schedule.queue(&job.task_type).table_len -= 1;
+        if let Some(task) = &entry.task {
+            self.dequeue(task);
+            self.schedule.queue(&task.task_type).table_len -= 1;
         }
         Some(entry)
     }
 
-    /// Returns `None` if the job was ended or replaced, or is about to be cancelled.
-    fn entry_of(&mut self, job: &Arc<Job>) -> Option<&mut Entry> {
-        let is_current = |entry: &&mut Entry| entry.job.as_ref().is_some_and(|own| Arc::ptr_eq(own, job));
-        self.entries.get_mut(&job.name).filter(is_current).filter(|entry| !entry.is_cancelling)
+    /// Returns `None` if the task was ended or replaced, or is about to be cancelled.
+    fn entry_of(&mut self, task: &Arc<LiveTask>) -> Option<&mut Entry> {
+        let is_current = |entry: &&mut Entry| entry.task.as_ref().is_some_and(|own| Arc::ptr_eq(own, task));
+        self.entries.get_mut(&task.name).filter(is_current).filter(|entry| !entry.is_cancelling)
     }
 
     /// Handles the next note, and returns what has to be committed for it. That must follow at once, before any handler.
@@ -388,30 +388,30 @@ impl TaskTable {
             Note::TimerFired => self.schedule.note_timer(),
             Note::SliceCommitted => self.sweeps.get_or_insert_default().end_slice(),
             Note::HoldsDue => self.sweep_holds(),
-            Note::Waits(job) => {
-                if let Some(entry) = self.entry_of(&job) {
+            Note::Waits(task) => {
+                if let Some(entry) = self.entry_of(&task) {
                     entry.worker = None;
-                    job.show_wait();
-                    self.enqueue(job.clone());
-                    if !self.is_near(&job) {
-                        job.unload_input();
+                    task.show_wait();
+                    self.enqueue(task.clone());
+                    if !self.is_near(&task) {
+                        task.unload_input();
                     }
                 }
             }
-            Note::Commit(job, rows, sender) => {
-                if let Some(mut effects) = self.row_effects(&job, rows) {
+            Note::Commit(task, rows, sender) => {
+                if let Some(mut effects) = self.row_effects(&task, rows) {
                     effects.after_commit.push(Box::new(|_, _| _ = sender.send(())));
                     to_commit.push(effects);
                 }
             }
-            Note::Publish(job, publish) => {
-                if self.entry_of(&job).is_some() {
+            Note::Publish(task, publish) => {
+                if self.entry_of(&task).is_some() {
                     publish(subscribers);
                 }
             }
             Note::Prepare(preparation) => self.queue_preparation(preparation),
-            Note::Failed(job) => self.pending.push_back(Pending::Failed(job)),
-            Note::Finished(job, failed) => self.pending.push_back(Pending::Finished(job, failed)),
+            Note::Failed(task) => self.pending.push_back(Pending::Failed(task)),
+            Note::Finished(task, failed) => self.pending.push_back(Pending::Finished(task, failed)),
         }
         Poll::Ready(to_commit)
     }
@@ -420,24 +420,24 @@ impl TaskTable {
     pub(in crate::actor) fn advance(&mut self, cx: &mut Context<'_>) -> Vec<Effects> {
         // New tasks wait for the listing, so that they don't overtake stored ones (K11). A run that stops can begin nothing, and its
         // queues must still say what they were waiting for.
-        if self.listing.is_some() || self.owner.child.is_stopping() {
+        if self.listing.is_some() || self.shared.child.is_stopping() {
             return Vec::new();
         }
         let mut to_commit = self.advance_sweeps();
-        for (job, turn) in self.schedule.take_turns(cx) {
-            let awake = self.owner.child.keep_awake();
-            if let Some(entry) = self.entry_of(&job) {
-                entry.worker = Some(Spawned::new(worker::work(job, turn, awake)));
+        for (task, turn) in self.schedule.take_turns(cx) {
+            let awake = self.shared.child.keep_awake();
+            if let Some(entry) = self.entry_of(&task) {
+                entry.worker = Some(Spawned::new(worker::work(task, turn, awake)));
             }
         }
         self.time_holds();
-        to_commit.extend(self.release_first_jobs());
+        to_commit.extend(self.release_first_tasks());
         to_commit
     }
 
-    /// Returns `None` if the table no longer holds the job.
-    fn row_effects(&mut self, job: &Arc<Job>, rows: Vec<Row>) -> Option<Effects> {
-        self.entry_of(job)?.note_rows(&rows);
+    /// Returns `None` if the table no longer holds the task.
+    fn row_effects(&mut self, task: &Arc<LiveTask>, rows: Vec<Row>) -> Option<Effects> {
+        self.entry_of(task)?.note_rows(&rows);
         let mut effects = Effects::default();
         for row in rows {
             effects.put_task_row(row);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Sleep;
 
-use super::job::Job;
+use super::live_task::LiveTask;
 
 /// This much of each commit counts towards the timeout. If none did, an attempt that only saves checkpoints would never time out.
 const COUNTED_MAX: Duration = Duration::from_secs(1);
@@ -32,27 +32,27 @@ impl Checkpoints {
 
 /// The commit of a checkpoint, until it is done or the attempt stops waiting for it.
 pub(super) struct Saving<'a> {
-    job: &'a Job,
+    task: &'a LiveTask,
     restarts: bool,
 }
 
 impl<'a> Saving<'a> {
     /// With `restarts`, the timeout restarts now and again at the end, so the commit takes nothing from either step of the work.
-    pub(super) fn begin(job: &'a Job, restarts: bool) -> Self {
-        let checkpoints = &mut job.progress().checkpoints;
+    pub(super) fn begin(task: &'a LiveTask, restarts: bool) -> Self {
+        let checkpoints = &mut task.progress().checkpoints;
         if checkpoints.open == 0 {
-            checkpoints.open_since = job.owner.now();
+            checkpoints.open_since = task.shared.now();
         }
         checkpoints.open += 1;
         checkpoints.restarts |= restarts;
-        Saving { job, restarts }
+        Saving { task, restarts }
     }
 }
 
 impl Drop for Saving<'_> {
     fn drop(&mut self) {
-        let now = self.job.owner.now();
-        let checkpoints = &mut self.job.progress().checkpoints;
+        let now = self.task.shared.now();
+        let checkpoints = &mut self.task.progress().checkpoints;
         checkpoints.stalled += checkpoints.stall(now);
         checkpoints.open_since = now;
         checkpoints.open -= 1;
@@ -61,16 +61,16 @@ impl Drop for Saving<'_> {
 }
 
 /// Polls the timer of an attempt, after the attempt itself. The end of a commit wakes that, so the timer need not.
-pub(super) fn poll_timeout(job: &Job, mut timer: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Poll<()> {
-    let mut progress = job.progress();
+pub(super) fn poll_timeout(task: &LiveTask, mut timer: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Poll<()> {
+    let mut progress = task.progress();
     let checkpoints = &mut progress.checkpoints;
     let stalled = std::mem::take(&mut checkpoints.stalled);
     let restarts = std::mem::take(&mut checkpoints.restarts);
-    let is_stalled = checkpoints.open > 0 && !checkpoints.stall(job.owner.now()).is_zero();
+    let is_stalled = checkpoints.open > 0 && !checkpoints.stall(task.shared.now()).is_zero();
     drop(progress);
 
     if restarts {
-        timer.set(job.owner.child.sleep(job.task_type.options.timeout));
+        timer.set(task.shared.child.sleep(task.task_type.options.timeout));
     } else if !stalled.is_zero() {
         let later = timer.deadline() + stalled;
         timer.as_mut().reset(later);

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::job::Owner;
 use super::limits::Slot;
+use super::live_task::RunShared;
 use crate::for_actors::{LEAD_MAX, Permit, Urgency};
 
 /// An attempt gives its turn back if its actor's rate has no room for this long. That happens only when the rate has just been lowered.
@@ -48,16 +48,16 @@ impl Turn {
     }
 
     /// Notes that the attempt is committed, so that the rates know how far ahead to give turns.
-    pub(super) fn note_prepared(&self, now: u64) {
+    pub(super) fn note_committed(&self, now: u64) {
         let time = now.saturating_sub(self.given_at);
-        self.slot.note_preparation(time);
+        self.slot.note_commit_delay(time);
         if let Some(permit) = &self.permit {
-            permit.note_preparation(time);
+            permit.note_commit_delay(time);
         }
     }
 
     /// Waits for the earlier attempts and for the rates, and counts the begin. Returns `false` if the attempt may no longer begin.
-    pub(super) async fn begin(&mut self, owner: &Owner) -> bool {
+    pub(super) async fn begin(&mut self, shared: &RunShared) -> bool {
         // The next attempt goes on when this is dropped, at the end of this function.
         let mut order = std::mem::take(&mut self.order);
         if let Some(previous) = order.previous.take() {
@@ -66,20 +66,20 @@ impl Turn {
 
         // Nothing else can take the room of a rate while its gate is held, so both rates have room at the end.
         let _actor_gate = enter(self.slot.gate()).await;
-        if !wait_for_room(owner, &|now| self.slot.next_begin_at(now), RATE_WAIT_MAX).await || self.slot.is_revoked() {
+        if !wait_for_room(shared, &|now| self.slot.next_begin_at(now), RATE_WAIT_MAX).await || self.slot.is_revoked() {
             return false;
         }
         let permit = self.permit.as_ref();
         let _node_gate = enter(permit.and_then(Permit::gate)).await;
-        wait_for_room(owner, &|now| permit?.next_begin_at(now), u64::MAX).await;
+        wait_for_room(shared, &|now| permit?.next_begin_at(now), u64::MAX).await;
         if self.slot.is_revoked() {
             return false;
         }
 
-        let now = owner.now();
-        self.slot.count_start(now);
+        let now = shared.now();
+        self.slot.count_begin(now);
         if let Some(permit) = permit {
-            permit.count_start(now);
+            permit.count_begin(now);
         }
         true
     }
@@ -90,15 +90,15 @@ async fn enter(gate: Option<&tokio::sync::Mutex<()>>) -> Option<tokio::sync::Mut
 }
 
 /// Returns `false` if the wait would be longer than `wait_max` microseconds.
-async fn wait_for_room(owner: &Owner, next_begin_at: &(dyn Fn(u64) -> Option<u64> + Sync), wait_max: u64) -> bool {
+async fn wait_for_room(shared: &RunShared, next_begin_at: &(dyn Fn(u64) -> Option<u64> + Sync), wait_max: u64) -> bool {
     loop {
-        let now = owner.now();
+        let now = shared.now();
         let Some(time) = next_begin_at(now) else { return true };
         let left = time.saturating_sub(now);
         if left > wait_max {
             return false;
         }
         // A period counts from the real start, so the lateness of each timer would add up.
-        owner.child.sleep_towards(Duration::from_micros(left)).await;
+        shared.child.sleep_towards(Duration::from_micros(left)).await;
     }
 }

@@ -1,6 +1,6 @@
-//! Carries out one attempt at a job, on a tokio task of its own (K4), and after the last one the attempts at `finish` (K3).
+//! Carries out one attempt at a task, on a tokio task of its own (K4), and after the last one the attempts at `finish` (K3).
 //!
-//! The table aborts it when the end of the job is committed, or when the run ends.
+//! The table aborts it when the end of the task is committed, or when the run ends.
 
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};
@@ -15,7 +15,7 @@ use tracing::Span;
 use twox_hash::XxHash3_64;
 
 use super::code::{Attempt, Input};
-use super::job::{FailedAttempt, Job, Note, Outcome, Preparation, UNREADABLE_CHECKPOINT};
+use super::live_task::{FailedAttempt, LiveTask, Note, Outcome, Preparation, UNREADABLE_CHECKPOINT};
 use super::retry::Choice;
 use super::timeout::{Checkpoints, Saving, poll_timeout};
 use super::turn::{BeginOrder, Turn};
@@ -29,7 +29,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The backoffs after a crash, and after a failure of `finish`.
 const CRASH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(3_600));
 const FINISH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(60));
-/// A job is a suspect after this many crashes in a row (K12). After one it runs again at once, because most crashes have other causes.
+/// A task is a suspect after this many crashes in a row (K12). After one it runs again at once, because most crashes have other causes.
 const SUSPECT_CRASHES_MIN: u32 = 2;
 /// How long a suspect keeps its turn while it runs. It doubles with each crash, in case the task takes long to end its process.
 const SUSPECT_TURN: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(600));
@@ -60,7 +60,7 @@ impl From<TaskError> for Failure {
 
 /// How a turn has ended.
 enum End {
-    /// The job has its outcome.
+    /// The task has its outcome.
     Done(Working),
     /// It waits for another turn.
     Again,
@@ -68,34 +68,34 @@ enum End {
     Unreadable(String),
 }
 
-/// Uses a job's turn.
-pub(super) async fn work(job: Arc<Job>, turn: Turn, _awake: Awake) {
-    match job.attempt(turn).await {
-        End::Done(working) => job.finish(Some(working)).await,
-        End::Again => job.owner.send(Note::Waits(job.clone())),
+/// Uses a task's turn.
+pub(super) async fn work(task: Arc<LiveTask>, turn: Turn, _awake: Awake) {
+    match task.attempt(turn).await {
+        End::Done(working) => task.finish(Some(working)).await,
+        End::Again => task.shared.send(Note::Waits(task.clone())),
         End::Unreadable(why) => {
-            job.progress().is_unreadable = true;
-            job.monitor.wait_as_unreadable(&abridged(&why));
+            task.progress().is_unreadable = true;
+            task.monitor.wait_as_unreadable(&abridged(&why));
         }
     }
 }
 
 /// Has an outcome handled that no attempt of this run has produced.
-pub(super) async fn finish_stored(job: Arc<Job>, _awake: Awake) {
+pub(super) async fn finish_stored(task: Arc<LiveTask>, _awake: Awake) {
     // `finish` may be what has ended the process, so it backs off like an attempt.
-    let not_before = to_system_time(job.progress().head.not_before);
-    if let Ok(left) = not_before.duration_since(job.owner.child.now()) {
-        job.owner.child.sleep(left).await;
+    let not_before = to_system_time(task.progress().head.not_before);
+    if let Ok(left) = not_before.duration_since(task.shared.child.now()) {
+        task.shared.child.sleep(left).await;
     }
-    job.load_input().await;
-    job.open(Opening::default()).await;
-    job.finish(None).await;
+    task.load_input().await;
+    task.open(Opening::default()).await;
+    task.finish(None).await;
 }
 
-/// Has the cancellation of a job handled, whose head the table has committed as open.
-pub(super) async fn finish_cancelled(job: Arc<Job>, _awake: Awake) {
-    job.load_input().await;
-    job.finish(None).await;
+/// Has the cancellation of a task handled, whose head the table has committed as open.
+pub(super) async fn finish_cancelled(task: Arc<LiveTask>, _awake: Awake) {
+    task.load_input().await;
+    task.finish(None).await;
 }
 
 /// What the store is told before user code runs.
@@ -107,7 +107,7 @@ struct Opening {
     is_early: bool,
 }
 
-impl Job {
+impl LiveTask {
     async fn attempt(self: &Arc<Self>, mut turn: Turn) -> End {
         self.progress().is_in_order = turn.is_in_order;
         let suspect_turn = self.await_suspect_turn(&mut turn).await;
@@ -115,9 +115,9 @@ impl Job {
             Ok(input) => input,
             Err(end) => return end,
         };
-        let Some(mut working) = self.owner.child.begin_work(turn.urgency) else { return End::Again };
+        let Some(mut working) = self.shared.child.begin_work(turn.urgency) else { return End::Again };
         self.commit_attempt(&turn, suspect_turn.as_ref()).await;
-        if !turn.begin(&self.owner).await {
+        if !turn.begin(&self.shared).await {
             drop(turn);
             self.progress().close();
             self.commit_head().await;
@@ -126,12 +126,12 @@ impl Job {
 
         self.progress().is_attempt_pending = false;
         let number = self.progress().head.attempts;
-        let span = trace::task_span(self.task_type.kind, &self.owner.key, self.task_type.name, &self.name);
+        let span = trace::task_span(self.task_type.kind, &self.shared.key, self.task_type.name, &self.name);
         span.record("attempt", number);
-        let attached = trace::inherit(&self.owner.options, &span, self.metadata.iter());
+        let attached = trace::inherit(&self.shared.options, &span, self.metadata.iter());
         let attempt = (self.task_type.code.begin)(input, self, attached);
         self.monitor.begin(number);
-        let result = self.run(attempt, span, &mut working, suspect_turn).await;
+        let result = self.run_attempt(attempt, span, &mut working, suspect_turn).await;
         drop(turn);
         self.conclude(result, working).await
     }
@@ -153,7 +153,7 @@ impl Job {
             return Ok(input);
         }
         let (reply, prepared) = oneshot::channel();
-        self.owner.send(Note::Prepare(Preparation { job: self.clone(), input, reply }));
+        self.shared.send(Note::Prepare(Preparation { task: self.clone(), input, reply }));
         prepared.await.map_err(|_| End::Again)
     }
 
@@ -171,11 +171,11 @@ impl Job {
         let is_alone = suspect_turn.is_some_and(SuspectTurn::is_alone);
         self.open(Opening { is_attempt: true, is_alone, is_early }).await;
         if suspect_turn.is_none() {
-            turn.note_prepared(self.owner.now());
+            turn.note_committed(self.shared.now());
         }
     }
 
-    /// Waits for the job's turn among the suspects of the node, if it is one (K12).
+    /// Waits for the task's turn among the suspects of the node, if it is one (K12).
     async fn await_suspect_turn(&self, turn: &mut Turn) -> Option<SuspectTurn> {
         let crashes = self.progress().head.crashes;
         if crashes < SUSPECT_CRASHES_MIN {
@@ -185,7 +185,7 @@ impl Job {
         turn.order = BeginOrder::default();
         self.monitor.wait_as_suspect();
         let wants_to_be_alone = self.task_type.options.crashes_max.is_some();
-        let suspect_turn = self.owner.child.take_suspect_turn(crashes, wants_to_be_alone);
+        let suspect_turn = self.shared.child.take_suspect_turn(crashes, wants_to_be_alone);
         Some(match &turn.permit {
             Some(permit) => permit.step_aside(suspect_turn).await,
             None => suspect_turn.await,
@@ -195,7 +195,7 @@ impl Job {
     /// Gives the turn of a suspect up once its attempt has run for a while, so that a long one does not hold up the others.
     async fn end_suspect_turn(self: Arc<Self>, turn: SuspectTurn) -> Infallible {
         let earlier = self.progress().head.crashes.saturating_sub(SUSPECT_CRASHES_MIN);
-        self.owner.child.sleep(delay(SUSPECT_TURN, earlier)).await;
+        self.shared.child.sleep(delay(SUSPECT_TURN, earlier)).await;
         if turn.is_alone() {
             turn.until_wanted().await;
             // Otherwise the next suspect could end the process, and this one would be blamed.
@@ -266,11 +266,11 @@ impl Job {
     async fn commit_with_handler(self: &Arc<Self>, error: TaskError, rows: Vec<Row>) {
         let (sender, mut committed) = oneshot::channel();
         self.progress().failed_attempt = Some(Box::new(FailedAttempt { error, rows, committed: sender }));
-        self.owner.send(Note::Failed(self.clone()));
+        self.shared.send(Note::Failed(self.clone()));
         let result = tokio::select! {
             biased;
             result = &mut committed => result,
-            () = self.owner.child.sleep(HANDLER_WAIT_MAX) => {
+            () = self.shared.child.sleep(HANDLER_WAIT_MAX) => {
                 // Whoever takes the failure commits it, so its handler runs at most once.
                 let unhandled = self.progress().failed_attempt.take();
                 if let Some(failed) = unhandled {
@@ -300,7 +300,7 @@ impl Job {
         delay(backoff, earlier_failures).mul_f64(1.0 + jitter).min(longest)
     }
 
-    /// Counts a failure, unless the attempt has only postponed the job. Returns the wait until the next, or `None` if it was the last.
+    /// Counts a failure, unless the attempt has only postponed the task. Returns the wait until the next, or `None` if it was the last.
     fn note_failure(&self, error: &TaskError, choice: Choice) -> Option<Duration> {
         let earlier = self.progress().head.failures;
         let has_more = earlier.saturating_add(1) < self.task_type.options.attempts_max;
@@ -335,7 +335,7 @@ impl Job {
         self.commit(rows).await;
     }
 
-    /// Forgets the job's failures and crashes. Returns whether it had any.
+    /// Forgets the task's failures and crashes. Returns whether it had any.
     fn reset_counts(&self) -> bool {
         let progress = &mut *self.progress();
         let had_any = progress.head.failures > 0 || progress.head.crashes > 0;
@@ -347,7 +347,7 @@ impl Job {
     }
 
     /// Runs an attempt until it ends or times out.
-    async fn run(
+    async fn run_attempt(
         self: &Arc<Self>,
         mut attempt: Attempt,
         span: Span,
@@ -356,9 +356,9 @@ impl Job {
     ) -> Result<Outcome, Failure> {
         let TaskOptions { timeout, grace_period, .. } = self.task_type.options;
         self.progress().checkpoints = Checkpoints::default();
-        let mut timer = pin!(self.owner.child.sleep(timeout));
+        let mut timer = pin!(self.shared.child.sleep(timeout));
         let mut grace = None;
-        if grace_period < self.owner.grace_period {
+        if grace_period < self.shared.grace_period {
             grace = Some(Box::pin(working.limit_to(grace_period)));
         }
         let mut suspect_turn = suspect_turn.map(|turn| Box::pin(self.clone().end_suspect_turn(turn)) as BoxCall<_>);
@@ -381,7 +381,7 @@ impl Job {
     }
 
     fn poll_attempt(&self, attempt: &mut Attempt, span: &Span, cx: &mut Context<'_>) -> Poll<Result<Outcome, Failure>> {
-        let child = &self.owner.child;
+        let child = &self.shared.child;
         if !child.is_authorised() {
             // The run is about to be aborted.
             return Poll::Pending;
@@ -401,11 +401,11 @@ impl Job {
 
     /// Has the outcome handled until that succeeds. A stop waits for that while `working` is held, until the outcome is stored.
     async fn finish(self: &Arc<Self>, mut working: Option<Working>) {
-        let child = &self.owner.child;
+        let child = &self.shared.child;
         self.monitor.await_finish(None);
         for failures in 0.. {
             let (sender, mut failed) = oneshot::channel();
-            self.owner.send(Note::Finished(self.clone(), sender));
+            self.shared.send(Note::Finished(self.clone(), sender));
             let early = tokio::select! {
                 biased;
                 result = &mut failed => Some(result),

@@ -295,16 +295,16 @@ impl Permit {
         wait.await
     }
 
-    pub(crate) fn note_preparation(&self, time: u64) {
-        lock(&self.limits.state).usage.note_preparation(time);
+    pub(crate) fn note_commit_delay(&self, time: u64) {
+        lock(&self.limits.state).usage.note_commit_delay(time);
     }
 
     /// Counts the attempt towards the rate. Call it once, while holding the gate.
-    pub(crate) fn count_start(&self, now: u64) {
+    pub(crate) fn count_begin(&self, now: u64) {
         self.limits.change(Some(now), |state| {
             state.usage.release();
             if self.limits.rate.is_some() {
-                state.usage.note_start(now);
+                state.usage.note_begin(now);
             }
         });
         self.has_begun.store(true, Ordering::Relaxed);

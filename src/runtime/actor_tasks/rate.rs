@@ -35,36 +35,36 @@ impl Rate {
 #[derive(Default)]
 pub(crate) struct RateUsage {
     /// The earliest first.
-    starts: VecDeque<u64>,
+    begins: VecDeque<u64>,
     reserved: usize,
     /// About the shortest time that recent attempts have taken from their turn to their commit. 0 until one is measured.
-    preparation: u64,
+    commit_delay: u64,
 }
 
 impl RateUsage {
-    /// Forgets the starts of earlier periods. Call it before the other methods, with the same time.
+    /// Forgets the begins of earlier periods. Call it before the other methods, with the same time.
     pub(crate) fn expire(&mut self, rate: Rate, now: u64) {
-        while self.starts.front().is_some_and(|start| start + rate.period <= now) {
-            self.starts.pop_front();
+        while self.begins.front().is_some_and(|begin| begin + rate.period <= now) {
+            self.begins.pop_front();
         }
         // After the store's clock was set back, these would hold the rate up for that much longer.
-        for start in self.starts.iter_mut().rev().take_while(|start| **start > now) {
-            *start = now;
+        for begin in self.begins.iter_mut().rev().take_while(|begin| **begin > now) {
+            *begin = now;
         }
     }
 
     fn lead(&self, rate: Rate) -> u64 {
         // An attempt may have to wait for the commit that is under way, and then for its own.
-        let lead = (self.preparation * 5 / 2 + TIMER_SLACK).min(LEAD_MAX);
-        if self.preparation == 0 || lead * PERIODS_PER_LEAD_MAX < rate.period { 0 } else { lead }
+        let lead = (self.commit_delay * 5 / 2 + TIMER_SLACK).min(LEAD_MAX);
+        if self.commit_delay == 0 || lead * PERIODS_PER_LEAD_MAX < rate.period { 0 } else { lead }
     }
 
     /// Returns how many attempts could begin from now until `ahead` later, including the reserved ones.
     fn capacity(&self, rate: Rate, now: u64, ahead: u64) -> usize {
         let whole_periods = (ahead / rate.period) as usize;
         let end = now + ahead % rate.period;
-        let expired = self.starts.partition_point(|start| start + rate.period <= end);
-        let in_last_period = rate.count.saturating_sub(self.starts.len() - expired);
+        let expired = self.begins.partition_point(|begin| begin + rate.period <= end);
+        let in_last_period = rate.count.saturating_sub(self.begins.len() - expired);
         rate.count.saturating_mul(whole_periods).saturating_add(in_last_period)
     }
 
@@ -95,10 +95,10 @@ impl RateUsage {
         self.begin_at(rate, 0)
     }
 
-    /// Returns when an attempt may begin that has this many before it, if it has to wait for a start to leave the period.
+    /// Returns when an attempt may begin that has this many before it, if it has to wait for a begin to leave the period.
     fn begin_at(&self, rate: Rate, earlier: usize) -> Option<u64> {
-        let replaced = (self.starts.len() + earlier).checked_sub(rate.count)?;
-        Some(self.starts.get(replaced)? + rate.period)
+        let replaced = (self.begins.len() + earlier).checked_sub(rate.count)?;
+        Some(self.begins.get(replaced)? + rate.period)
     }
 
     pub(crate) fn has_reservation(&self) -> bool {
@@ -114,56 +114,56 @@ impl RateUsage {
         self.reserved -= 1;
     }
 
-    pub(crate) fn note_start(&mut self, now: u64) {
-        self.starts.push_back(now);
+    pub(crate) fn note_begin(&mut self, now: u64) {
+        self.begins.push_back(now);
     }
 
     /// Notes how long an attempt has taken from its turn to its commit. The lead grows only slowly, so that one stall opens no crowd.
-    pub(crate) fn note_preparation(&mut self, time: u64) {
+    pub(crate) fn note_commit_delay(&mut self, time: u64) {
         let time = time.clamp(1, LEAD_MAX);
-        self.preparation = if self.preparation == 0 { time } else { time.min(self.preparation * 5 / 4 + 1_000) };
+        self.commit_delay = if self.commit_delay == 0 { time } else { time.min(self.commit_delay * 5 / 4 + 1_000) };
     }
 
-    /// Returns the time of the last start, or 0.
-    pub(crate) fn last_start(&self) -> u64 {
-        self.starts.back().copied().unwrap_or(0)
+    /// Returns the time of the last begin, or 0.
+    pub(crate) fn last_begin(&self) -> u64 {
+        self.begins.back().copied().unwrap_or(0)
     }
 
-    /// Whether a start is still within the period.
+    /// Whether a begin is still within the period.
     pub(crate) fn is_recent(&self, rate: Rate, now: u64) -> bool {
-        self.starts.back().is_some_and(|last| last + rate.period > now)
+        self.begins.back().is_some_and(|last| last + rate.period > now)
     }
 
-    /// Moves the starts into a usage of their own.
-    pub(crate) fn take_starts(&mut self) -> RateUsage {
-        RateUsage { starts: std::mem::take(&mut self.starts), ..RateUsage::default() }
+    /// Moves the begins into a usage of their own.
+    pub(crate) fn take_begins(&mut self) -> RateUsage {
+        RateUsage { begins: std::mem::take(&mut self.begins), ..RateUsage::default() }
     }
 
-    /// Takes over the starts of an earlier run, unless it knows later ones. Those include them.
+    /// Takes over the begins of an earlier run, unless it knows later ones. Those include them.
     pub(crate) fn continue_from(&mut self, earlier: RateUsage) {
-        if earlier.last_start() > self.last_start() {
-            self.starts = earlier.starts;
+        if earlier.last_begin() > self.last_begin() {
+            self.begins = earlier.begins;
         }
     }
 
-    /// Returns the starts in a few groups, each as the time of its last start and its size. That errs on the side of a lower rate.
+    /// Returns the begins in a few groups, each as the time of its last begin and its size. That errs on the side of a lower rate.
     pub(crate) fn summary(&self) -> Vec<(u64, u32)> {
-        let starts = Vec::from_iter(self.starts.iter().copied());
-        let group_len = starts.len().div_ceil(SUMMARY_LEN_MAX).max(1);
-        starts.chunks(group_len).map(|group| (group[group.len() - 1], group.len() as u32)).collect()
+        let begins = Vec::from_iter(self.begins.iter().copied());
+        let group_len = begins.len().div_ceil(SUMMARY_LEN_MAX).max(1);
+        begins.chunks(group_len).map(|group| (group[group.len() - 1], group.len() as u32)).collect()
     }
 
-    /// Restores a summary. It keeps only the latest starts that the rate counts, so a damaged one can't fill the memory.
+    /// Restores a summary. It keeps only the latest begins that the rate counts, so a damaged one can't fill the memory.
     pub(crate) fn of_summary(summary: &[(u64, u32)], rate: Rate, now: u64) -> Self {
-        let mut starts = VecDeque::new();
+        let mut begins = VecDeque::new();
         let mut latest = now;
         for &(time, count) in summary.iter().rev() {
             latest = latest.min(time);
-            for _ in 0..(count as usize).min(rate.count - starts.len()) {
-                starts.push_front(latest);
+            for _ in 0..(count as usize).min(rate.count - begins.len()) {
+                begins.push_front(latest);
             }
         }
-        RateUsage { starts, ..RateUsage::default() }
+        RateUsage { begins, ..RateUsage::default() }
     }
 }
 
@@ -173,23 +173,23 @@ mod tests {
 
     const MS: u64 = 1_000;
 
-    fn usage(starts_ms: &[u64]) -> RateUsage {
-        RateUsage { starts: starts_ms.iter().map(|ms| ms * MS).collect(), ..RateUsage::default() }
+    fn usage(begins_ms: &[u64]) -> RateUsage {
+        RateUsage { begins: begins_ms.iter().map(|ms| ms * MS).collect(), ..RateUsage::default() }
     }
 
     /// Goal: the time that is named for the next turn is the first at which there is one. Method: for several rates, leads and numbers of
     /// reservations, each millisecond is tried.
     #[test]
     fn a_turn_comes_exactly_at_the_time_that_was_named() {
-        for (count, preparation_ms, reserved) in [(1, 0, 0), (1, 4, 2), (3, 0, 1), (3, 4, 4), (2, 2, 2)] {
+        for (count, commit_delay_ms, reserved) in [(1, 0, 0), (1, 4, 2), (3, 0, 1), (3, 4, 4), (2, 2, 2)] {
             let rate = Rate::new(count, Duration::from_millis(20));
-            let mut usage = RateUsage { preparation: preparation_ms * MS, reserved, ..usage(&[90, 95, 100]) };
+            let mut usage = RateUsage { commit_delay: commit_delay_ms * MS, reserved, ..usage(&[90, 95, 100]) };
             assert_eq!(usage.turns(rate, 100 * MS), 0);
             let named = usage.next_turn_at(rate).unwrap();
             let first = (100..).map(|ms| ms * MS).find(|now| usage.turns(rate, *now) > 0 || *now >= 120 * MS).unwrap();
             assert_eq!(named.min(120 * MS), first, "{count} with {reserved} reserved");
             usage.expire(rate, 110 * MS);
-            assert_eq!(usage.starts, [95 * MS, 100 * MS]);
+            assert_eq!(usage.begins, [95 * MS, 100 * MS]);
         }
     }
 
@@ -202,13 +202,13 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_is_short_and_makes_no_start_earlier() {
+    fn a_summary_is_short_and_makes_no_begin_earlier() {
         let rate = Rate::new(1_000, Duration::from_secs(10));
         let exact = usage(&Vec::from_iter(0..1_000));
         let summary = exact.summary();
         let restored = RateUsage::of_summary(&summary, rate, 1_000 * MS);
-        assert_eq!((summary.len(), restored.starts.len(), restored.last_start()), (16, 1_000, 999 * MS));
-        assert!(restored.starts.iter().zip(&exact.starts).all(|(restored, exact)| restored >= exact));
-        assert_eq!(RateUsage::of_summary(&[(u64::MAX, u32::MAX)], rate, MS).starts, [MS; 1_000]);
+        assert_eq!((summary.len(), restored.begins.len(), restored.last_begin()), (16, 1_000, 999 * MS));
+        assert!(restored.begins.iter().zip(&exact.begins).all(|(restored, exact)| restored >= exact));
+        assert_eq!(RateUsage::of_summary(&[(u64::MAX, u32::MAX)], rate, MS).begins, [MS; 1_000]);
     }
 }

@@ -19,19 +19,19 @@ pub(crate) struct Tickets(Mutex<OrdMap<ChildId, Vec<Kept>>>);
 struct Kept {
     task_type: &'static str,
     ticket: Ticket,
-    call: Arc<Call>,
+    start_waker: Arc<StartWaker>,
 }
 
 /// What a ticket wakes in place of its actor.
-struct Call {
+struct StartWaker {
     actor: ChildId,
     timetable: Arc<Timetable>,
-    has_come: AtomicBool,
+    is_woken: AtomicBool,
 }
 
-impl Wake for Call {
+impl Wake for StartWaker {
     fn wake(self: Arc<Self>) {
-        self.has_come.store(true, Ordering::SeqCst);
+        self.is_woken.store(true, Ordering::SeqCst);
         self.timetable.add_start(self.actor.clone(), Start { at: 0, is_for_owner: false, misses: 0 });
     }
 }
@@ -39,9 +39,12 @@ impl Wake for Call {
 impl Tickets {
     /// Keeps the ticket of an actor that stops.
     pub(crate) fn keep(&self, timetable: &Arc<Timetable>, actor: &ChildId, task_type: &'static str, ticket: Ticket) {
-        let call =
-            Arc::new(Call { actor: actor.clone(), timetable: timetable.clone(), has_come: AtomicBool::new(false) });
-        let waker = Waker::from(call.clone());
+        let start_waker = Arc::new(StartWaker {
+            actor: actor.clone(),
+            timetable: timetable.clone(),
+            is_woken: AtomicBool::new(false),
+        });
+        let waker = Waker::from(start_waker.clone());
         // The lock is held meanwhile, so that a start which this causes finds the ticket.
         let mut all = lock(&self.0);
         // One permit is enough to start the actor, and more would be kept from others until it runs.
@@ -49,7 +52,7 @@ impl Tickets {
         if is_granted {
             waker.wake();
         }
-        all.entry(actor.clone()).or_default().push(Kept { task_type, ticket, call });
+        all.entry(actor.clone()).or_default().push(Kept { task_type, ticket, start_waker });
     }
 
     /// Returns the tickets of an actor that starts, each with its type of task.
@@ -61,7 +64,7 @@ impl Tickets {
     /// Frees the permits of an actor that has not taken them when it was started: it runs on another node, or has failed to start.
     pub(crate) fn drop_unclaimed(&self, actor: &ChildId) {
         let mut all = lock(&self.0);
-        let has_permit = |kept: &Kept| kept.call.has_come.load(Ordering::SeqCst);
+        let has_permit = |kept: &Kept| kept.start_waker.is_woken.load(Ordering::SeqCst);
         if all.get(actor).is_some_and(|tickets| tickets.iter().any(has_permit)) {
             all.remove(actor);
         }

@@ -84,15 +84,15 @@ fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: LeaveTimeo
 async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<MemberInfo>>) {
     let dispatcher = &access.dispatcher;
     let scope = access.scope;
-    let store = dispatcher.in_loop(move |access| access.shared_store(scope).zip(access.messages(scope)));
-    let Ok(Some((shared, messages))) = store.await else { return };
+    let lookup = dispatcher.in_loop(move |access| access.shared_store(scope).zip(access.messages(scope)));
+    let Ok(Some((store, messages))) = lookup.await else { return };
     let kinds = dispatcher.actor_tasks.kinds(scope);
 
     // Dropping the set ends them.
     let mut helpers = JoinSet::new();
     let with_tasks = Vec::from_iter(kinds.iter().filter(|kind| !kind.types.is_empty()).cloned());
     for kind in &with_tasks {
-        let starter = Starter::new(access.clone(), kind.clone(), shared.clone());
+        let starter = Starter::new(access.clone(), kind.clone(), store.clone());
         helpers.spawn(erased(starter.run()));
     }
     if !with_tasks.is_empty() {
@@ -100,7 +100,7 @@ async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<Me
             access: access.clone(),
             me,
             messages: messages.clone(),
-            store: shared.clone(),
+            store: store.clone(),
             kinds: with_tasks,
             members: members.clone(),
         };
@@ -108,7 +108,7 @@ async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<Me
     }
 
     let mut is_ready = false;
-    let mut scanner = Scanner { access: access.clone(), messages, shared, kinds, plan: Plan::new(me) };
+    let mut scanner = Scanner { access: access.clone(), messages, store, kinds, plan: Plan::new(me) };
     while members.has_changed().is_ok() {
         if !is_ready {
             is_ready = matches!(dispatcher.command(Command::AwaitReady { scope }, None).await, Ok(Reply::Ready));
@@ -201,7 +201,7 @@ impl Plan {
 struct Scanner {
     access: Access,
     messages: PendingMessages,
-    shared: Arc<SharedStore>,
+    store: Arc<SharedStore>,
     kinds: Vec<Arc<TaskKind>>,
     plan: Plan,
 }
@@ -213,7 +213,7 @@ impl Scanner {
     }
 
     async fn read_what_is_due(&mut self) -> Result<(), BoxError> {
-        let now = self.shared.now().ok_or("the store's clock is not known yet")?;
+        let now = self.store.now().ok_or("the store's clock is not known yet")?;
         let has_types = self.kinds.iter().any(|kind| !kind.types.is_empty());
         if has_types && let Some((first, last)) = self.plan.lookahead(now) {
             self.look_ahead(HeadScan::deferred(first, last)).await?;

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::TaskTable;
 use crate::actor::erased::AnyState;
 use crate::actor::panics::catch;
-use crate::actor::tasks::job::{FailedAttempt, Job, Outcome, Preparation, TaskType};
+use crate::actor::tasks::live_task::{FailedAttempt, LiveTask, Outcome, Preparation, TaskType};
 use crate::actor::tasks::queue::Preparations;
 use crate::for_actors::abridged;
 use crate::messages::EncodedState;
@@ -16,20 +16,20 @@ use crate::messages::EncodedState;
 /// A worker's request for a turn between handlers.
 pub(super) enum Pending {
     Prepare(Preparation),
-    Failed(Arc<Job>),
-    Finished(Arc<Job>, oneshot::Sender<String>),
+    Failed(Arc<LiveTask>),
+    Finished(Arc<LiveTask>, oneshot::Sender<String>),
 }
 
 /// Such a request when its turn has come.
 pub(in crate::actor) enum TaskStep {
     Prepare(Preparation),
-    Failed(Arc<Job>, FailedAttempt),
+    Failed(Arc<LiveTask>, FailedAttempt),
     Finished(Finished),
 }
 
 /// A task whose outcome waits for its handler.
 pub(in crate::actor) struct Finished {
-    pub(in crate::actor) job: Arc<Job>,
+    pub(in crate::actor) task: Arc<LiveTask>,
     pub(in crate::actor) outcome: Outcome,
     /// Takes the error of that handler.
     pub(in crate::actor) failed: oneshot::Sender<String>,
@@ -57,32 +57,32 @@ impl TaskTable {
     fn step_for(&mut self, pending: Pending) -> Option<TaskStep> {
         match pending {
             Pending::Prepare(preparation) => {
-                self.entry_of(&preparation.job)?;
+                self.entry_of(&preparation.task)?;
                 Some(TaskStep::Prepare(preparation))
             }
-            Pending::Failed(job) => {
-                let entry = self.entry_of(&job)?;
+            Pending::Failed(task) => {
+                let entry = self.entry_of(&task)?;
                 // The worker takes it back when it has waited too long.
-                let failed = job.progress().failed_attempt.take()?;
+                let failed = task.progress().failed_attempt.take()?;
                 entry.note_rows(&failed.rows);
-                Some(TaskStep::Failed(job, *failed))
+                Some(TaskStep::Failed(task, *failed))
             }
-            Pending::Finished(job, failed) => {
-                self.entry_of(&job)?;
-                let outcome = job.progress().outcome.clone()?;
-                Some(TaskStep::Finished(Finished { job, outcome, failed }))
+            Pending::Finished(task, failed) => {
+                self.entry_of(&task)?;
+                let outcome = task.progress().outcome.clone()?;
+                Some(TaskStep::Finished(Finished { task, outcome, failed }))
             }
         }
     }
 
     /// Calls `prepare_attempt`. If the tasks are paused or that panics, the worker gets no input back, and gives its turn up.
     pub(in crate::actor) fn prepare_attempt(&mut self, preparation: Preparation, state: &dyn Any) {
-        let Preparation { job, mut input, reply } = preparation;
-        let queue = self.schedule.queue(&job.task_type);
-        if queue.pause(self.owner.now()).is_some() {
+        let Preparation { task, mut input, reply } = preparation;
+        let queue = self.schedule.queue(&task.task_type);
+        if queue.pause(self.shared.now()).is_some() {
             return;
         }
-        match catch(|| job.task_type.prepare(state, &mut input)) {
+        match catch(|| task.task_type.prepare(state, &mut input)) {
             Ok(()) => {
                 queue.preparations = Preparations::Work;
                 _ = reply.send(input);
@@ -129,15 +129,15 @@ impl TaskTable {
     /// An attempt that holds a place within the node's limits would keep that from other actors meanwhile. And one of a type without
     /// `prepare_attempt`, which only a call shows, may be what the handler is waiting for. Both get a copy of the state before the handler.
     pub(super) fn queue_preparation(&mut self, preparation: Preparation) {
-        let task_type = preparation.job.task_type.clone();
+        let task_type = preparation.task.task_type.clone();
         if task_type.has_preparation().is_none() {
-            self.find_out_about_preparation(&preparation.job);
+            self.find_out_about_preparation(&preparation.task);
         }
         if task_type.has_preparation() == Some(false) {
             _ = preparation.reply.send(preparation.input);
             return;
         }
-        let is_urgent = task_type.node_limits.is_some() && self.entry_of(&preparation.job).is_some();
+        let is_urgent = task_type.node_limits.is_some() && self.entry_of(&preparation.task).is_some();
         if is_urgent && let Some(copy) = self.take_copy() {
             self.prepare_attempt(preparation, &*copy);
             self.return_copy(copy);
@@ -147,12 +147,12 @@ impl TaskTable {
     }
 
     /// Calls `prepare_attempt` with copies of the state and the input. A panic is reported when the real call is made.
-    fn find_out_about_preparation(&mut self, job: &Job) {
-        let Some(input) = job.input() else { return };
+    fn find_out_about_preparation(&mut self, task: &LiveTask) {
+        let Some(input) = task.input() else { return };
         let Some(copy) = self.take_copy() else { return };
         _ = catch(|| {
-            if let Ok(mut input) = (job.task_type.code.decode)(&input) {
-                job.task_type.prepare(&*copy, &mut input);
+            if let Ok(mut input) = (task.task_type.code.decode)(&input) {
+                task.task_type.prepare(&*copy, &mut input);
             }
         });
         self.return_copy(copy);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Spawned, TaskTable};
 use crate::actor::effects::Effects;
-use crate::actor::tasks::job::{Job, Progress};
+use crate::actor::tasks::live_task::{LiveTask, Progress};
 use crate::actor::tasks::{Asker, TaskError, worker};
 use crate::for_actors::task_rows::{Part, REPORTED_CRASHES_MIN};
 use crate::for_actors::{ChangeTasks, GetChangeProgress, TaskChange, WaitForTask, store_only};
@@ -103,24 +103,24 @@ impl TaskTable {
                 let count = usize::from(changed.is_some());
                 let mut effects = changed.unwrap_or_default();
                 effects.after_commit.push(Box::new(move |_, _| reply.send(count)));
-                let mut to_commit = self.release_first_jobs();
+                let mut to_commit = self.release_first_tasks();
                 to_commit.push(effects);
                 to_commit
             }
         }
     }
 
-    fn job_named(&self, name: &str) -> Option<Arc<Job>> {
-        self.entries.get(name)?.job.clone()
+    fn task_named(&self, name: &str) -> Option<Arc<LiveTask>> {
+        self.entries.get(name)?.task.clone()
     }
 
     /// A pressed asker is kept, so that the waits of other attempts do not hide it.
     fn set_asker(&mut self, name: &str, asker: Asker) {
-        let Some(job) = self.job_named(name).filter(|job| !job.is_awaited()) else { return };
-        let was_queued = self.dequeue(&job);
-        job.progress().asker = Some(asker.id);
+        let Some(task) = self.task_named(name).filter(|task| !task.is_awaited()) else { return };
+        let was_queued = self.dequeue(&task);
+        task.progress().asker = Some(asker.id);
         if was_queued {
-            self.enqueue(job);
+            self.enqueue(task);
         }
     }
 
@@ -133,33 +133,33 @@ impl TaskTable {
     }
 
     fn retry(&mut self, name: &str, ends_start_time: bool) -> Option<Effects> {
-        let job = self.job_named(name)?;
-        let head = job.progress().head.clone();
-        let is_waiting = head.wait_at(self.owner.now()).is_some() && (head.attempts > 0 || ends_start_time);
+        let task = self.task_named(name)?;
+        let head = task.progress().head.clone();
+        let is_waiting = head.wait_at(self.shared.now()).is_some() && (head.attempts > 0 || ends_start_time);
         if !is_waiting {
             return None;
         }
-        let was_queued = self.dequeue(&job);
+        let was_queued = self.dequeue(&task);
         if !was_queued {
             return None;
         }
 
-        let now = self.owner.now();
+        let now = self.shared.now();
         {
-            let head = &mut job.progress().head;
+            let head = &mut task.progress().head;
             head.not_before = now;
             head.start_time = head.start_time.min(now);
         }
-        let start_delay = job.progress().head.start_delay();
-        job.monitor.set_start_delay(start_delay);
-        job.show_wait();
-        self.enqueue(job.clone());
-        self.row_effects(&job, vec![job.head_row()])
+        let start_delay = task.progress().head.start_delay();
+        task.monitor.set_start_delay(start_delay);
+        task.show_wait();
+        self.enqueue(task.clone());
+        self.row_effects(&task, vec![task.head_row()])
     }
 
     fn cancel(&mut self, name: &Arc<str>) -> Option<Effects> {
-        let Some(job) = self.job_named(name) else { return self.discard(name) };
-        let progress = job.progress();
+        let Some(task) = self.task_named(name) else { return self.discard(name) };
+        let progress = task.progress();
         let has_outcome = progress.outcome.is_some();
         let has_finish_crashed = has_outcome && progress.head.crashes >= REPORTED_CRASHES_MIN;
         let is_finish_broken = progress.has_finish_failed || has_finish_crashed;
@@ -173,16 +173,16 @@ impl TaskTable {
             return None;
         }
 
-        // A new job takes its place, so the table ignores whatever the dropped attempt still sends.
+        // A new task takes its place, so the table ignores whatever the dropped attempt still sends.
         replacement.close();
         replacement.head.not_before = 0;
         // `finish` follows at once, so this commit opens it too (K4).
         replacement.head.is_open = true;
         replacement.outcome = Some(Err(TaskError::cancelled()));
         let mut entry = self.remove(name)?;
-        let cancelled = self.new_job(name, job.task_type.clone(), replacement);
-        let awake = self.owner.child.keep_awake();
-        entry.job = Some(cancelled.clone());
+        let cancelled = self.new_live_task(name, task.task_type.clone(), replacement);
+        let awake = self.shared.child.keep_awake();
+        entry.task = Some(cancelled.clone());
         entry.worker = Some(Spawned::new(worker::finish_cancelled(cancelled.clone(), awake)));
         entry.is_cancelling = false;
         self.entries.insert(name.clone(), entry);
@@ -202,7 +202,7 @@ impl TaskTable {
             effects.remove_task_row(name, part);
         }
         self.waiters.answer(name, &mut effects);
-        self.owner.child.forget_reported_tasks();
+        self.shared.child.forget_reported_tasks();
         Some(effects)
     }
 }

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::requests::TaskRequest;
 use super::{Entry, Spawned, TaskTable};
 use crate::actor::effects::Effects;
-use crate::actor::tasks::job::{Hold, Job, Note, Outcome, Owner, Progress};
+use crate::actor::tasks::live_task::{Hold, LiveTask, Note, Outcome, Progress, RunShared};
 use crate::actor::tasks::{TaskError, worker};
 use crate::for_actors::task_rows::{self, Head, Part, Serial, StoredHead, StoredTask, Value};
 use crate::for_actors::{Awake, TaskWait};
@@ -31,15 +31,15 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) fn begin(owner: &Arc<Owner>) -> Self {
+    pub(super) fn begin(shared: &Arc<RunShared>) -> Self {
         Listing {
             ended: BTreeSet::new(),
             last_arrival: 0,
             first_own_arrival: None,
             requests: Vec::new(),
             end: None,
-            _awake: owner.child.keep_awake(),
-            _reader: Spawned::new(read(owner.clone())),
+            _awake: shared.child.keep_awake(),
+            _reader: Spawned::new(read(shared.clone())),
         }
     }
 
@@ -65,18 +65,18 @@ impl Listing {
 }
 
 /// Reads the stored tasks, and passes them to the table in the order in which they were started.
-async fn read(owner: Arc<Owner>) {
-    let mut tasks = Vec::from_iter(owner.listings.read(&owner.child).await);
+async fn read(shared: Arc<RunShared>) {
+    let mut tasks = Vec::from_iter(shared.listings.read(&shared.child).await);
     tasks.sort_by_cached_key(|(_, task)| task.head.as_ref().map(|stored| Serial::of_id(&stored.head.id)));
-    owner.child.forget_reported_tasks();
+    shared.child.forget_reported_tasks();
     let mut tasks = tasks.into_iter();
     while tasks.len() > RESUMED_MAX {
         let (more, taken) = oneshot::channel();
-        owner.send(Note::Listed(tasks.by_ref().take(RESUMED_MAX).collect(), Some(more)));
+        shared.send(Note::Listed(tasks.by_ref().take(RESUMED_MAX).collect(), Some(more)));
         _ = taken.await;
         tokio::task::yield_now().await;
     }
-    owner.send(Note::Listed(tasks.collect(), None));
+    shared.send(Note::Listed(tasks.collect(), None));
 }
 
 /// Counts a crash if the last run has left an attempt open (K4). One that was committed ahead of its rate may never have begun (K13).
@@ -109,13 +109,14 @@ impl TaskTable {
     pub(super) fn resume_listed(&mut self, stored: Vec<(Arc<str>, StoredTask)>, is_last: bool) -> Vec<Effects> {
         let Some(mut listing) = self.listing.take() else { return Vec::new() };
         // Several nodes have estimated the store's clock for these times. They must not contradict the order of the tasks.
-        let latest = listing.first_own_arrival.unwrap_or_else(|| self.owner.now());
+        let latest = listing.first_own_arrival.unwrap_or_else(|| self.shared.now());
         let mut to_commit = Vec::new();
-        for (name, mut task) in stored.into_iter().filter(|(name, _)| !listing.ended.contains(name)) {
-            self.entries.insert(name, Entry { job: None, worker: None, rows: task.rows(), is_cancelling: false });
-            let Some(stored) = task.head.take() else { continue };
+        for (name, mut stored_task) in stored.into_iter().filter(|(name, _)| !listing.ended.contains(name)) {
+            self.entries
+                .insert(name, Entry { task: None, worker: None, rows: stored_task.rows(), is_cancelling: false });
+            let Some(stored) = stored_task.head.take() else { continue };
             listing.last_arrival = stored.head.created.min(latest).max(listing.last_arrival);
-            to_commit.extend(self.resume(stored, &task, listing.last_arrival));
+            to_commit.extend(self.resume(stored, &stored_task, listing.last_arrival));
         }
         self.last_arrival = self.last_arrival.max(listing.last_arrival);
         if !is_last {
@@ -129,16 +130,16 @@ impl TaskTable {
     }
 
     /// Continues a task, unless this node does not know its type. Returns what has to be committed.
-    fn resume(&mut self, stored: StoredHead, task: &StoredTask, arrival: u64) -> Option<Effects> {
-        let now = self.owner.now();
+    fn resume(&mut self, stored: StoredHead, stored_task: &StoredTask, arrival: u64) -> Option<Effects> {
+        let now = self.shared.now();
         let Some(task_type) = self.task_type(&stored.task_type) else {
-            self.kind.report_unknown_task(self.owner.child.id(), &stored.task_type);
-            self.owner.child.report_unknown_task(stored.describe(now));
+            self.kind.report_unknown_task(self.shared.child.id(), &stored.task_type);
+            self.shared.child.report_unknown_task(stored.describe(now));
             return None;
         };
         let StoredHead { name, mut head, is_deferred, .. } = stored;
         let mut progress = Progress { arrival, is_committed: true, was_cut_off: head.is_open, ..Progress::default() };
-        progress.input = match task.value(Part::Input, &head.id) {
+        progress.input = match stored_task.value(Part::Input, &head.id) {
             Some(Value::Input(input)) => Some(input),
             _ => head.input.clone(),
         };
@@ -153,11 +154,11 @@ impl TaskTable {
         let reason = head.held_for.take().unwrap_or(TaskWait::Rate);
         progress.stored_hold = (until > 0).then_some(Hold { reason, until });
         let rate_usage = std::mem::take(&mut head.rate_usage);
-        if let Some(&(last_start, _)) = rate_usage.last() {
-            progress.stored_last_start = last_start;
+        if let Some(&(last_begin, _)) = rate_usage.last() {
+            progress.stored_last_begin = last_begin;
             self.schedule.queue(&task_type).limits.continue_from(&rate_usage, now);
         }
-        match task.value(Part::Progress, &head.id) {
+        match stored_task.value(Part::Progress, &head.id) {
             Some(Value::Checkpoint(checkpoint)) => progress.checkpoint = Some(checkpoint),
             Some(Value::Output(output)) => progress.outcome = Some(Ok(output)),
             Some(Value::Error(error)) => progress.outcome = Some(decode_error(&error)),
@@ -178,27 +179,27 @@ impl TaskTable {
         // Scans would find the task again and again, and no node would look ahead to it (K10).
         let must_be_deferred = !has_outcome && !is_deferred && head.not_before > now;
         progress.head = head.clone();
-        let job = self.new_job(&name, task_type, progress);
+        let task = self.new_live_task(&name, task_type, progress);
         if is_given_up {
-            job.monitor.fail(&TaskError::crashed().to_string().into(), true);
+            task.monitor.fail(&TaskError::crashed().to_string().into(), true);
         } else {
-            job.monitor.report_crashes(&head);
+            task.monitor.report_crashes(&head);
         }
 
-        self.entries.get_mut(&name)?.job = Some(job.clone());
+        self.entries.get_mut(&name)?.task = Some(task.clone());
         if has_outcome {
-            self.begin_finish(job);
+            self.begin_finish(task);
             return None;
         }
-        self.enqueue(job.clone());
-        if must_be_deferred { self.row_effects(&job, vec![job.head_row()]) } else { None }
+        self.enqueue(task.clone());
+        if must_be_deferred { self.row_effects(&task, vec![task.head_row()]) } else { None }
     }
 
-    /// Has the outcome of a job handled, which has no worker.
-    fn begin_finish(&mut self, job: Arc<Job>) {
-        let awake = self.owner.child.keep_awake();
-        if let Some(entry) = self.entry_of(&job) {
-            entry.worker = Some(Spawned::new(worker::finish_stored(job, awake)));
+    /// Has the outcome of a task handled, which has no worker.
+    fn begin_finish(&mut self, task: Arc<LiveTask>) {
+        let awake = self.shared.child.keep_awake();
+        if let Some(entry) = self.entry_of(&task) {
+            entry.worker = Some(Spawned::new(worker::finish_stored(task, awake)));
         }
     }
 }

@@ -7,7 +7,7 @@ use super::holds::HoldPlan;
 use super::{Entry, TaskTable};
 use crate::StopReason;
 use crate::actor::effects::Effects;
-use crate::actor::tasks::job::{Hold, Job};
+use crate::actor::tasks::live_task::{Hold, LiveTask};
 use crate::actor::tasks::queue::Wait;
 use crate::for_actors::task_rows::Row;
 use crate::for_actors::{LOOKAHEAD, Start, micros};
@@ -25,7 +25,7 @@ type HeadChanges = BTreeMap<Arc<str>, HeadChange>;
 impl TaskTable {
     /// Drops all work. Returns what keeps the outcomes (K3), and tells the next run that this was no crash (K4).
     pub(in crate::actor) fn stop(mut self) -> Vec<Effects> {
-        let reason = self.owner.child.stop_reason();
+        let reason = self.shared.child.stop_reason();
         let is_idle = reason == Some(StopReason::Idle);
         let continues = matches!(
             reason,
@@ -40,16 +40,16 @@ impl TaskTable {
         let mut changes = if is_idle { self.missing_holds() } else { HeadChanges::new() };
         self.add_rate_usages(&mut changes);
         let mut to_commit = Vec::new();
-        for (name, Entry { job, worker, .. }) in &mut self.entries {
+        for (name, Entry { task, worker, .. }) in &mut self.entries {
             *worker = None;
-            let Some(job) = job else { continue };
-            job.monitor.stop();
+            let Some(task) = task else { continue };
+            task.monitor.stop();
             if is_idle {
-                job.monitor.outlast_run();
+                task.monitor.outlast_run();
             }
 
             let mut effects = Effects::default();
-            for row in [job.outcome_row(), last_head_row(job, changes.remove(name))].into_iter().flatten() {
+            for row in [task.outcome_row(), last_head_row(task, changes.remove(name))].into_iter().flatten() {
                 effects.put_task_row(row);
             }
             if effects.need_commit() {
@@ -65,13 +65,13 @@ impl TaskTable {
 
     /// Returns the holds that keep scans from starting the actor while its limits let nothing begin (K14).
     fn missing_holds(&self) -> HeadChanges {
-        let now = self.owner.now();
+        let now = self.shared.now();
         let mut changes = HeadChanges::new();
         for queue in &self.schedule.queues {
             let Some(plan) = HoldPlan::of(queue, now) else { continue };
-            for job in queue.jobs() {
-                if let Some(hold) = plan.missing_hold(job) {
-                    changes.insert(job.name.clone(), HeadChange { hold: Some(hold), rate_usage: Vec::new() });
+            for task in queue.tasks() {
+                if let Some(hold) = plan.missing_hold(task) {
+                    changes.insert(task.name.clone(), HeadChange { hold: Some(hold), rate_usage: Vec::new() });
                 }
             }
         }
@@ -80,27 +80,27 @@ impl TaskTable {
 
     /// Puts the recent starts of each type into one of its heads, so that the next run goes on with this period on any node (K13).
     fn add_rate_usages(&self, changes: &mut HeadChanges) {
-        let now = self.owner.now();
+        let now = self.shared.now();
         for queue in &self.schedule.queues {
             let rate_usage = queue.limits.summary(now);
-            let Some(&(last_start, _)) = rate_usage.last() else { continue };
-            let mut jobs = self.entries.values().filter_map(|entry| entry.job.as_ref());
-            let first = queue.first().or_else(|| jobs.find(|job| Arc::ptr_eq(&job.task_type, &queue.task_type)));
-            let Some(job) = first else { continue };
-            if job.progress().stored_last_start != last_start || changes.contains_key(&job.name) {
-                changes.entry(job.name.clone()).or_default().rate_usage = rate_usage;
+            let Some(&(last_begin, _)) = rate_usage.last() else { continue };
+            let mut tasks = self.entries.values().filter_map(|entry| entry.task.as_ref());
+            let first = queue.first().or_else(|| tasks.find(|task| Arc::ptr_eq(&task.task_type, &queue.task_type)));
+            let Some(task) = first else { continue };
+            if task.progress().stored_last_begin != last_begin || changes.contains_key(&task.name) {
+                changes.entry(task.name.clone()).or_default().rate_usage = rate_usage;
             }
         }
     }
 
     /// Has the node start the actor for its next task, if that is so near that the nodes may have looked past its time already (K10).
     fn leave_start(&mut self, is_idle: bool) {
-        let now = self.owner.now();
+        let now = self.shared.now();
         let mut next = u64::MAX;
-        for job in self.entries.values().filter_map(|entry| entry.job.as_ref()) {
+        for task in self.entries.values().filter_map(|entry| entry.task.as_ref()) {
             // The ticket starts the actor.
-            let has_ticket = is_idle && self.schedule.queue(&job.task_type).wait == Wait::Node;
-            let progress = job.progress();
+            let has_ticket = is_idle && self.schedule.queue(&task.task_type).wait == Wait::Node;
+            let progress = task.progress();
             if has_ticket || progress.is_unreadable {
                 continue;
             }
@@ -113,18 +113,18 @@ impl TaskTable {
 
         if next <= now + micros(2 * LOOKAHEAD) {
             let start = Start { at: next, is_for_owner: false, misses: 0 };
-            self.kind.timetable.add_start(self.owner.child.id().clone(), start);
+            self.kind.timetable.add_start(self.shared.child.id().clone(), start);
         }
     }
 }
 
-/// Closes a job's open attempt, and returns its head if the store lacks that or the change.
-fn last_head_row(job: &Job, change: Option<HeadChange>) -> Option<Row> {
-    let was_open = job.progress().close();
+/// Closes a task's open attempt, and returns its head if the store lacks that or the change.
+fn last_head_row(task: &LiveTask, change: Option<HeadChange>) -> Option<Row> {
+    let was_open = task.progress().close();
     if !was_open && change.is_none() {
         return None;
     }
     let HeadChange { hold, rate_usage } = change.unwrap_or_default();
-    let stored_hold = job.progress().stored_hold;
-    Some(job.held_head_row(hold.or(stored_hold), rate_usage))
+    let stored_hold = task.progress().stored_hold;
+    Some(task.held_head_row(hold.or(stored_hold), rate_usage))
 }

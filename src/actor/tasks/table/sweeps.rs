@@ -11,7 +11,7 @@ use super::holds::HoldPlan;
 use super::{Spawned, TaskTable};
 use crate::ReplyTo;
 use crate::actor::effects::Effects;
-use crate::actor::tasks::job::{Hold, Job, Note};
+use crate::actor::tasks::live_task::{Hold, LiveTask, Note};
 use crate::actor::tasks::queue::Wait;
 use crate::for_actors::{Awake, ChangeProgress, ChangeTasks, TaskChange, Urgency, Working};
 
@@ -44,7 +44,7 @@ struct Sweep {
 
 enum Work {
     Change(Change),
-    Hold(VecDeque<(Arc<Job>, Hold)>),
+    Hold(VecDeque<(Arc<LiveTask>, Hold)>),
 }
 
 /// An operator's change.
@@ -90,14 +90,14 @@ impl Sweeps {
 impl TaskTable {
     fn add_sweep(&mut self, work: Work) {
         let progress = ChangeProgress { visited: 0, changed: 0, is_done: false };
-        let sweep = Sweep { work, progress, _awake: self.owner.child.keep_awake() };
+        let sweep = Sweep { work, progress, _awake: self.shared.child.keep_awake() };
         self.sweeps.get_or_insert_default().queue.push_back(sweep);
     }
 
     /// Begins an operator's change of all tasks.
     pub(super) fn change_all(&mut self, request: &ChangeTasks, reply: ReplyTo<ChangeTasks>) -> Vec<Effects> {
         let ChangeTasks { change, number, .. } = *request;
-        let _working = self.owner.child.begin_work(Urgency::Awaited);
+        let _working = self.shared.child.begin_work(Urgency::Awaited);
         self.add_sweep(Work::Change(Change { change, number, reply, started: self.started, names: None, _working }));
         self.advance_sweeps()
     }
@@ -125,9 +125,9 @@ impl TaskTable {
             let ChangeProgress { visited: before, changed, .. } = sweep.progress;
             let changed = changed + to_commit.len();
             sweeps.slice = Some(ChangeProgress { visited: before + visited, changed, is_done: left == 0 });
-            let owner = self.owner.clone();
+            let shared = self.shared.clone();
             let mut end = Effects::default();
-            end.after_commit.push(Box::new(move |_, _| owner.send(Note::SliceCommitted)));
+            end.after_commit.push(Box::new(move |_, _| shared.send(Note::SliceCommitted)));
             to_commit.push(end);
         }
         self.sweeps = Some(sweeps);
@@ -137,11 +137,11 @@ impl TaskTable {
     /// Whether a task was there when this run had started so many.
     fn is_covered(&self, name: &str, started: u64) -> bool {
         let Some(entry) = self.entries.get(name) else { return false };
-        entry.job.as_ref().is_none_or(|job| !self.is_later(job, started))
+        entry.task.as_ref().is_none_or(|task| !self.is_later(task, started))
     }
 
-    fn is_later(&self, job: &Job, started: u64) -> bool {
-        Some(job.serial.token) == self.owner.child.token() && job.serial.number > started
+    fn is_later(&self, task: &LiveTask, started: u64) -> bool {
+        Some(task.serial.token) == self.shared.child.token() && task.serial.number > started
     }
 
     /// Returns the names of the tasks that a change covers. For a cancel, it drops their attempts and takes them out of the queues at
@@ -150,15 +150,15 @@ impl TaskTable {
         let mut names = VecDeque::new();
         let mut entries = std::mem::take(&mut self.entries);
         for (name, entry) in &mut entries {
-            if entry.job.as_ref().is_some_and(|job| self.is_later(job, started)) {
+            if entry.task.as_ref().is_some_and(|task| self.is_later(task, started)) {
                 continue;
             }
             names.push_back(name.clone());
-            if let Some(job) = &entry.job
+            if let Some(task) = &entry.task
                 && change == TaskChange::Cancel
-                && job.progress().outcome.is_none()
+                && task.progress().outcome.is_none()
             {
-                self.dequeue(job);
+                self.dequeue(task);
                 entry.worker = None;
                 entry.is_cancelling = true;
             }
@@ -182,35 +182,35 @@ impl TaskTable {
             }
             Work::Hold(holds) => {
                 let count = holds.len().min(SLICE_LEN);
-                for (job, hold) in holds.drain(..count) {
-                    to_commit.extend(self.hold(&job, hold));
+                for (task, hold) in holds.drain(..count) {
+                    to_commit.extend(self.hold(&task, hold));
                 }
                 (count, holds.len())
             }
         }
     }
 
-    /// Holds a job, if it still waits behind others and a limit.
-    fn hold(&mut self, job: &Arc<Job>, hold: Hold) -> Option<Effects> {
-        let is_waiting = self.entry_of(job)?.worker.is_none() && !job.progress().head.is_open;
-        let queue = self.schedule.queue(&job.task_type);
-        let is_first = queue.first().is_some_and(|first| Arc::ptr_eq(first, job));
+    /// Holds a task, if it still waits behind others and a limit.
+    fn hold(&mut self, task: &Arc<LiveTask>, hold: Hold) -> Option<Effects> {
+        let is_waiting = self.entry_of(task)?.worker.is_none() && !task.progress().head.is_open;
+        let queue = self.schedule.queue(&task.task_type);
+        let is_first = queue.first().is_some_and(|first| Arc::ptr_eq(first, task));
         if !is_waiting || is_first || !matches!(queue.wait, Wait::Held(_)) {
             return None;
         }
-        self.row_effects(job, vec![job.held_head_row(Some(hold), Vec::new())])
+        self.row_effects(task, vec![task.held_head_row(Some(hold), Vec::new())])
     }
 
     /// Runs the timer for as long as a large backlog is held back. A stop that had to hold all its heads would keep calls waiting.
     pub(super) fn time_holds(&mut self) {
         let is_held = self.entries.len() > SLICE_LEN && self.schedule.waits().any(|wait| matches!(wait, Wait::Held(_)));
         if is_held {
-            let owner = &self.owner;
+            let shared = &self.shared;
             self.sweeps.get_or_insert_default().hold_timer.get_or_insert_with(|| {
-                let owner = owner.clone();
+                let shared = shared.clone();
                 Spawned::new(async move {
-                    owner.child.sleep((owner.options.idle_timeout / 2).max(HOLD_DELAY_MIN)).await;
-                    owner.send(Note::HoldsDue);
+                    shared.child.sleep((shared.options.idle_timeout / 2).max(HOLD_DELAY_MIN)).await;
+                    shared.send(Note::HoldsDue);
                 })
             });
         } else if let Some(sweeps) = &mut self.sweeps {
@@ -225,13 +225,13 @@ impl TaskTable {
         if !sweeps.queue.is_empty() {
             return;
         }
-        let now = self.owner.now();
+        let now = self.shared.now();
         let mut holds = VecDeque::new();
         for queue in self.schedule.queues.iter().filter(|queue| matches!(queue.wait, Wait::Held(_))) {
             let Some(plan) = HoldPlan::of(queue, now) else { continue };
-            for job in queue.jobs().skip(1) {
-                if let Some(hold) = plan.missing_hold(job) {
-                    holds.push_back((job.clone(), hold));
+            for task in queue.tasks().skip(1) {
+                if let Some(hold) = plan.missing_hold(task) {
+                    holds.push_back((task.clone(), hold));
                 }
             }
         }

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::askers::PressedAskers;
 use super::code::{Input, TaskCode};
-use super::limits::PastStarts;
+use super::limits::PastUsages;
 use super::listing::Listings;
 use super::timeout::Checkpoints;
 use super::{TaskError, TaskOptions};
@@ -39,7 +39,7 @@ pub(in crate::actor) struct TaskType {
     pub(in crate::actor) name: &'static str,
     pub(in crate::actor) options: TaskOptions,
     pub(super) node_limits: Option<Arc<NodeLimits>>,
-    pub(super) past_starts: PastStarts,
+    pub(super) past_usages: PastUsages,
     pub(super) code: TaskCode,
     /// Whether the type implements `prepare_attempt`, once that has been called.
     has_preparation: OnceLock<bool>,
@@ -54,8 +54,8 @@ impl TaskType {
         timetable: &Arc<Timetable>,
     ) -> Self {
         let node_limits = NodeLimits::new(options.running_max, options.rate_max, timetable);
-        let past_starts = PastStarts::default();
-        TaskType { kind, name, options, node_limits, past_starts, code, has_preparation: OnceLock::new() }
+        let past_usages = PastUsages::default();
+        TaskType { kind, name, options, node_limits, past_usages, code, has_preparation: OnceLock::new() }
     }
 
     pub(super) fn has_preparation(&self) -> Option<bool> {
@@ -69,8 +69,8 @@ impl TaskType {
     }
 }
 
-/// What the jobs of one run share.
-pub(super) struct Owner {
+/// What the tasks of one run share.
+pub(super) struct RunShared {
     pub(super) child: ChildContext,
     pub(super) key: Arc<str>,
     pub(super) options: Arc<ActorOptions>,
@@ -81,7 +81,7 @@ pub(super) struct Owner {
     pub(super) notes: mpsc::UnboundedSender<Box<Note>>,
 }
 
-impl Owner {
+impl RunShared {
     /// Fails only if the run has ended, which aborts its workers.
     pub(super) fn send(&self, note: Note) {
         _ = self.notes.send(Box::new(note));
@@ -93,32 +93,32 @@ impl Owner {
     }
 }
 
-/// What the table is told. It ignores a job that was cancelled or replaced (K2, K9).
+/// What the table is told. It ignores a task that was cancelled or replaced (K2, K9).
 pub(super) enum Note {
     /// Some of the stored tasks, the oldest first. The sender is dropped when they are taken over, and is missing with the last.
     Listed(Vec<(Arc<str>, StoredTask)>, Option<oneshot::Sender<()>>),
-    /// A job is committed, or a limit has room, so the queues have to be looked at.
+    /// A task is committed, or a limit has room, so the queues have to be looked at.
     Changed,
     TimerFired,
     /// A slice of a sweep is committed (K16).
     SliceCommitted,
     /// A limit has held a large backlog back for half of the idle timeout.
     HoldsDue,
-    /// The job's worker has ended, and it waits for another attempt.
-    Waits(Arc<Job>),
+    /// The task's worker has ended, and it waits for another attempt.
+    Waits(Arc<LiveTask>),
     /// The sender is used when the rows are committed.
-    Commit(Arc<Job>, Vec<Row>, oneshot::Sender<()>),
-    Publish(Arc<Job>, Box<dyn FnOnce(&mut Subscribers) + Send>),
+    Commit(Arc<LiveTask>, Vec<Row>, oneshot::Sender<()>),
+    Publish(Arc<LiveTask>, Box<dyn FnOnce(&mut Subscribers) + Send>),
     Prepare(Preparation),
-    /// The job has a [`FailedAttempt`].
-    Failed(Arc<Job>),
-    /// The job has its outcome. The sender is used if `finish` fails.
-    Finished(Arc<Job>, oneshot::Sender<String>),
+    /// The task has a [`FailedAttempt`].
+    Failed(Arc<LiveTask>),
+    /// The task has its outcome. The sender is used if `finish` fails.
+    Finished(Arc<LiveTask>, oneshot::Sender<String>),
 }
 
 /// The input of an attempt on its way through `prepare_attempt`.
 pub(in crate::actor) struct Preparation {
-    pub(super) job: Arc<Job>,
+    pub(super) task: Arc<LiveTask>,
     pub(super) input: Input,
     pub(super) reply: oneshot::Sender<Input>,
 }
@@ -138,8 +138,8 @@ pub(super) struct Hold {
 }
 
 /// One task in one run of its actor.
-pub(in crate::actor) struct Job {
-    pub(super) owner: Arc<Owner>,
+pub(in crate::actor) struct LiveTask {
+    pub(super) shared: Arc<RunShared>,
     pub(in crate::actor) task_type: Arc<TaskType>,
     pub(in crate::actor) name: Arc<str>,
     pub(in crate::actor) id: Arc<str>,
@@ -149,7 +149,7 @@ pub(in crate::actor) struct Job {
     pub(super) progress: Mutex<Progress>,
 }
 
-/// What changes while a job runs. It may be ahead of the store.
+/// What changes while a task runs. It may be ahead of the store.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) head: Head,
@@ -162,7 +162,7 @@ pub(super) struct Progress {
     /// The hold of the stored head, and the last start in its usage of the rate. `head` has neither, because the queue decides while the
     /// actor runs.
     pub(super) stored_hold: Option<Hold>,
-    pub(super) stored_last_start: u64,
+    pub(super) stored_last_begin: u64,
     pub(super) failed_attempt: Option<Box<FailedAttempt>>,
     /// Whether the commit that creates it is done (K1).
     pub(super) is_committed: bool,
@@ -175,7 +175,7 @@ pub(super) struct Progress {
     pub(super) has_finish_failed: bool,
     /// Whether the head counts an attempt that has not begun.
     pub(super) is_attempt_pending: bool,
-    /// Whether its last turn was given in order, so that the other jobs wait for it.
+    /// Whether its last turn was given in order, so that the other tasks wait for it.
     pub(super) is_in_order: bool,
     /// Whether the last run has left an attempt open.
     pub(super) was_cut_off: bool,
@@ -183,7 +183,7 @@ pub(super) struct Progress {
     pub(super) is_checkpoint_unreadable: bool,
 }
 
-impl Job {
+impl LiveTask {
     pub(super) fn progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -202,10 +202,10 @@ impl Job {
         if let Some(input) = self.input() {
             return Some(input);
         }
-        let child = &self.owner.child;
+        let child = &self.shared.child;
         let key = InputKey { actor: child.id().clone(), name: self.name.clone(), id: self.id.clone() };
         // Boxed, because every worker would otherwise carry the room for a read.
-        let input = Box::pin(self.owner.listings.read_input(child, key)).await;
+        let input = Box::pin(self.shared.listings.read_input(child, key)).await;
         self.progress().input.clone_from(&input);
         input
     }
@@ -225,7 +225,7 @@ impl Job {
     pub(super) fn held_head_row(&self, hold: Option<Hold>, rate_usage: Vec<(u64, u32)>) -> Row {
         let progress = &mut *self.progress();
         progress.stored_hold = hold;
-        progress.stored_last_start = rate_usage.last().map_or(0, |(time, _)| *time);
+        progress.stored_last_begin = rate_usage.last().map_or(0, |(time, _)| *time);
         let held_until = hold.map_or(0, |hold| hold.until);
         let held_for = hold.map(|hold| hold.reason).or(progress.is_in_order.then_some(TaskWait::Order));
         let head = Head { held_until, held_for, rate_usage, ..progress.head.clone() };
@@ -241,10 +241,10 @@ impl Job {
         Some(Row::value(&self.name, &self.id, value))
     }
 
-    /// Waits until rows are committed. If the job or its run ends first, it waits until it is dropped.
+    /// Waits until rows are committed. If the task or its run ends first, it waits until it is dropped.
     pub(super) async fn commit(self: &Arc<Self>, rows: Vec<Row>) {
         let (sender, committed) = oneshot::channel();
-        self.owner.send(Note::Commit(self.clone(), rows, sender));
+        self.shared.send(Note::Commit(self.clone(), rows, sender));
         if committed.await.is_err() {
             std::future::pending().await
         }
@@ -256,13 +256,13 @@ impl Job {
 
     /// Returns the time of the store's clock after a delay.
     pub(super) fn time_after(&self, delay: Duration) -> u64 {
-        self.owner.now() + micros(delay)
+        self.shared.now() + micros(delay)
     }
 
-    /// Shows operators what the job waits for.
+    /// Shows operators what the task waits for.
     pub(super) fn show_wait(&self) {
         let head = self.progress().head.clone();
-        self.monitor.wait(&head, self.owner.now());
+        self.monitor.wait(&head, self.shared.now());
     }
 }
 
