@@ -37,7 +37,7 @@
 //! ```
 
 // This module uses only the public interface of the crate, `for_actors`, and a few hidden methods of public types. H1 to H9 are the rules
-// in `docs/internals/messages.md`, K1 to K12 those in `docs/internals/tasks.md`, and W1 to W8 and O1 to O9 those in
+// in `docs/internals/messages.md`, K1 to K17 those in `docs/internals/tasks.md`, and W1 to W8 and O1 to O11 those in
 // `docs/internals/sql.md`.
 
 mod actor_ref;

@@ -1,4 +1,7 @@
 //! The typed handle of an actor.
+//!
+//! An actor is a child on demand whose spec follows from its type and its key. So the handle wraps a [`ChildRef`] with that spec, and adds
+//! the compiler's check that the actor handles each request.
 
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
@@ -34,7 +37,8 @@ pub struct ActorRef<A> {
     child: ChildRef,
     /// What a handler or a task attaches to its calls.
     metadata: Metadata,
-    /// `None` unless a running attempt waits for its calls.
+    /// The attempt of a task on whose behalf the handle calls, if there is one. Its calls name that task, so that the tasks which it waits
+    /// for can begin during a deploy.
     caller: Option<Caller>,
     actor: PhantomData<fn() -> A>,
 }
@@ -188,6 +192,7 @@ impl<A: Actor> ActorRef<A> {
     ) -> impl Future<Output = Result<(), CallError>> + Send + use<A> {
         let actor = self.clone();
         let name = name.to_owned();
+        // An attempt repeats its wait often, because each call tells the actor whether a move or a leave is waiting for the attempt by now.
         let call_max = if self.caller.is_some() { REPEAT_INTERVAL } else { within };
         async move { actor.child.wait_for_task(&name, &|| actor.call_metadata(), within, call_max).await }
     }

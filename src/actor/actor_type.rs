@@ -1,4 +1,7 @@
 //! What the runtime has to know of a type that implements [`Actor`].
+//!
+//! The code that runs actors is not generic, so that users do not compile it again for each of theirs. It reaches an actor's type through
+//! this table of constants and function pointers, which is built at compile time.
 
 use std::sync::Arc;
 
@@ -22,7 +25,7 @@ pub(super) struct ActorType {
     pub(super) spec: fn(&[u8]) -> Result<ChildSpec, SpecError>,
     pub(super) state_type: fn() -> &'static StateType,
     pub(super) default: fn() -> Box<dyn AnyState>,
-    /// It ignores the version.
+    /// Deserializes a state as the current type, whatever its version.
     pub(super) decode: fn(&EncodedState) -> Result<Box<dyn AnyState>, LoadError>,
     pub(super) migrate: fn(&EncodedState) -> Result<Box<dyn AnyState>, BoxError>,
     /// Calls [`read`](Self::read), for operators.
@@ -56,7 +59,7 @@ impl ActorType {
         }
     }
 
-    /// Returns why the next run could not load a state (H8).
+    /// Deserializes a state, and fails with the reason if the next run could not load it (H8).
     pub(super) fn check(&self, state: &EncodedState) -> Result<(), String> {
         let read = guarded(|| match (self.decode)(state) {
             Err(LoadError::Deserialize { reason, .. }) => Err(reason),
@@ -91,6 +94,7 @@ impl ActorType {
     }
 }
 
+/// Returns the spec of the actor with this id. It has no arguments, so any caller can build it from the id alone.
 pub(super) fn spec(id: &[u8], kind: &str, is_exclusive: bool) -> Result<ChildSpec, SpecError> {
     let spec = ChildSpec::raw(id, kind, "")?;
     if is_exclusive { spec.exclusive() } else { Ok(spec) }

@@ -1,4 +1,8 @@
-//! Reads a large state back once for all handlers that share a commit, and finds the guilty one if that fails (H8).
+//! Checks that the states of several handlers can be loaded again, with one deserialization for all of them.
+//!
+//! A state that can be written but not read would end its actor for good, so none may be committed. Reading a large state back after each
+//! handler is slow, though. So the handlers that share a commit wait here, and only their last state is read. If that fails, the first
+//! handler whose state is unreadable is undone, and so are all later ones, which have run on top of it (H8).
 
 use super::actor_type::ActorType;
 use super::confirmation::{Confirmation, Confirmer};
@@ -6,11 +10,11 @@ use super::effects::{Effects, Size};
 use super::state::{Snapshot, Write};
 use crate::messages::Delivery;
 
-/// The most handlers that wait for a check, and the size of their states at which no more do.
+/// The most handlers that wait for a check, and the size of their states at which no more do. Each keeps its state in memory meanwhile.
 const HANDLERS_MAX: usize = 256;
 const STATE_BYTES_TARGET: usize = 8 << 20;
 
-/// The error of a handler that has run on top of the guilty one's changes.
+/// The error of a handler that is undone only because an earlier one is.
 pub(super) const UNDONE_WITH_EARLIER: &str =
     "haulout: the request was undone with an earlier one, whose state could not be loaded again: try again";
 
@@ -59,12 +63,14 @@ impl Unchecked {
         self.results.iter().any(|(_, effects)| effects.cancel(delivery))
     }
 
+    /// Reads the last state back, undoes handlers if that fails, and merges the results of all.
     pub(super) fn check(self, actor: &ActorType) -> Checked {
         let Unchecked { results, mut confirmer, .. } = self;
         let error_of = |write: &Write| match write {
             Write::Unchecked(state, _) => actor.check(state).err(),
             _ => None,
         };
+        // Only the last state is stored. If it is readable, the earlier ones do not matter.
         let last = results.iter().map(|(write, _)| write).rfind(|write| !matches!(write, Write::Keep));
         let is_last_unreadable = last.and_then(error_of).is_some();
 
@@ -90,6 +96,7 @@ impl Unchecked {
             all.effects.append(remaining);
         }
 
+        // Otherwise the confirmer is dropped, which tells the calls and streams that wait for these handlers that they were not committed.
         if all.rewind.is_none() {
             all.effects.after_commit.push(Box::new(move |_, _| confirmer.confirm()));
         }

@@ -1,4 +1,8 @@
 //! An actor as a kind of child: the loop of its run.
+//!
+//! A node may have a million actors that only wait for a request, so their memory matters. The loop therefore has two levels. `serve` has
+//! all that handlers, commits and tasks need, and returns when nothing is left to do. `run` then *parks* the actor: it keeps little more
+//! than the state until the next request.
 
 use std::sync::Arc;
 
@@ -54,13 +58,14 @@ pub(super) async fn run(child: ChildContext, registration: Arc<Registration>) ->
 /// Loads the actor. Returns `None` if this run has ended, so that one with another spec can follow.
 async fn start(child: &ChildContext, registration: &Registration) -> Result<Option<Parked>, BoxError> {
     let Registration { kind, specs, .. } = registration;
-    // The spec of a dormant actor, of an alarm or of a caller without the actor's type may be from before the kind was exclusive.
+    // An exclusive actor must not run without its lock. It can have been started without one, by a spec from before the kind was exclusive:
+    // that of a dormant actor, of an alarm, or of a caller without the actor's type.
     let lacks_lock = kind.actor.is_exclusive && child.token().is_none();
-    // A node that lacks the kind does not know its options.
+    // If a node without this kind has started the actor, its spec lacks the kind's options.
     let lacks_options = specs.has_options() && child.has_spec(&specs.plain).await?;
     if lacks_lock || lacks_options {
         child.update_spec(&specs.with_options).await?;
-        // The waiting requests go to the next run.
+        // The update restarts the actor. This run does not open its inbox, so the waiting requests go to the next.
         child.stopping().await;
         return Ok(None);
     }
@@ -91,15 +96,18 @@ async fn serve(
                 if let Some(request) = TaskRequest::read(&mut received) {
                     run.handle_task_request(request);
                 } else if received.read::<StartActor>().is_none() {
+                    // Any request but `StartActor`, which has served its purpose by starting the actor.
                     Box::pin(run.route(received)).await?;
                 }
             }
             Next::Task(step) => Box::pin(run.take_task_step(step)).await?,
         }
-        // One batch is being committed, and one is filled (H7).
+        // One batch may be under way while a second is filled. With more, the actor takes no requests, so that a slow store can't fill the
+        // memory (H7).
         run.commits.reduce_to(2).await?;
         next = run.commits.next(inbox).await?;
     }
+    // The actor has to stop. Its last handlers and tasks are committed first, so that their callers get replies and no work is repeated.
     run.commits.stop_tasks();
     run.commits.reduce_to(0).await?;
     Ok(None)

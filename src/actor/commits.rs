@@ -1,4 +1,11 @@
-//! Commits the results of handlers in batches, while later handlers run (H3 to H8).
+//! Commits the results of handlers in batches, while later handlers run.
+//!
+//! An actor that waited for the store after each handler could serve only one request per round trip. So the next handler runs at once. One
+//! commit is under way at a time, and the handlers that end meanwhile form a batch that shares the next. Replies wait for their batch, so
+//! no caller sees what a crash could undo (H3 to H8).
+//!
+//! No background task drives the commits. The actor awaits everything through this module, which polls the commit and the table of tasks
+//! beside it.
 
 use std::collections::VecDeque;
 use std::future::{IntoFuture, poll_fn};
@@ -30,6 +37,7 @@ struct Batch {
     effects: Effects,
     handlers: usize,
     confirmer: Confirmer,
+    /// `None` until the commit has begun. From then on, no handler can join the batch.
     commit: Option<<Commit as IntoFuture>::IntoFuture>,
 }
 
@@ -44,7 +52,7 @@ impl Batch {
 pub(super) struct Commits {
     child: ChildContext,
     batches: VecDeque<Batch>,
-    /// The handlers after those, if a state of theirs has to be checked first.
+    /// The handlers after those in `batches`, if one of them has left a large state that has not been read back yet.
     unchecked: Option<Box<Unchecked>>,
     actor: &'static ActorType,
     /// The state to which the actor has to return, because a check has failed.
@@ -83,12 +91,14 @@ impl Commits {
         }
     }
 
-    /// Adds the result of a handler.
+    /// Queues the result of a handler for a commit.
     pub(super) fn push(&mut self, write: Write, effects: Effects) {
         store_only!();
         if self.unchecked.as_ref().is_some_and(|unchecked| !unchecked.can_take(&effects)) {
             self.check_states();
         }
+        // This handler has run on a state that a check has undone since. Otherwise, if any earlier handler is unchecked, this one has to
+        // wait behind it, because it may have to be undone with it.
         if self.rewind.is_some() {
             self.push_checked(Write::Keep, effects.undo(UNDONE_WITH_EARLIER), 1);
         } else if self.unchecked.is_some() || matches!(write, Write::Unchecked(..)) {
@@ -98,9 +108,11 @@ impl Commits {
         }
     }
 
+    /// Adds the result of this many handlers to the last batch, or begins a new one. They can no longer be undone.
     fn push_checked(&mut self, write: Write, effects: Effects, handlers: usize) {
         let is_changed = !matches!(write, Write::Keep);
         match self.batches.back_mut() {
+            // There is nothing to store and no earlier commit to wait for, so the replies go out at once (H6).
             None if !is_changed && !effects.need_commit() => {
                 for act in effects.after_commit {
                     act(&mut self.subscribers, None);
@@ -121,7 +133,8 @@ impl Commits {
         }
     }
 
-    /// Checks the states that have waited for that (H8). If one can't be loaded, [`take_rewind`](Self::take_rewind) has to follow.
+    /// Reads back the states that are still unchecked, and moves their handlers into a batch (H8). If one can't be loaded, the caller must
+    /// restore the state from [`take_rewind`](Self::take_rewind) before the next handler.
     pub(super) fn check_states(&mut self) {
         if let Some(unchecked) = self.unchecked.take() {
             let Checked { write, effects, handlers, rewind } = unchecked.check(self.actor);
@@ -146,8 +159,11 @@ impl Commits {
         }
     }
 
-    /// Whether a handler has cancelled or replaced an alarm, or erased a message, which the inbox can't know yet. It knows once the commit
-    /// has begun, and may return the new alarm of that name before the commit is seen to end here.
+    /// Whether a handler whose commit has not begun has cancelled or replaced this alarm, or erased this message. The inbox can't know that
+    /// yet.
+    ///
+    /// A commit that has begun must not count. The inbox knows of it, and may return the new alarm of that name before the commit is seen
+    /// to end here.
     pub(super) fn cancels(&self, delivery: &Delivery) -> bool {
         if delivery.alarm().is_none() && !delivery.id().is_own() {
             return false;
@@ -167,6 +183,7 @@ impl Commits {
     /// If there are both, they take turns. An outcome often starts the next task, so outcomes may never run out.
     pub(super) async fn next(&mut self, inbox: &mut Inbox) -> Result<Next, SaveError> {
         let mut request = pin!(inbox.next());
+        // The inbox is polled only once here. If it is empty, tasks go on.
         if std::mem::take(&mut self.is_requests_turn)
             && let Poll::Ready(received) = poll_fn(|cx| Poll::Ready(request.as_mut().poll(cx))).await
         {
@@ -188,6 +205,7 @@ impl Commits {
         .await
     }
 
+    /// Whether the actor can be parked without losing anything.
     fn has_nothing_to_do(&self) -> bool {
         let is_committed = self.batches.is_empty() && self.unchecked.is_none() && self.rewind.is_none();
         let has_no_tasks = self.tasks.as_ref().is_none_or(|tasks| tasks.started_if_unused().is_some());
@@ -236,16 +254,19 @@ impl Commits {
         .await
     }
 
-    /// Lets attempts be prepared with the state before the handler. Their commits have to follow that state's, so it is checked first.
+    /// Tells the tasks that the handler awaits something, so that urgent attempts are prepared with the state before it. That state is
+    /// checked first, because it must not be undone once an attempt has seen it.
     fn note_waiting_handler(&mut self, cx: &mut Context<'_>) {
         store_only!();
         if !self.tasks.as_ref().is_some_and(|tasks| tasks.is_held_up_by_handler()) {
             return;
         }
         self.check_states();
-        if let Some(tasks) = self.tasks.as_mut().filter(|_| self.rewind.is_none()) {
+        if self.rewind.is_none()
+            && let Some(tasks) = &mut self.tasks
+        {
             tasks.note_waiting_handler();
-            // The queues have to show a panic.
+            // A preparation may have panicked, which the queues report only when they are polled again.
             cx.waker().wake_by_ref();
         }
     }
@@ -256,7 +277,8 @@ impl Commits {
         poll_fn(|cx| self.poll_reading(cx, read.as_mut())).await
     }
 
-    /// A read that has failed ends the run, even if the handler has stopped waiting for it (W5).
+    /// Like `poll_during`, for work that may read rows. A read that has failed never returns to the handler, and ends the run here instead,
+    /// even if the handler has stopped waiting for it (W5).
     fn poll_reading<F: Future>(
         &mut self,
         cx: &mut Context<'_>,
@@ -269,19 +291,22 @@ impl Commits {
         }
     }
 
-    /// No handler that changes tasks or their limits is unchecked, so their rows may go ahead of those that are.
+    /// Queues effects of the table of tasks. They may overtake the unchecked handlers, because a handler that changes tasks or their limits
+    /// is never among those.
     pub(super) fn push_of_tasks(&mut self, to_commit: Vec<Effects>) {
         for effects in to_commit {
             self.push_checked(Write::Keep, effects, 1);
         }
     }
 
+    /// Passes the workers' notes to the table of tasks, and then lets it begin attempts.
     fn take_notes(&mut self, cx: &mut Context<'_>) {
         store_only!();
         for taken in 1..=NOTES_MAX {
             let Some(tasks) = &mut self.tasks else { return };
             let Poll::Ready(to_commit) = tasks.poll_note(cx, &mut self.subscribers) else { break };
             self.push_of_tasks(to_commit);
+            // More notes may be waiting, and the channel has registered no waker.
             if taken == NOTES_MAX {
                 cx.waker().wake_by_ref();
             }
@@ -292,16 +317,19 @@ impl Commits {
         }
     }
 
+    /// Polls `work`, and drives the tasks and the commits beside it.
     fn poll_during<F: Future>(
         &mut self,
         cx: &mut Context<'_>,
         work: Pin<&mut F>,
     ) -> Poll<Result<F::Output, SaveError>> {
         self.take_notes(cx);
+        // The commit that is under way is polled first, so that its replies go out even if `work` is always ready.
         if self.batches.front().is_some_and(|first| first.commit.is_some()) {
             self.advance(cx)?;
         }
         let result = work.poll(cx);
+        // With no commit under way, one begins only when `work` has to wait. So requests that are already queued share it.
         if result.is_pending() {
             self.advance(cx)?;
         }
@@ -324,6 +352,7 @@ impl Commits {
     fn advance(&mut self, cx: &mut Context<'_>) -> Result<(), SaveError> {
         store_only!();
         loop {
+            // The next commit is about to begin. Unchecked handlers are checked now, as late as possible, so that they can join it.
             if self.batches.front().is_none_or(|first| first.commit.is_none()) {
                 self.check_states();
             }
@@ -332,6 +361,7 @@ impl Commits {
             if commit.is_none() {
                 let begun = match std::mem::take(write) {
                     Write::Keep if effects.need_commit() => Some(self.child.commit_unchanged()),
+                    // The batch has only waited for earlier commits, and has nothing to store.
                     Write::Keep => None,
                     Write::Save(state) | Write::Unchecked(state, _) => Some(self.child.commit_encoded(Some(state))),
                     Write::Delete => Some(self.child.commit_encoded(None)),

@@ -1,4 +1,8 @@
-//! Lets calls and streams wait until a batch of handlers, and all before it, are committed (H4).
+//! Lets a handler's calls and streams wait until the handlers before it are committed.
+//!
+//! A handler runs on a state that may not be stored yet. If it showed that state to others and the commit then failed, they would have seen
+//! something that never happened (H4). The signal is a semaphore: success adds one permit, which each waiter takes and returns, and failure
+//! closes it.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
 //! What a handler can do beside changing the state.
+//!
+//! This is the typed front of [`RunContext`]. It lets the compiler check that an alarm or a task belongs to the actor, and encodes it. The
+//! rest is left to that type, which is not generic.
 
 use std::fmt::{self, Display};
 use std::marker::PhantomData;

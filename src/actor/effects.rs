@@ -1,4 +1,8 @@
-//! What handlers have asked for beside a change of the state, until it is committed or undone.
+//! What handlers have asked for beside a change of the state: messages, alarms, tasks, rows and replies.
+//!
+//! All of it must take effect with the state or not at all, so it is collected here until it is committed or undone. The store limits the
+//! size of a commit. So the size is counted as the effects are added, and a handler that exceeds it fails by itself, where it would
+//! otherwise fail a commit that it shares with others.
 
 use std::collections::BTreeMap;
 use std::ops::{Add, AddAssign};
@@ -59,19 +63,25 @@ pub(super) struct Effects {
     alarms: BTreeMap<String, Option<Message>>,
     /// `None` removes a row.
     task_rows: BTreeMap<RowKey, Option<Row>>,
+    /// The size of the messages, alarms, cancellations and rows of tasks, which share one limit.
     size: Size,
     /// Why the handler fails, whatever it returns (H2).
     pub(super) error: Option<String>,
-    /// The tasks that it starts, or ends with `None`, each with the number of its change. They become rows before they are committed.
+    /// The tasks that the handler starts, or ends with `None`. Each has the number of its change, because tasks get their ids in the order
+    /// in which they were started. The table turns them into rows before they are committed.
     tasks: BTreeMap<Arc<str>, (usize, Option<NewTask>)>,
+    /// The last of those numbers.
     task_changes: usize,
     /// The size of the inputs of those that it starts.
     task_bytes: usize,
     /// The changes to tables and the recorded calls, for each handler that has any, and the sum of their sizes.
     pub(super) rows: Vec<Arc<RowChanges>>,
     row_size: Size,
+    /// Whether the actor is deleted.
     pub(super) deletes: bool,
+    /// Whether the state is saved even if it is unchanged.
     pub(super) forces_save: bool,
+    /// The durable messages and alarms to acknowledge.
     pub(super) done: Vec<Delivery>,
     pub(super) after_commit: Vec<AfterCommit>,
 }
@@ -165,12 +175,12 @@ impl Effects {
         self.rows.push(rows);
     }
 
-    /// Whether the store has to hear of them.
+    /// Whether they need a commit even if the state is unchanged.
     pub(super) fn need_commit(&self) -> bool {
         self.size.count > 0 || self.deletes || !self.done.is_empty() || !self.rows.is_empty()
     }
 
-    /// Whether they store an alarm or a task. Those need a saved state, with whose delete they go.
+    /// Whether they store an alarm or a task. Those are deleted together with the saved state, so the actor must have one.
     pub(super) fn need_state(&self) -> bool {
         self.alarms.values().any(Option::is_some) || self.task_rows.values().any(Option::is_some)
     }
@@ -188,13 +198,14 @@ impl Effects {
         self.size
     }
 
-    /// Whether later effects fit into the same commit (H7). A delete would cancel their alarms.
+    /// Whether later effects fit into the same commit (H7). Nothing may follow a delete, which would also cancel the later alarms.
     pub(super) fn can_take(&self, later: &Effects) -> bool {
         let do_rows_fit = later.rows.is_empty() || (self.row_size + later.row_size).fits_rows();
         !self.deletes && do_rows_fit && (self.size + later.size).fits_messages()
     }
 
-    /// Returns what is left of the effects of a handler that fails after it has returned (H8).
+    /// Undoes a handler that fails after it has returned (H8). Its messages fail, so that they are retried. All that is left are its
+    /// replies, which now report the reason.
     pub(super) fn undo(self, why: &str) -> Effects {
         for delivery in self.done {
             delivery.fail(why);
@@ -208,6 +219,7 @@ impl Effects {
         Effects { after_commit: vec![report], ..Effects::default() }
     }
 
+    /// Adds the effects of a later handler. Its alarms and rows of tasks replace earlier ones with the same name.
     pub(super) fn append(&mut self, later: Effects) {
         self.messages.extend(later.messages);
         self.alarms.extend(later.alarms);
@@ -220,7 +232,7 @@ impl Effects {
         self.deletes = later.deletes;
     }
 
-    /// Moves the messages, alarms, tasks and acknowledgements into a commit, and copies the rows.
+    /// Moves the messages, alarms, tasks and acknowledgements into a commit. The rows of tables stay, because they are confirmed after it.
     pub(super) fn add_to(&mut self, commit: Commit) -> Commit {
         let mut commit = match &self.rows[..] {
             [] => commit,

@@ -17,8 +17,9 @@ const WAIT_SHARED_FOR: Duration = Duration::from_secs(1);
 /// What the last search of an actor's pending messages has found.
 #[derive(Default)]
 pub(super) struct Predecessors {
-    /// The messages with `if_exists` that have only their like before them.
+    /// The pending messages with `if_exists` before which there is no message without it.
     droppable: BTreeSet<MessageId>,
+    /// Until when other messages are kept without a search, because the last search has kept one.
     waits_until: Option<SystemTime>,
 }
 

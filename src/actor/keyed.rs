@@ -1,4 +1,8 @@
-//! Calls with an idempotency key: a repeat gets the recorded reply, and no handler runs for it (O4).
+//! Calls with an idempotency key.
+//!
+//! A caller that got no reply can't know whether its handler has run. So the key and the reply are committed with the handler, and each
+//! call with a key is looked up first. A repeat gets the recorded reply, and no handler runs for it (O4). To save a statement for each
+//! call, a lookup also asks for the keys of the calls that wait in the inbox.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -17,9 +21,11 @@ use crate::{BoxError, ChildContext, Received, StoreError};
 
 /// The most keys of queued calls that are looked up together. With the largest replies, that is 8 MiB.
 const SHARED_MAX: usize = 128;
-/// How long such an answer is used. Its call may have been withdrawn, and the key may expire or be deleted before it comes again.
+/// How long the answer for a queued call is used. That call may have been withdrawn, and the key may expire or be deleted before it comes
+/// again.
 const SHARED_FOR: Duration = Duration::from_secs(1);
-/// A retry also ends in doubt if its call seems to have begun this soon after an erasure. Its way to this node makes it look younger.
+/// A retry also ends in doubt if its call seems to have begun this soon after an erasure. The age that it carries lacks the time that it
+/// has taken to get here, so the call may be older than it seems.
 const ERASURE_MARGIN: Duration = Duration::from_secs(5);
 
 /// A call whose key is not looked up yet.
@@ -40,7 +46,8 @@ pub(super) struct NewCall {
 enum History {
     Unused,
     Used(RecordedCall),
-    /// The first attempt of this very call may have run, and an erasure has deleted the evidence (O10).
+    /// The first attempt of this very call may have run, and an erasure of the actor may have deleted its key since. Running it again could
+    /// bring the erased actor back (O10).
     MaybeErased,
 }
 
@@ -50,6 +57,7 @@ enum History {
 #[derive(Default)]
 pub(super) struct Lookups {
     answers: BTreeMap<RequestKey, Option<RecordedCall>>,
+    /// When the answers become too old to use.
     until: Option<SystemTime>,
 }
 
@@ -65,11 +73,12 @@ impl Lookups {
         if let Some(first) = self.find(child, tables, key).await? {
             return Ok(History::Used(first));
         }
+        // The key is unknown. If this is haulout's own retry, that proves nothing unless the call has begun after the last erasure.
         let Some(first_sent) = first_sent else { return Ok(History::Unused) };
 
         let last_erasure = match self.find(child, tables, &RequestKey::erasure_mark()).await? {
             Some(mark) => to_system_time(mark.digest.0),
-            // The mark of one before that time has expired.
+            // An erasure leaves a mark with its time, which expires. Without one, assume the latest erasure whose mark would be gone.
             None => child.now() - ERASURE_RETENTION,
         };
         Ok(if first_sent <= last_erasure + ERASURE_MARGIN { History::MaybeErased } else { History::Unused })
@@ -92,7 +101,7 @@ impl Lookups {
         }
 
         let mut keys = child.queued_keys(SHARED_MAX);
-        // The store may not know yet what an earlier handler has recorded.
+        // The store's answer would be out of date for a key that an uncommitted handler has recorded or deleted.
         keys.retain(|queued| tables.uncommitted_call(queued).is_none());
         keys.push(key.clone());
         let calls = tables.stored_calls(&keys).await?;
@@ -138,7 +147,7 @@ impl KeyedCall {
             }
             Ok(Err(error)) => Err(format!("{OWN_REFUSAL}cannot look up its key: {error}")),
             Err(error) => {
-                // The caller sends it again.
+                // The run ends. The call is dropped without an answer, so that the caller sends it again.
                 drop(received.into_raw());
                 return Err(error);
             }

@@ -1,4 +1,7 @@
 //! What the runs of one kind of actor share on a node.
+//!
+//! Runs come and go, but the limits, timers and batched reads of their tasks are for the whole kind. So is what the node has learnt about
+//! the kind's code, such as a problem that has been logged already: with many actors, a warning for each would flood the log.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +19,7 @@ use crate::for_actors::{Tickets, Timetable};
 const FIELDS_MAX: usize = 64;
 const NAME_CHARS_MAX: usize = 64;
 
-/// See the module.
+/// The type of one kind of actor, the shared parts of its tasks, and flags for what its runs have met so far.
 pub(super) struct KindState {
     pub(super) actor: &'static ActorType,
     pub(super) name: Arc<str>,
@@ -24,6 +27,7 @@ pub(super) struct KindState {
     pub(super) listings: Arc<Listings>,
     pub(super) timetable: Arc<Timetable>,
     pub(super) tickets: Arc<Tickets>,
+    /// The fields whose loss has been logged.
     dropped_fields: Mutex<BTreeSet<String>>,
     has_had_unreadable: AtomicBool,
     has_had_unknown_task: AtomicBool,
@@ -98,6 +102,7 @@ impl KindState {
     }
 
     pub(super) fn note_tables(&self) {
+        // Every use of a table gets here, on any thread. A read is cheaper for them than a write to the shared flag.
         if !self.has_tables() {
             self.has_tables.store(true, Ordering::Relaxed);
         }

@@ -1,4 +1,7 @@
-//! Reads a saved state by its version: an older one is migrated, and a newer one is refused.
+//! Reads a saved state by its version.
+//!
+//! During a deploy or after a rollback, a node meets states that other versions of the service have written. An older one goes through the
+//! user's migration. A newer one is refused, because this code could misread it and then overwrite it.
 
 use std::cmp::Ordering;
 
@@ -22,6 +25,7 @@ impl ActorType {
         let reason = match guarded(|| (self.migrate)(saved)) {
             Ok(Ok(state)) => return Ok(state),
             Ok(Err(error)) => match error.downcast_ref() {
+                // Only the reason is kept, because it is wrapped in another `LoadError` below.
                 Some(LoadError::Deserialize { reason, .. }) => reason.clone(),
                 _ => error.to_string(),
             },

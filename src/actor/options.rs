@@ -1,4 +1,7 @@
 //! The settings with which a node runs one kind of actor.
+//!
+//! Most are read by the actor's run on this node. Those that every child has, such as its placement, belong in its spec. They are kept as
+//! changes to a spec, which the registration of the kind applies and checks.
 
 use std::any::{Any, TypeId, type_name};
 use std::fmt;

@@ -1,4 +1,7 @@
 //! Turns the panics of user code into errors.
+//!
+//! A panic would otherwise end the actor's run, and leave the callers of all its uncommitted handlers in doubt. As an error, it fails only
+//! the one request or attempt. A half-changed state is no danger, because it is restored after any failure.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,4 +1,7 @@
 //! What a handler that only reads can use.
+//!
+//! The state is neither saved nor restored after such a handler. So its context wraps the ordinary one, and leaves out every method that
+//! would need a commit.
 
 use std::fmt;
 use std::time::SystemTime;

@@ -1,4 +1,7 @@
 //! Another actor, as a handler sees it.
+//!
+//! An [`ActorRef`] sends at once, although the handler may still fail. A [`Recipient`] is tied to the handler's context instead: its
+//! messages are committed with the state, and its calls wait until the earlier handlers are committed.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -64,6 +67,7 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
         self.ctx.earlier_commits().await;
         let run = &self.ctx.run;
         let to = self.to.clone().with_metadata(run.attached().clone());
+        // If an attempt is waiting for this handler, it is also waiting for the tasks that this call starts.
         let call = to.with_caller(run.asker().map(Caller::Handler)).call(request);
         if let Some(time) = self.within { call.within(time).await } else { call.await }
     }

@@ -1,4 +1,8 @@
-//! Registers a kind of actor with a scope: its runner, its types of task, and the specs with which it is started.
+//! Registers a kind of actor with a scope.
+//!
+//! A scope only knows kinds of children. So an actor is registered as such a kind, and the scope is told what else it needs: the types of
+//! task to scan for, the requests that may come from outside, and the specs with which a message starts an actor. A builder's methods can't
+//! fail, so errors are recorded for `join` to return.
 
 use std::sync::Arc;
 
@@ -77,7 +81,8 @@ impl ScopeBuilder {
             scope = scope.actor_kind(accepted, idle_timeout);
         }
 
-        // An actor that was started as a plain child leaves no spec with its alarms. An invalid kind is reported above.
+        // An actor that was started as a plain child leaves no spec with its alarms, so the node needs one for all ids of the kind. An
+        // invalid kind has been reported above.
         match spec(format!("{}/", actor.kind).as_bytes()) {
             Ok(spec) => scope.start_for_messages(spec),
             Err(_) => scope.durable_messages(),
@@ -85,6 +90,7 @@ impl ScopeBuilder {
     }
 }
 
+/// Returns the actor's types of task with their options. Options for a type that the actor does not list are an error, and not ignored.
 fn task_types(
     actor: &ActorType,
     options: &ActorOptions,
@@ -104,6 +110,7 @@ fn task_types(
     Ok(task_types)
 }
 
+/// Returns the kind's spec without and with the options of this node.
 fn specs(actor: &ActorType, options: &ActorOptions) -> Result<Specs, SpecError> {
     let plain = (actor.spec)(actor.kind.as_bytes())?;
     let mut with_options = plain.clone();

@@ -1,4 +1,7 @@
 //! The list of an actor's requests: what the compiler checks against it, and the route from each to its handler.
+//!
+//! A request arrives as a name and bytes, and Rust can't enumerate the handlers that a type implements. So an actor lists its requests in a
+//! tuple. The traits here turn that tuple into a constant table of routes, and make it a compile error to send a request that is not in it.
 
 use std::marker::PhantomData;
 
@@ -68,12 +71,13 @@ mod private {
 pub(super) use private::Route;
 use private::{At, Listed, Nothing, ReadAt};
 
+/// The sort of a route's handler, with the functions that this sort needs beside the route's `start`.
 #[derive(Clone, Copy)]
 pub(super) enum Handler {
     Request(Decode, HashRequest),
     Read(Decode, HashRequest),
     Stream(Decode, Subscribe),
-    /// The route starts `finish`, and this `attempt_failed`.
+    /// A task has two handlers. The route's `start` calls `finish`, and this one calls `attempt_failed`.
     Task(&'static TaskCode, Start),
 }
 
@@ -112,6 +116,8 @@ impl<A: Finish<T>, T: Task<A>> Listed<A> for Background<T> {
     };
 }
 
+/// Implements `Requests` for tuples of each length, and `Lists` for each position in them. The position is a parameter of `Lists`, because
+/// the impls for two positions would otherwise overlap.
 macro_rules! tuples {
     () => {};
     ($first:ident $at:literal $($rest:ident $ats:literal)*) => {
@@ -174,6 +180,7 @@ pub(super) const fn are_names_unique<A: Actor>() -> bool {
     true
 }
 
+/// Compares two names, because `==` on slices can't be used in a constant.
 const fn is_equal(mut one: &[u8], mut other: &[u8]) -> bool {
     while let ([a, rest @ ..], [b, other_rest @ ..]) = (one, other)
         && *a == *b

@@ -1,4 +1,6 @@
 //! The resources that an actor declares, so that a node without them fails to join.
+//!
+//! Handlers look resources up by type, so a missing one would otherwise only show when a request needs it.
 
 use std::any::{TypeId, type_name};
 use std::fmt;

@@ -1,4 +1,11 @@
-//! One run of an actor: each handler as a transaction on its state (H1, H2).
+//! One run of an actor, in which each handler is a transaction on its state.
+//!
+//! A handler changes the state in place, and may fail halfway. So its messages, rows and tasks are only collected while it runs. If it
+//! succeeds, the state is serialized and queued for a commit together with them. If it fails, they are dropped, and the state is decoded
+//! again from the bytes that the last handler has left (H1, H2).
+//!
+//! Calls, messages, streams and the results of tasks all take the same four steps: `prepare`, `handle`, `conclude` and `push`. The next
+//! handler does not wait for the commit, but the reply does.
 
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -26,13 +33,14 @@ use crate::for_actors::{Conditions, NO_SUCH_ACTOR, store_only};
 use crate::messages::Delivery;
 use crate::{BoxError, ChildContext, HandlerMonitor, Received, ReplyTo};
 
+/// An actor that has something to do.
 pub(super) struct Run {
     actor: &'static ActorType,
     kind: Arc<KindState>,
     state: State,
-    /// What the last handler has done to it.
+    /// What the current handler's commit does to the saved state. `keep` sets it, and `push` takes it.
     write: Write,
-    /// What the state that it has left would do to the limits of tasks.
+    /// How the state that the current handler has left would change the limits of tasks. `handle` sets it, and `conclude` takes it.
     limit_changes: LimitChanges,
     ctx: Box<dyn AnyContext>,
     monitor: HandlerMonitor,
@@ -67,14 +75,17 @@ pub(super) struct Parked {
 impl Parked {
     pub(super) async fn load(child: &ChildContext, kind: Arc<KindState>) -> Result<Self, BoxError> {
         if let Some(period) = kind.grace_period() {
+            // Tells the node how long a move or a leave may wait for this run's tasks. It has to know before the first load.
             child.announce_grace(period);
         }
         let state = State::load(child, kind).await?;
+        // Tasks are deleted with the state, so an actor without one has none to read.
         Ok(Parked { owes_drop: !state.is_stored(), may_have_tasks: state.is_stored(), tasks_started: 0, state })
     }
 }
 
 impl Run {
+    /// Builds everything that a parked actor does without.
     pub(super) fn resume(parked: Parked, options: Arc<ActorOptions>) -> Self {
         store_only!();
         let Parked { state, owes_drop, may_have_tasks, tasks_started } = parked;
@@ -104,11 +115,13 @@ impl Run {
         run
     }
 
-    /// Call it only after [`Next::Nothing`](super::commits::Next::Nothing).
+    /// Drops all but the state and a few counts. Call it only after [`Next::Nothing`](super::commits::Next::Nothing), or work would be
+    /// lost.
     pub(super) fn park(mut self) -> Parked {
         let owes_drop = self.ctx.run().tables.owes_drop();
         match self.commits.tasks.as_ref().and_then(|tasks| tasks.started_if_unused()) {
             Some(tasks_started) => Parked { state: self.state, owes_drop, may_have_tasks: false, tasks_started },
+            // The run has no table, so it has never asked the store for tasks.
             None => Parked { state: self.state, owes_drop, may_have_tasks: true, tasks_started: 0 },
         }
     }
@@ -136,7 +149,7 @@ impl Run {
         let Some(route) = self.actor.route(received.name()) else { return Ok(()) };
 
         let mut call = None;
-        // The key comes first, so that a repeat gets its reply even if the actor has been deleted since.
+        // The key is looked up before `if_exists` is checked, so that a repeat gets its reply even if the actor has been deleted since.
         if let Some((key, body)) = key {
             let (Handler::Request(_, hash) | Handler::Read(_, hash)) = route.handler else { return Ok(()) };
             let RunContext { child, tables, .. } = self.ctx.run();
@@ -150,11 +163,13 @@ impl Run {
         }
 
         if if_exists && !self.exists()? {
+            // Boxed, so that this rare case does not enlarge the future of every request.
             return Box::pin(self.turn_away(received)).await;
         }
         match route.handler {
             Handler::Request(decode, _) | Handler::Read(decode, _) => self.serve(route, decode, received, call).await,
             Handler::Stream(decode, subscribe) => self.serve_stream(route, decode, subscribe, received).await,
+            // The name of a task is not a request that anyone may send.
             Handler::Task(..) => Ok(()),
         }
     }
@@ -177,7 +192,8 @@ impl Run {
         let may_drop = match predecessors.known_verdict(&child, delivery.id()) {
             Some(may_drop) => may_drop,
             None => {
-                // An earlier message that was handled without creating the actor is pending until its commit.
+                // The search reads the store. An earlier message that was handled without creating the actor is pending there until its
+                // commit, and would be taken for one that could still create it.
                 self.commits.reduce_to(0).await?;
                 predecessors.may_drop(&child, delivery.id()).await
             }
@@ -217,6 +233,7 @@ impl Run {
         };
         let (reply, delivery) = match origin {
             Origin::Call(reply) => (Some(reply), None),
+            // An earlier handler has cancelled this alarm or erased this message, so it is acknowledged without a handler.
             Origin::Message(delivery) if self.commits.cancels(&delivery) => {
                 let mut effects = Effects::default();
                 effects.done.push(delivery);
@@ -231,6 +248,7 @@ impl Run {
         ctx.delivery = delivery;
         self.prepare()?;
         let mut result = self.handle(route, request, None).await?;
+        // The key and the reply go into the handler's own commit, so the store never has the change without the key (O4).
         if let Some(call) = call
             && let Ok(value) = &result
             && let Err(why) = self.record(route.name, call, &**value)
@@ -270,7 +288,7 @@ impl Run {
         let mut to = subscribe(reply, self.ctx.run().earlier.clone());
         let result = self.handle(route, request, Some(&mut *to)).await?;
         let (result, mut effects) = self.conclude(route, result)?;
-        // First, so that it gets what its own handler has published.
+        // The subscriber is added before the handler's other actions, so that it gets what its own handler has published.
         effects.after_commit.insert(0, Box::new(|all, undone| to.finish(or_undone(result, undone).map(drop), all)));
         self.push(effects);
         Ok(())
@@ -280,7 +298,8 @@ impl Run {
     pub(super) async fn take_task_step(&mut self, step: TaskStep) -> Result<(), BoxError> {
         match step {
             TaskStep::Prepare(preparation) => {
-                // The attempt waits for the commits that are queued, so all that it sees has to be among those, and final.
+                // The attempt must not act on a state that is undone later. It waits only for the queued commits, so the unchecked
+                // handlers are checked and queued first.
                 self.commits.check_states();
                 self.prepare()?;
                 if let Some(tasks) = &mut self.commits.tasks {
@@ -313,6 +332,7 @@ impl Run {
         let (result, mut effects) = self.conclude(&route, result)?;
         if result.is_err() {
             task.monitor.count_unhandled_failure();
+            // Undoing the handler has dropped the rows too, but the failure of the attempt still has to be stored.
             for row in rows {
                 effects.put_task_row(row);
             }
@@ -326,7 +346,7 @@ impl Run {
     async fn finish(&mut self, Finished { task, outcome, failed }: Finished) -> Result<(), BoxError> {
         let Some(route) = self.actor.route(task.task_type.name) else { return Ok(()) };
         let ctx = self.ctx.run();
-        // The handler may start another task with that name.
+        // The task is ended before the handler runs, so that the handler can start another with the same name.
         ctx.effects().set_task(&task.name, None);
         ctx.task = Some(task);
         self.prepare()?;
@@ -345,15 +365,17 @@ impl Run {
 
     /// Prepares the state and the context for a handler.
     fn prepare(&mut self) -> Result<(), BoxError> {
+        // A value that the next run would not get again, such as a random default, is committed before a handler can show it (H9).
         if let Some(write) = self.state.take_unstable() {
             self.commits.push(write, Effects::default());
         }
         self.rewind()?;
+        // The handler's calls and streams wait for this, so that they reveal no state that a crash could undo (H4).
         self.ctx.run().earlier = self.commits.confirmation();
         Ok(())
     }
 
-    /// Takes the state back, if a check has undone handlers (H8).
+    /// Returns to an earlier state, if a handler has been undone since because its state could not be loaded again (H8).
     fn rewind(&mut self) -> Result<(), BoxError> {
         match self.commits.take_rewind() {
             Some(snapshot) => self.state.undo(Some(snapshot)),
@@ -361,7 +383,7 @@ impl Run {
         }
     }
 
-    /// Awaits a handler, and commits meanwhile.
+    /// Runs a handler, and commits the earlier ones meanwhile. The outer error ends the run, and the inner one only fails the handler.
     async fn handle(
         &mut self,
         route: &Route,
@@ -380,6 +402,7 @@ impl Run {
             self.commits.during_handler(caught(self.monitor.run(route.name, attempt, handler), span)).await?;
 
         let RunContext { child, tables, .. } = self.ctx.run();
+        // If the store is not set up to delete keys, the handler fails here with that reason, before its commit would.
         if result.is_ok()
             && tables.deletes_keys()
             && let Err(error) = self.commits.during(Box::pin(child.check_erasure())).await?
@@ -391,6 +414,7 @@ impl Run {
         tasks.note_end_of_handler();
         if result.is_ok() && route.may_change_state() {
             self.limit_changes = tasks.limit_changes(&*self.state.value);
+            // A handler that may end a pause has to release the first stored task in its commit, so it waits until that is known (K14).
             if let Some(listing) = tasks.listing_before(&self.limit_changes) {
                 _ = self.commits.during(listing).await?;
             }
@@ -419,7 +443,10 @@ impl Run {
             result = Err(why);
         }
         if result.is_err() {
+            // Nothing that the handler has asked for takes effect.
             effects = Effects::default();
+            // Undoing decodes the last state, and ends the run if that fails. So that state is checked first, and undone too if it is
+            // unreadable.
             if route.may_change_state() {
                 self.commits.check_states();
                 self.state.undo(self.commits.take_rewind())?;
@@ -428,7 +455,11 @@ impl Run {
         Ok((result, effects))
     }
 
-    /// A handler that changes tasks, their limits or rows, or that deletes, is checked at once with all before it, because those can't be undone (H8).
+    /// Keeps the changes of a handler that has returned `Ok`, or returns why it fails after all.
+    ///
+    /// A large state is normally checked later, and its handler is undone if it can't be loaded again. But changes to tasks, their limits
+    /// and rows, and a delete, can't be taken back once they are made here. Such a handler is *final*: its state and all earlier ones are
+    /// checked at once (H8).
     fn keep(
         &mut self,
         route: &Route,
@@ -450,7 +481,8 @@ impl Run {
             Some(tasks) if changes_tasks => Some(tasks.prepare(effects, &limit_changes)),
             _ => None,
         };
-        // Only an actor without a table has any left. Another version of it may have started them.
+        // Changes are left here only if the actor has no types of task, and so no table. It can still cancel a task that another version of
+        // the service has started.
         for (name, _) in effects.take_tasks() {
             for part in Part::ALL {
                 effects.remove_task_row(&name, part);
@@ -461,7 +493,8 @@ impl Run {
             if let Some(error) = draft.error.take() {
                 effects.error.get_or_insert(error);
             }
-            // Rows need a state, because they go with its delete (W6).
+            // Rows are deleted together with the saved state. Without one they could never be deleted, so save the state even if it is
+            // unchanged (W6).
             if !self.state.is_stored() && draft.has_puts() {
                 effects.forces_save = true;
             }
@@ -473,17 +506,22 @@ impl Run {
         };
         self.write = kept.map_err(|why| self.monitor.reject(route.name, why))?;
 
+        // The handler can no longer fail, so the changes that can't be undone follow.
         if let Some(changes) = self.ctx.run().tables.keep(draft, effects.deletes, self.state.is_stored()) {
-            // What was looked up for the queued calls is no longer true.
+            // The keys are being deleted, so what was looked up for the queued calls is no longer true.
             if changes.key_deletion.is_some() {
                 self.lookups = None;
             }
             effects.add_rows(changes);
         }
-        let Some(tasks) = self.commits.tasks.as_mut().filter(|_| route.may_change_state()) else { return Ok(()) };
+        if !route.may_change_state() {
+            return Ok(());
+        }
+        let Some(tasks) = &mut self.commits.tasks else { return Ok(()) };
         if let Some(changes) = task_changes {
             tasks.apply(changes, effects);
         }
+        // The state is the default now, so the limits for the state that the handler has left no longer apply.
         if effects.deletes {
             limit_changes = tasks.limit_changes(&*self.state.value);
         }
@@ -492,6 +530,7 @@ impl Run {
         Ok(())
     }
 
+    /// Queues the commit of the current handler, and clears its request from the context.
     fn push(&mut self, effects: Effects) {
         let ctx = self.ctx.run();
         ctx.received = None;

@@ -1,4 +1,8 @@
 //! What a run shares with its handlers, behind their [`ActorContext`](super::ActorContext).
+//!
+//! A handler may still fail after it has sent a message or started a task, so nothing takes effect here. It is collected as [`Effects`],
+//! which the run takes when the handler has returned. Those methods of the context return no errors. An invalid message or name is recorded
+//! instead, and fails the handler whatever it returns. This part is not generic, so it is compiled only once.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -14,17 +18,18 @@ use crate::for_actors::{Metadata, store_only, task_rows};
 use crate::messages::{Delivery, Message, MessageError};
 use crate::{ChildContext, Received};
 
-/// See the module.
+/// The run's handles, the request that is being handled, and what its handler has asked for so far.
 pub(super) struct RunContext {
     pub(super) child: ChildContext,
     kind: &'static str,
     pub(super) key: Box<str>,
     pub(super) options: Arc<ActorOptions>,
-    /// Behind a lock, so that the arguments of one method can borrow the context too.
+    /// Behind a lock, so that the methods of the context can take `&self`. A handler can then write `ctx.alarm(name, ctx.now(), ..)`.
     effects: Mutex<Effects>,
     /// The metadata for what the handler sends.
     attached: Mutex<Metadata>,
     pub(super) tables: Arc<Tables>,
+    /// Resolves when all handlers before this one are committed.
     pub(super) earlier: Confirmation,
     pub(super) received: Option<Received>,
     pub(super) delivery: Option<Delivery>,
@@ -64,6 +69,7 @@ impl RunContext {
         span
     }
 
+    /// Returns the metadata of the request or the task that is being handled, without the entry that haulout uses itself.
     pub(super) fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
         let of_task = self.task.iter().flat_map(|task| task.metadata.iter());
         let of_request = self.received.iter().flat_map(Received::metadata);
@@ -87,7 +93,8 @@ impl RunContext {
         }
     }
 
-    /// A message that has no room for the trace context goes without it.
+    /// Adds the handler's metadata to a message. A message that has no room for it goes without, if it is only the trace context: tracing
+    /// must not fail a handler.
     fn attach(&self, message: Result<Message, MessageError>) -> Result<Message, MessageError> {
         let message = message?;
         let attached = self.attached();
@@ -116,6 +123,7 @@ impl RunContext {
 
     fn change_alarm(&self, name: &str, alarm: Result<Option<Message>, MessageError>) {
         store_only!();
+        // Tasks are stored as alarms, which a handler must not overwrite or cancel this way.
         match task_rows::check_alarm_name(name) {
             Ok(()) => self.effects().set_alarm(name, alarm),
             Err(why) => self.fail(why),
@@ -155,6 +163,7 @@ impl RunContext {
     }
 
     pub(super) fn cancel_task(&self, name: &str) {
+        // No task can have another name, so there would be nothing to cancel.
         if (1..=task_rows::NAME_BYTES_MAX).contains(&name.len()) {
             self.effects().set_task(name, None);
         }

@@ -1,4 +1,7 @@
 //! Builds the statement that sends a message in the user's own transaction.
+//!
+//! A service that changes its own tables and then sends a message can crash in between. As a statement of the same transaction, the message
+//! is sent exactly if that commits. All values travel in one parameter, as JSON text, so that every database driver can bind it.
 
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
@@ -84,6 +87,7 @@ impl Untyped {
         Ok(json)
     }
 
+    /// Wraps a body in the envelope of `if_exists`, if the message has that condition.
     fn with_condition(&self, json: &[u8]) -> Vec<u8> {
         if self.if_exists { Envelope::IfExists.around(json) } else { json.to_vec() }
     }
@@ -91,6 +95,7 @@ impl Untyped {
     /// Returns a body that arrives equal through `jsonb`. It is plain JSON if possible, because a node of 0.1.4 reads only that.
     fn body_for_jsonb(&self) -> Result<Vec<u8>, MessageError> {
         let json = self.request_json()?;
+        // PostgreSQL prints `jsonb` in its own way, so the size that counts is that of its form.
         let fits = jsonb::print(json).is_some_and(|printed| self.with_condition(&printed).len() <= JSON_BYTES_MAX);
         if fits && self.is_kept_by_jsonb {
             return Ok(self.with_condition(json));

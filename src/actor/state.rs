@@ -1,4 +1,11 @@
-//! The state of an actor: how it is loaded, and how the changes of a handler are kept or undone (H2, H6, H8, H9).
+//! The state of an actor: how it is loaded, and how the changes of a handler are kept or undone.
+//!
+//! The state is held twice: as the value that handlers change, and as the bytes that the last successful handler has left. Comparing new
+//! bytes with those shows whether a handler needs a commit, and decoding them undoes one that has failed (H2, H6).
+//!
+//! Two things could still go wrong in the next run. It might not be able to deserialize the state, so a changed state is read back before
+//! its commit (H8). And it might load another value than this run has shown to callers, if a default or a migration uses the clock or a
+//! random number. So a load reads twice, and a state that is *unstable* in that way is saved before the first handler (H9).
 
 use std::sync::Arc;
 
@@ -32,15 +39,16 @@ pub(super) struct Snapshot {
     is_stored: bool,
 }
 
+/// The value that handlers get, and what is needed to compare and restore it.
 pub(super) struct State {
     pub(super) value: Box<dyn AnyState>,
     actor: &'static ActorType,
     pub(super) child: ChildContext,
     pub(super) kind: Arc<KindState>,
     last: Snapshot,
-    /// What has to be saved before the next handler, because it would not come out the same again (H9).
+    /// What has to be saved before the next handler, because the next run would load another value (H9).
     unstable: Option<Box<EncodedState>>,
-    /// The fields that only the loaded state has, until a save drops them.
+    /// The saved fields that the actor's type does not have. They are logged when a save drops them, because a newer version may need them.
     unknown_fields: Vec<String>,
 }
 
@@ -79,6 +87,7 @@ impl State {
         store_only!();
         let first = &self.last.encoded;
         let is_migrated = saved.version() != self.actor.version;
+        // The usual case: reading has neither added nor dropped anything, so no second reading is needed.
         if !is_migrated && saved.is_like(first) {
             return Ok(());
         }
@@ -92,10 +101,11 @@ impl State {
 
         self.unknown_fields = saved.fields_dropped_by(first);
         if !first.is_read_like(&second, Some(saved)) {
-            // A merge can go wrong, for example with the old and the new name of one field.
+            // The new fields are added to the saved state, so that this save keeps the unknown ones too. Such a merge can go wrong, for
+            // example with the old and the new name of one field, so it is only used if it reads back as the same value.
             let reads_the_same = |merged: &EncodedState| {
-                let again = (self.actor.decode)(merged).ok().and_then(|value| value.encode(&self.child).ok());
-                again.is_some_and(|again| again.is_like(first))
+                let Ok(value) = (self.actor.decode)(merged) else { return false };
+                value.encode(&self.child).is_ok_and(|again| again.is_like(first))
             };
             let merged = saved.with_fields_added_by(first).filter(reads_the_same);
             let to_save = merged.as_ref().unwrap_or(first);
@@ -139,12 +149,14 @@ impl State {
             return self.delete();
         }
         let encoded = self.encode()?;
+        // Alarms and tasks are deleted together with the saved state, so an actor that has any needs one, even an unchanged default.
         let needs_row = effects.need_state() && !self.last.is_stored;
         if encoded == self.last.encoded && !needs_row && !effects.forces_save {
             return Ok(Write::Keep);
         }
 
         let versioned = encoded.with_version(self.actor.version).map_err(|error| error.to_string())?;
+        // Reading a large state back is slow, so that is left until the commit, and done once for all handlers that share it.
         let is_checked = is_final || encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
         if is_checked && let Err(why) = self.actor.check(&encoded) {
             self.kind.note_unreadable();
@@ -160,6 +172,7 @@ impl State {
         guarded(|| self.value.encode(&self.child))?.map_err(|error| error.to_string())
     }
 
+    /// Resets the state to its default, as the next run would find it.
     fn delete(&mut self) -> Result<Write, String> {
         self.value = (self.actor.default)();
         let after = Snapshot { encoded: self.encode()?, is_stored: false };

@@ -1,4 +1,8 @@
-//! The streams of an actor. Each has a queue and a task, so that a slow subscriber holds up nobody else.
+//! The streams of an actor.
+//!
+//! A subscriber takes items at its own pace, which must hold up neither the actor nor other subscribers. So each stream has a queue, and a
+//! tokio task that passes its items on. A handler that sends to one subscriber waits when that queue is full. Publishing never waits, and
+//! drops a subscriber that stays too far behind.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -11,14 +15,16 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use super::confirmation::Confirmation;
 use crate::{ChildContext, ReplyTo, Request, SendItemError};
 
-/// How many items may wait for one subscriber without question.
+/// How many items may be queued for one subscriber before it counts as being behind.
 const QUEUED_MAX: usize = 4_096;
-/// Beyond that, its queue has to get shorter within this time. One commit may publish any number of items at once.
+/// The queue of a subscriber that is behind has to get shorter within this time. A fixed limit would drop fast subscribers too, because one
+/// commit may publish any number of items at once.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(1);
 
 /// The caller of a [stream handler](super::HandleStream), which has an example.
 pub struct Subscriber<R: Request> {
     events: mpsc::UnboundedSender<Event<R::Reply>>,
+    /// Makes `send` wait while the queue is full. Its reference count also measures the queue.
     room: Arc<Semaphore>,
     stays_open: bool,
     /// While too many items wait: when that was last checked, and how many they were.
@@ -27,6 +33,7 @@ pub struct Subscriber<R: Request> {
 
 enum Event<T> {
     Item(Arc<T>, Place),
+    /// The handler is committed, and has kept the stream open. The subscriber gets its stream now even if there is no item.
     Open,
     Finish,
     Fail(String),
@@ -67,6 +74,7 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
 
     /// Whether it takes its items fast enough. The first check only starts the clock, because the rest of a burst is still to come.
     fn keeps_up(&mut self, child: &ChildContext) -> bool {
+        // Each queued item holds one reference, and the subscriber itself holds the other.
         let queued = Arc::strong_count(&self.room) - 1;
         if queued < QUEUED_MAX {
             self.behind = None;
@@ -101,7 +109,7 @@ impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
         }
         // Looking the list up creates it, and even an empty one keeps the actor from being parked.
         if stays_open && let Some(list) = all.lists.of::<R>() {
-            // Before the list grows, so that this takes constant time on average.
+            // Subscribers that are gone are removed only before the list grows, so that this takes constant time on average.
             if list.len() == list.capacity() {
                 list.retain(|other| !other.events.is_closed());
             }
@@ -116,9 +124,11 @@ async fn forward<R: Request<Reply: Sync>>(
     earlier: Confirmation,
     mut events: mpsc::UnboundedReceiver<Event<R::Reply>>,
 ) {
+    // Nothing is sent until the earlier handlers are committed, because an item may show their state (H4).
     let mut next = if earlier.is_committed().await { events.recv().await } else { None };
     let mut stream = match next {
         None => return,
+        // A handler that fails before its first item is a refusal, and the caller never gets a stream.
         Some(Event::Fail(error)) => {
             reply.refuse(error);
             return;

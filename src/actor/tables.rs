@@ -1,4 +1,8 @@
-//! The tables of an actor: typed, ordered rows beside its state (W1 to W8).
+//! The tables of an actor: typed, ordered rows beside its state.
+//!
+//! The state is loaded and saved as a whole, so it is no place for data that keeps growing. Rows stay in the store, are read on demand, and
+//! are written in the same commit as the state (W1 to W8). The types here encode keys and values. `uncommitted` holds the writes until they
+//! are committed, and merges them into reads.
 
 mod keys;
 mod range_read;
@@ -226,6 +230,7 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
         K: Borrow<Q>,
     {
         let key = encode(key);
+        // No row can have a longer key, so there would be nothing to delete.
         if key.len() <= KEY_BYTES_MAX {
             self.tables.write(self.table.name, Ok((key, None)));
         }

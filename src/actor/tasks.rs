@@ -1,7 +1,21 @@
 //! Tasks: slow work that runs beside an actor's handlers, and whose result changes its state exactly once.
 //!
-//! `table` has the tasks of a run, and is the only place that commits their rows. Each is a `live_task`, which waits in a `queue` of the
-//! run's `schedule` until its time and the `limits` give it a `turn`. A `worker` then carries out one attempt, with the user's `code`.
+//! An actor handles one request at a time, so a handler that waited for a slow service would keep all callers waiting. A handler starts a
+//! task instead. The task is stored in that handler's commit, runs on a tokio task of its own, and is removed in the commit of the handler
+//! that gets its result. Whichever run of the actor finds it in the store in between continues it.
+//!
+//! A task has three forms:
+//!
+//! - A value of a type that implements [`Task`] is the user's input and code. `code` hides its type.
+//! - A `StoredTask` is its rows in the store: a *head* with the id, the counts and the times, and perhaps a large input and a checkpoint or
+//!   result. `listing` reads them.
+//! - A [`LiveTask`] is the task in the memory of one run, waiting or running.
+//!
+//! The `table` has the live tasks of a run, and is the only place that commits their rows. Each waits in a `queue` of the run's `schedule`
+//! until it is due and the `limits` give it a `turn`: the permission for one attempt. A `worker` carries that attempt out. The task then
+//! goes back to its queue for a retry, or its outcome goes to `finish`.
+//!
+//! A handler *starts* a task, and an attempt *begins*. Times of the type `u64` are microseconds of the store's clock.
 
 mod askers;
 mod code;

@@ -1,4 +1,8 @@
 //! The spans of handlers and tasks, and the trace context that passes from a request to what its handler sends.
+//!
+//! A trace should continue through messages, alarms and tasks, which may be handled much later on another node. So the W3C trace context is
+//! copied from the metadata of a request to all that it causes. The user's function can replace it with the context of the new span, so
+//! haulout needs no dependency on OpenTelemetry.
 
 #![allow(
     clippy::disallowed_types,
@@ -45,6 +49,7 @@ pub(super) fn inherit<'a>(
 
     let mut fields = inherited.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     _ = super::panics::guarded(|| link(span, &mut fields));
+    // The order of a hash map is random, and would decide which fields fit.
     let sorted = BTreeMap::from_iter(fields.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     collect(sorted.into_iter())
 }

@@ -1,4 +1,8 @@
-//! What the tasks of all actors on a node share: their kinds, the times at which they are due, and their turns.
+//! What the tasks of all actors on a node share.
+//!
+//! An actor runs its own tasks, but some things are beyond one run. `timetable` has the times at which tasks are due, also for actors that
+//! are not running. `node_limits` shares a type's limits among the actors, `rate` counts attempts for it and for each actor, and `tickets`
+//! keeps the positions of actors that have stopped while they wait. `suspects` finds the task that keeps ending the process.
 
 mod node_limits;
 mod rate;
@@ -24,6 +28,7 @@ pub(crate) struct TaskKind {
     pub(crate) kind: Kind,
     /// The name and the grace period of each type of task. There may be none.
     pub(crate) types: Vec<(&'static str, Duration)>,
+    /// Returns the spec that starts the actor with this id.
     pub(crate) spec: fn(&[u8]) -> Result<ChildSpec, SpecError>,
     pub(crate) timetable: Arc<Timetable>,
     pub(crate) tickets: Arc<Tickets>,
@@ -36,7 +41,7 @@ impl TaskKind {
     }
 }
 
-/// See the module.
+/// The kinds of actor that a node has registered in all its scopes, and its tasks that are suspected of causing crashes.
 #[derive(Default)]
 pub(crate) struct ActorTasks {
     kinds: Mutex<Vec<(ScopeId, Arc<TaskKind>)>>,

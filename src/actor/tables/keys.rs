@@ -1,4 +1,7 @@
 //! The types that can be the key of a row.
+//!
+//! The store compares keys as bytes, and users expect ranges in the order of their Rust values. So only types with an encoding that keeps
+//! that order can be keys, and the trait is sealed. A tuple is its parts one after the other.
 
 use std::ops::Bound;
 
@@ -46,6 +49,7 @@ pub(super) fn decode<K: TableKey>(mut bytes: &[u8]) -> Option<K> {
     if bytes.is_empty() { Some(key) } else { None }
 }
 
+/// Converts Rust's bounds to a range that includes its start and excludes its end.
 pub(super) fn range(start: Bound<Bytes>, end: Bound<Bytes>) -> Range {
     let from = match start {
         Bound::Included(key) => key,
@@ -60,6 +64,7 @@ pub(super) fn range(start: Bound<Bytes>, end: Bound<Bytes>) -> Range {
     Range { from, to, is_reversed: false }
 }
 
+/// Returns the range of all keys that begin with this encoded part.
 pub(super) fn prefixed(first: Bytes) -> Range {
     Range { to: [first.clone(), Range::all().to].concat().into(), from: first, is_reversed: false }
 }

@@ -1,4 +1,7 @@
 //! The builder of a read of several rows.
+//!
+//! The order and the limit have to be known before the store is asked, so that it returns no more rows than are wanted. The read therefore
+//! begins only when the builder is awaited.
 
 use std::fmt;
 use std::future::IntoFuture;

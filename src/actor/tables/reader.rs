@@ -1,4 +1,7 @@
 //! A table as a handler sees it that may not write.
+//!
+//! A read-only handler must not change rows. It gets this wrapper of [`TableRef`], which lacks the writes, so that the compiler enforces
+//! that.
 
 use std::borrow::Borrow;
 use std::fmt;

@@ -1,6 +1,11 @@
-//! The rows and the calls that a run has written and the store has not confirmed, and the reads that merge them with the store's (W2, W3).
+//! The rows and the keyed calls that a run has written and the store has not confirmed, and the reads that merge them with the store's.
 //!
-//! A read copies them before it is sent. The store then has some of them or none, and applying them again gives the same rows.
+//! A handler does not wait for the commits of earlier ones, but must see their writes and its own. So the running handler writes into a
+//! *draft*. If it succeeds, that becomes a *layer*, which stays until its commit is confirmed. A read applies the layers and the draft to
+//! what the store returns (W2, W3).
+//!
+//! A read copies them before it is sent, because a layer may be confirmed and dropped while the read is under way. The store's answer may
+//! then include that layer or not, and applying it again gives the same rows.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -64,13 +69,14 @@ struct Inner {
     draft: Option<Box<Draft>>,
     /// The changes of earlier handlers that are not committed yet, the oldest first.
     layers: VecDeque<Arc<RowChanges>>,
-    /// Whether the store may have rows from before a delete, because the actor has had no state (W6). A node of 0.1.2 leaves them.
+    /// Whether the store may still have rows of a deleted actor with this key. A node of 0.1.2 deletes a state without its rows. So an
+    /// actor without a state ignores the stored rows, and drops them with its first save (W6).
     owes_drop: bool,
     /// Why a read has failed (W5). The run has to end.
     failure: Option<Box<LoadError>>,
 }
 
-/// See the module.
+/// A run's access to its rows and keyed calls, with its uncommitted changes to them.
 pub(in crate::actor) struct Tables {
     child: ChildContext,
     kind: Arc<KindState>,
@@ -82,7 +88,7 @@ impl Tables {
         Tables { child, kind, inner: Mutex::new(Inner { owes_drop, ..Inner::default() }) }
     }
 
-    /// Whether the store may have rows from before a delete, because the actor has had no state (W6).
+    /// Whether the store may still have rows of a deleted actor with this key, which the first save has to drop (W6).
     pub(in crate::actor) fn owes_drop(&self) -> bool {
         self.lock().owes_drop
     }
@@ -139,7 +145,8 @@ impl Tables {
         self.lock().draft.as_ref().is_some_and(|draft| draft.changes.key_deletion.is_some())
     }
 
-    /// Returns the draft of the handler that has ended, if that has any or if the store may have rows that have to be dropped with it.
+    /// Takes the draft of the handler that has ended. One that has written nothing gets an empty draft if its commit may have to drop all
+    /// rows.
     pub(in crate::actor) fn take_draft(&self, deletes: bool) -> Option<Box<Draft>> {
         let mut inner = self.lock();
         let may_drop = (deletes || inner.owes_drop) && self.kind.has_tables();
@@ -149,7 +156,8 @@ impl Tables {
         }
     }
 
-    /// Keeps what a handler has done that is not undone any more. Returns what to commit, and then to [confirm](Self::confirm).
+    /// Turns the draft of a handler that can no longer be undone into a layer. Returns what to commit, and then to
+    /// [confirm](Self::confirm). `is_stored` says whether the actor has a saved state after the handler.
     pub(in crate::actor) fn keep(
         &self,
         draft: Option<Box<Draft>>,
@@ -162,8 +170,10 @@ impl Tables {
         let mut inner = self.lock();
         let mut changes = draft.map(|draft| draft.changes).unwrap_or_default();
         let is_drop_due = deletes || (inner.owes_drop && is_stored);
+        // A kind that has never used a table may have no rights on tables, so its commits leave them alone.
         changes.drops_all = is_drop_due && self.kind.has_tables();
         inner.owes_drop = !is_stored || (inner.owes_drop && !changes.drops_all);
+        // An actor without a state can have no rows. Its keyed calls are still recorded.
         if !is_stored {
             changes.tables.clear();
         } else if !changes.tables.is_empty() {
@@ -187,7 +197,9 @@ impl Tables {
         self.lock().failure.take().map(|error| *error)
     }
 
-    /// A failure never reaches the handler, which could take it for a missing row (W5). Only a lack of rights does.
+    /// Reads from the store. Only a lack of rights is returned as an error.
+    ///
+    /// A handler could take any other failure for a missing row. So that is recorded for the run, which ends, and this never returns (W5).
     async fn ask(&self, queries: Vec<Query>) -> Result<Vec<Found>, StoreError> {
         match self.child.read_rows(queries).await {
             Ok(found) => return Ok(found),
@@ -197,7 +209,7 @@ impl Tables {
         std::future::pending().await
     }
 
-    /// Asks for a handler, which fails if it lacks the rights.
+    /// Like [`ask`](Self::ask), but a lack of rights also fails the handler, even if that ignores the error.
     async fn ask_for_rows(&self, queries: Vec<Query>) -> Result<Vec<Found>, TableError> {
         let result = self.ask(queries).await.map_err(TableError::Forbidden);
         if let Err(error) = &result {
@@ -263,6 +275,7 @@ impl Tables {
         limit: usize,
     ) -> Result<(Vec<(Bytes, Bytes)>, usize), TableError> {
         let TableChanges { clears, rows } = self.uncommitted(table, &range);
+        // The store need not be asked if its rows are all hidden, if the range is empty, or if it is one key that has just been written.
         let is_known = clears
             || range.from >= range.to
             || (rows.contains_key(&range.from) && range == Range::only(range.from.clone()));
@@ -358,7 +371,7 @@ impl Tables {
 
 /// Merges the stored rows of a range, in its order, with the uncommitted ones.
 struct Merge {
-    /// The next is last.
+    /// The uncommitted puts and deletes that are not merged yet, in reverse, so that `pop` gives the next.
     uncommitted: Vec<(Bytes, Option<Bytes>)>,
     /// What the store has not been asked for.
     rest: Range,
@@ -380,7 +393,7 @@ impl Merge {
         self.rows.len() >= self.limit || self.bytes > RANGE_BYTES_MAX
     }
 
-    /// Each uncommitted delete may hide a stored row (W3).
+    /// Returns how many rows to ask the store for. That is more than are missing, because each uncommitted delete may hide one (W3).
     fn wanted(&self) -> usize {
         let deletes = self.uncommitted.iter().filter(|(_, value)| value.is_none()).count();
         (self.limit - self.rows.len()).saturating_add(deletes).min(PAGE_ROWS_MAX)
@@ -395,6 +408,7 @@ impl Merge {
         }
     }
 
+    /// Adds the next row from the store, after the uncommitted rows that come before it. An uncommitted write to its key replaces it.
     fn add_stored(&mut self, key: Bytes, value: Bytes) {
         let is_reversed = self.rest.is_reversed;
         let comes_earlier = |other: &Bytes| if is_reversed { *other > key } else { *other < key };

@@ -1,9 +1,14 @@
-//! Which tasks a running attempt is waiting for, so that they begin in a grace period and the attempt ends within its own (K5).
+//! Keeps a deploy from blocking an attempt that waits for another task.
 //!
-//! A call from an attempt names its task, the *asker*, and says whether that is *pressed*: a move or a leave is waiting for it. A task that
-//! the call starts remembers its asker. It is awaited for as long as pressed calls of that asker keep coming.
+//! While a move or a leave waits for running attempts, no new ones begin. But an attempt may have called an actor, started a task there,
+//! and be waiting for its result. If that task could not begin, the attempt would use up its grace period and be repeated (K5).
 //!
-//! Only pressed attempts count, because no ordinary ones follow them. The calls of any others could keep an actor from ever moving.
+//! So a call from an attempt names its task, the *asker*, and says whether that is *pressed*: a move or a leave is waiting for it. A task
+//! that the call starts or waits for remembers its asker. It is *awaited*, and may begin even in a grace period, for as long as pressed
+//! calls of that asker keep coming.
+//!
+//! Only pressed askers count. Their actors begin no ordinary attempts any more, so their calls come to an end. The calls of other attempts
+//! could keep an actor from ever moving.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -50,7 +55,8 @@ impl Asker {
 }
 
 impl Caller {
-    /// Returns metadata with the asker as it is now, if there is room for that.
+    /// Returns a copy of the metadata that also names the asker, unless that does not fit. Call it for each call, because an attempt can
+    /// become pressed at any time.
     pub(in crate::actor) fn add_to(&self, metadata: &Metadata) -> Metadata {
         let asker = match self {
             Caller::Attempt(task) => task.upgrade().map(|task| task.as_asker()),
@@ -66,12 +72,14 @@ impl Caller {
 }
 
 impl LiveTask {
-    /// An attempt is also pressed if a pressed one waits for it.
+    /// Describes this task to the actors that its attempt calls. It is pressed if its own run is about to stop, or if a pressed attempt
+    /// waits for it.
     fn as_asker(&self) -> Asker {
         let is_winding_down = !self.shared.child.may_begin_work(Urgency::Ordinary);
         Asker { id: self.id.clone(), is_pressed: is_winding_down || self.is_awaited() }
     }
 
+    /// Whether the task's asker has recently made a pressed call to this actor.
     pub(super) fn is_awaited(&self) -> bool {
         let Some(asker) = self.asker() else { return false };
         self.shared.pressed.lock().get(&asker).is_some_and(|until| *until > self.shared.now())
@@ -89,11 +97,13 @@ impl PressedAskers {
         }
         let askers = &mut *self.lock();
         let is_new = askers.insert(asker.id.clone(), now + micros(PRESSED_FOR)).is_none();
+        // Expired askers are removed only at these sizes, so that not every call has to pass over the whole map.
         if is_new && askers.len().is_power_of_two() {
             askers.retain(|_, until| *until > now);
         }
     }
 
+    /// Returns the ids of the askers whose last pressed call still counts.
     pub(super) fn current(&self, now: u64) -> Vec<Arc<str>> {
         let askers = &mut *self.lock();
         askers.retain(|_, until| *until > now);

@@ -1,7 +1,8 @@
 //! The functions of a [`Task`] without its type, so that the code which runs tasks is compiled only once.
 //!
-//! Two of them are optional, and cost a turn between the actor's handlers. A type that does not implement them must not pay that, and
-//! Rust has no way to ask whether a provided function was replaced. So their default bodies can be recognised.
+//! `prepare_attempt` and `attempt_failed` are optional, and a call of either has to wait until no handler is running. A type that does not
+//! implement them should not pay for that, but Rust has no way to ask whether a provided function was replaced. So their default bodies
+//! give themselves away: that of `prepare_attempt` sets a thread-local, and that of `attempt_failed` returns a future of a type of its own.
 
 use std::any::{Any, TypeId};
 use std::cell::Cell;
@@ -33,6 +34,7 @@ pub(in crate::actor) struct TaskCode {
     pub(super) limits_for: fn(&dyn Any) -> TaskLimits,
     /// Takes the actor's state and the input. Returns whether the type has a function of its own.
     pub(super) prepare_attempt: fn(&dyn Any, &mut dyn Any) -> bool,
+    /// Whether the type implements `attempt_failed`.
     pub(super) has_attempt_failed: fn() -> bool,
 }
 
@@ -60,12 +62,14 @@ fn begin<A: Actor, T: Task<A>>(input: Input, task: &Arc<LiveTask>, attached: Met
     let context = TaskContext::new(task.clone(), attached);
     Box::pin(async move {
         let output = input.run(&context).await?;
+        // An output that can't be stored is an outcome and not a failure, so that work which has succeeded is not repeated.
         Ok(task_rows::encode(&output).map_err(TaskError::Output))
     })
 }
 
 thread_local! {
-    /// The actor and the task whose default `prepare_attempt` has run last. A type's own function may call the default of another.
+    /// The types of the actor and the task whose default `prepare_attempt` has run last. A flag would not do, because a type's own function
+    /// may call the default of another type.
     static LAST_DEFAULT: Cell<Option<TypeId>> = const { Cell::new(None) };
 }
 

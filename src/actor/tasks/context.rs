@@ -1,4 +1,7 @@
-//! What a task can do while it runs.
+//! What the user's code can do during an attempt.
+//!
+//! An attempt runs beside the actor's handlers, so it gets no access to the state. Its context only reads the task itself, and passes
+//! checkpoints and published items to the actor's loop as notes.
 
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
@@ -113,6 +116,7 @@ impl<A: Actor> TaskContext<A> {
         checkpoint: &C,
     ) -> impl Future<Output = Result<(), BoxError>> + Send + use<'_, A, C> {
         let task = &self.task;
+        // Encoded before the future is made, so that the future does not borrow the checkpoint.
         let encoded = task_rows::encode(checkpoint).and_then(checked_depth);
         async move {
             let encoded = encoded.map_err(|why| format!("the checkpoint {why}"))?;
@@ -129,6 +133,7 @@ impl<A: Actor> TaskContext<A> {
     pub fn load_checkpoint<C: DeserializeOwned>(&self) -> Result<Option<C>, BoxError> {
         let encoded = self.task.progress().checkpoint.clone();
         let checkpoint = encoded.map(|encoded| task_rows::decode(&encoded)).transpose();
+        // If the attempt now fails with this error, the worker does not count that as a failure.
         self.task.progress().is_checkpoint_unreadable = checkpoint.is_err();
         Ok(checkpoint.map_err(|why| format!("{UNREADABLE_CHECKPOINT}: {why}"))?)
     }

@@ -1,5 +1,8 @@
-//! Counts the attempts of one actor and one type of task against that actor's limits: how many run at once, and how many begin in a
-//! period (K11, K13). The queue takes a [`Slot`] for each, and the attempt holds it.
+//! Counts the attempts of one actor and one type of task against that actor's limits: how many run at once, and how many begin in a period.
+//!
+//! The queue takes a [`Slot`] for each turn, and the attempt holds it until it ends. A handler may pause the tasks or lower a limit between
+//! a turn and the beginning of its attempt. That *revokes* all slots whose attempts have not begun, which they find out in their last check
+//! (K11, K13).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,12 +11,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::live_task::{Note, RunShared, TaskType};
 use crate::for_actors::{Rate, RateUsage};
 
-/// The limits and their usage. It outlasts its run for as long as an attempt does.
+/// The limits and their usage. Each slot shares it, so it outlasts its queue for as long as an attempt does.
 pub(super) struct ActorLimits {
     shared: Arc<RunShared>,
     task_type: Arc<TaskType>,
     state: Mutex<State>,
-    /// Attempts wait for the rate while they hold this, so that only one of them takes the next place.
+    /// An attempt holds this while it waits for the rate. Otherwise all waiting attempts would see the same room, and begin together.
     gate: tokio::sync::Mutex<()>,
 }
 
@@ -31,7 +34,7 @@ struct State {
     /// The slots that are taken.
     taken: usize,
     usage: RateUsage,
-    /// How often the limits have ruled out the attempts that had their turn and had not begun.
+    /// How often the turns have been revoked. A slot is revoked if this has changed since it was taken.
     revocations: u64,
 }
 
@@ -40,24 +43,26 @@ pub(super) struct Room {
     pub(super) running_max: usize,
     /// How many more attempts may run at once.
     pub(super) slots: usize,
-    /// How many more the rate lets begin now, and how many it lets get a turn.
+    /// How many more the rate lets begin now.
     pub(super) begins: usize,
+    /// How many more the rate lets get a turn. That can be more than `begins`, because turns are given a little ahead.
     pub(super) turns: usize,
-    /// When the next may get a turn if none may now, unless that depends on attempts which are about to begin.
+    /// When the next turn may be given, if none may now. It is also `None` if that depends on attempts which are about to begin.
     pub(super) next_turn_at: Option<u64>,
 }
 
-/// The place of one attempt within the limits.
+/// The share of one attempt in the actor's limits, until it is dropped.
 pub(super) struct Slot {
     limits: Arc<ActorLimits>,
     has_begun: AtomicBool,
-    /// Those before it was taken.
+    /// The count of revocations when it was taken.
     revocations: u64,
     /// Whether it was taken before the rate has room for it.
     pub(super) is_early: bool,
 }
 
-/// The starts of the actors that were parked or stopped on this node within the last period, so that neither begins a new period.
+/// The usage of the rate by the actors that were parked or stopped on this node within its last period. Without it, an actor would get a
+/// new period each time.
 #[derive(Default)]
 pub(super) struct PastUsages(Mutex<Past>);
 
@@ -80,13 +85,16 @@ impl ActorLimits {
         Arc::new(ActorLimits { shared: shared.clone(), task_type: task_type.clone(), state, gate: Default::default() })
     }
 
-    /// A pause revokes the turns for good, because the handler that ends it may not be committed when they come to begin.
+    /// Puts new limits into force.
     pub(super) fn set(&self, limits: Limits) {
         let now = self.shared.now();
         let state = &mut *lock(&self.state);
+        // A pause revokes the turns, and so does a lowered limit that they exceed. They stay revoked even if a later handler ends the
+        // pause, because that handler may not be committed when they come to begin.
         if limits.pause_end > now || limits.running_max < state.taken.min(state.limits.running_max) {
             state.revocations += 1;
         }
+        // A rate that comes into force continues the period that the actor has left on this node.
         if limits.rate.is_some()
             && state.limits.rate.is_none()
             && let Some((_, past)) = lock(&self.task_type.past_usages.0).by_key.remove(&self.shared.key)
@@ -101,7 +109,7 @@ impl ActorLimits {
         lock(&self.state).revocations += 1;
     }
 
-    /// Locks the state, without the starts of earlier periods.
+    /// Locks the state, and forgets the attempts that have begun more than a period ago.
     fn at(&self, now: u64) -> MutexGuard<'_, State> {
         let mut state = lock(&self.state);
         if let Some(rate) = state.limits.rate {
@@ -120,7 +128,7 @@ impl ActorLimits {
             slots: running_max.saturating_sub(state.taken),
             begins: rate.map_or(usize::MAX, |rate| usage.room(rate, now)),
             turns,
-            next_turn_at: rate.filter(|_| turns == 0).and_then(|rate| usage.next_turn_at(rate)),
+            next_turn_at: if turns == 0 { rate.and_then(|rate| usage.next_turn_at(rate)) } else { None },
         }
     }
 
@@ -142,13 +150,13 @@ impl ActorLimits {
         Slot { limits: self.clone(), has_begun: AtomicBool::new(false), revocations: state.revocations, is_early }
     }
 
-    /// Returns the starts of this period for the store, or nothing if there is no rate.
+    /// Returns when the attempts of this period have begun, in the short form for the store. It is empty if there is no rate.
     pub(super) fn summary(&self, now: u64) -> Vec<(u64, u32)> {
         let state = self.at(now);
         if state.limits.rate.is_some() { state.usage.summary() } else { Vec::new() }
     }
 
-    /// Counts the starts that an earlier run has left in the store.
+    /// Counts the attempts in a [summary](Self::summary) that an earlier run has left in the store.
     pub(super) fn continue_from(&self, summary: &[(u64, u32)], now: u64) {
         let state = &mut *lock(&self.state);
         if let Some(rate) = state.limits.rate {
@@ -156,7 +164,7 @@ impl ActorLimits {
         }
     }
 
-    /// Leaves the starts of this period for the actor's next task on this node.
+    /// Leaves the usage of the rate with the node, for the actor's next queue of this type.
     pub(super) fn hand_over(&self, now: u64) {
         let state = &mut *lock(&self.state);
         let Some(rate) = state.limits.rate else { return };
@@ -173,6 +181,7 @@ impl ActorLimits {
 }
 
 impl Slot {
+    /// Whether the limits have ruled the attempt out since the slot was taken.
     pub(super) fn is_revoked(&self) -> bool {
         lock(&self.limits.state).revocations != self.revocations
     }
@@ -210,6 +219,7 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let mut state = lock(&self.limits.state);
         state.taken -= 1;
+        // An attempt that has never begun still has its reservation in the rate.
         if !*self.has_begun.get_mut() {
             state.usage.release();
         }

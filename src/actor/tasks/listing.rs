@@ -22,9 +22,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The reads of one kind of actor on a node.
 pub(in crate::actor) struct Listings {
-    /// Each actor gets its tasks, or `None` if they are too many for a shared statement.
+    /// Reads the tasks of many actors at once. Each actor gets its tasks, or `None` if they are too many for a shared statement.
     small: SharedReads<ChildId, Option<StoredTasks>>,
-    /// A permit is for one page, so that an actor with a huge backlog does not hold up the next.
+    /// Limits the reads of those other actors. A permit is for one page, so that an actor with a huge backlog does not hold up the next.
     pages: Semaphore,
     inputs: SharedReads<InputKey, Option<Bytes>>,
 }
@@ -71,7 +71,8 @@ impl Listings {
 /// Reads the values of some keys in one statement, and returns them in that order.
 type Statement<K, V> = fn(PendingMessages, Vec<K>) -> BoxCall<Result<Vec<V>, StoreError>>;
 
-/// A queue of reads, in which the reader that gets a permit reads for those that have waited longest.
+/// Batches reads without a background task. Each reader queues its key and waits for its value or for a permit. With a permit, it reads the
+/// keys that have waited longest, and passes the values to their readers.
 struct SharedReads<K, V> {
     waiting: Mutex<VecDeque<(K, oneshot::Sender<V>)>>,
     permits: Semaphore,
@@ -93,7 +94,7 @@ impl<K, V> SharedReads<K, V> {
         }
     }
 
-    /// If the statement fails or its reader is dropped, so do all reads that share it.
+    /// Reads one key. If a statement fails, or the reader that makes it is dropped, all reads that share it fail.
     async fn try_read(&self, child: &ChildContext, key: K) -> Result<V, BoxError> {
         let (reader, mut result) = oneshot::channel();
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push_back((key, reader));
@@ -105,6 +106,7 @@ impl<K, V> SharedReads<K, V> {
             };
             let has_read = self.read_waiting(child).await?;
             drop(permit);
+            // Another reader has taken this key, so only its answer is left to wait for.
             if !has_read {
                 return Ok(result.await?);
             }

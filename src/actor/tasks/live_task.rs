@@ -1,4 +1,8 @@
-//! One task in one run of its actor: what its worker, its context and the table share.
+//! A task in the memory of one run of its actor, and the notes by which it reaches the run.
+//!
+//! An attempt runs on a tokio task of its own, but only the actor's loop may commit or touch the state. So the table, the queue, the worker
+//! and the user's `TaskContext` share one [`LiveTask`], whose changing part is behind a lock. Whatever a worker needs from the loop, it
+//! asks for with a [`Note`] to the table.
 
 use std::any::Any;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -21,7 +25,7 @@ use crate::for_actors::{
     Metadata, NodeLimits, TaskMonitor, TaskWait, Timetable, depth, from_system_time, micros, store_only,
 };
 
-/// How the error of `load_checkpoint` begins.
+/// How the error of `load_checkpoint` begins. The worker looks for this text in the error of an attempt.
 pub(super) const UNREADABLE_CHECKPOINT: &str = "cannot deserialize the checkpoint";
 
 /// The encoded output of a task, or why it has none.
@@ -33,15 +37,16 @@ pub(in crate::actor) fn checked_depth(encoded: Bytes) -> Result<Bytes, String> {
     Ok(encoded)
 }
 
-/// A type of task on one node.
+/// A type of task as this node has registered it. All actors of the kind share it.
 pub(in crate::actor) struct TaskType {
     pub(in crate::actor) kind: &'static str,
     pub(in crate::actor) name: &'static str,
     pub(in crate::actor) options: TaskOptions,
+    /// `None` if the options set neither `running_max` nor `rate_max`.
     pub(super) node_limits: Option<Arc<NodeLimits>>,
     pub(super) past_usages: PastUsages,
     pub(super) code: TaskCode,
-    /// Whether the type implements `prepare_attempt`, once that has been called.
+    /// Whether the type implements `prepare_attempt`. Only a call reveals that, so it is unknown until the first.
     has_preparation: OnceLock<bool>,
 }
 
@@ -74,15 +79,16 @@ pub(super) struct RunShared {
     pub(super) child: ChildContext,
     pub(super) key: Arc<str>,
     pub(super) options: Arc<ActorOptions>,
-    /// The longest of all types of task.
+    /// How long a stop waits for this run's attempts: the longest grace period among its types of task.
     pub(super) grace_period: Duration,
     pub(super) pressed: PressedAskers,
     pub(super) listings: Arc<Listings>,
+    /// The channel to the table.
     pub(super) notes: mpsc::UnboundedSender<Box<Note>>,
 }
 
 impl RunShared {
-    /// Fails only if the run has ended, which aborts its workers.
+    /// Sends a note to the table. That fails only if the run has ended, which aborts its workers, so the failure is ignored.
     pub(super) fn send(&self, note: Note) {
         _ = self.notes.send(Box::new(note));
     }
@@ -93,26 +99,33 @@ impl RunShared {
     }
 }
 
-/// What the table is told. It ignores a task that was cancelled or replaced (K2, K9).
+/// A message to the table, from a worker, a timer or a finished commit.
+///
+/// The table ignores notes about a task that has been cancelled or replaced since. A late checkpoint would otherwise overwrite that of the
+/// new task with the same name (K2, K9).
 pub(super) enum Note {
-    /// Some of the stored tasks, the oldest first. The sender is dropped when they are taken over, and is missing with the last.
+    /// A part of the stored tasks, the oldest first. The table drops the sender when it has taken them over, and the reader then sends the
+    /// next part. The last part has no sender.
     Listed(Vec<(Arc<str>, StoredTask)>, Option<oneshot::Sender<()>>),
-    /// A task is committed, or a limit has room, so the queues have to be looked at.
+    /// A new task is committed, or a limit has room. The note only wakes the actor, which then polls its queues.
     Changed,
+    /// The time has come that the schedule was waiting for.
     TimerFired,
     /// A slice of a sweep is committed (K16).
     SliceCommitted,
-    /// A limit has held a large backlog back for half of the idle timeout.
+    /// A limit has kept a large backlog waiting for half of the idle timeout, so it is time to store its holds.
     HoldsDue,
-    /// The task's worker has ended, and it waits for another attempt.
+    /// The task's worker has ended without an outcome, so the task goes back to its queue.
     Waits(Arc<LiveTask>),
-    /// The sender is used when the rows are committed.
+    /// Asks for these rows to be committed. The sender is notified when they are, and dropped if the task has ended.
     Commit(Arc<LiveTask>, Vec<Row>, oneshot::Sender<()>),
+    /// An attempt publishes an item to the actor's subscribers.
     Publish(Arc<LiveTask>, Box<dyn FnOnce(&mut Subscribers) + Send>),
+    /// Asks for a call of `prepare_attempt`.
     Prepare(Preparation),
-    /// The task has a [`FailedAttempt`].
+    /// Asks for a call of `attempt_failed`. The failure itself stays in the task, so that the worker can take it back.
     Failed(Arc<LiveTask>),
-    /// The task has its outcome. The sender is used if `finish` fails.
+    /// Asks for a call of `finish` with the task's outcome. The sender gets the error if that fails, and is dropped if it succeeds.
     Finished(Arc<LiveTask>, oneshot::Sender<String>),
 }
 
@@ -120,64 +133,71 @@ pub(super) enum Note {
 pub(in crate::actor) struct Preparation {
     pub(super) task: Arc<LiveTask>,
     pub(super) input: Input,
+    /// Returns the prepared input to the worker. If it is dropped instead, the worker gives up its turn.
     pub(super) reply: oneshot::Sender<Input>,
 }
 
-/// A failure that waits for `attempt_failed`, to be committed with it.
+/// The failure of an attempt while it waits for the handler `attempt_failed`, whose commit is to include its rows.
 pub(in crate::actor) struct FailedAttempt {
     pub(in crate::actor) error: TaskError,
     pub(in crate::actor) rows: Vec<Row>,
     pub(in crate::actor) committed: oneshot::Sender<()>,
 }
 
-/// A limit that keeps a task from beginning before a time, which is `u64::MAX` if only a handler or another task can end it.
+/// A limit that keeps a task from beginning before a time. The time is `u64::MAX` if only a handler or another task can end the wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Hold {
     pub(super) reason: TaskWait,
     pub(super) until: u64,
 }
 
-/// One task in one run of its actor.
+/// One task in the memory of one run of its actor, whether it waits or runs.
 pub(in crate::actor) struct LiveTask {
     pub(super) shared: Arc<RunShared>,
     pub(in crate::actor) task_type: Arc<TaskType>,
+    /// The name that its handler has given it. A later task may reuse the name, but never the id.
     pub(in crate::actor) name: Arc<str>,
     pub(in crate::actor) id: Arc<str>,
+    /// The numbers in the id, which sort tasks in the order in which they were started.
     pub(super) serial: Serial,
     pub(in crate::actor) metadata: Metadata,
+    /// Shows the task to operators.
     pub(in crate::actor) monitor: TaskMonitor,
     pub(super) progress: Mutex<Progress>,
 }
 
-/// What changes while a task runs. It may be ahead of the store.
+/// The part of a task that changes. It is changed first and committed afterwards, so it may be ahead of the store.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) head: Head,
     /// `None` while a large input is only in the store.
     pub(super) input: Option<Bytes>,
     pub(super) checkpoint: Option<Bytes>,
+    /// The result for `finish`. Once it is set, no further attempt begins.
     pub(super) outcome: Option<Outcome>,
-    /// When it was started, or a little later if the store's clock would put it before an earlier task.
+    /// When a handler has started the task. It is adjusted if the store's clock would put the task before an earlier one.
     pub(super) arrival: u64,
-    /// The hold of the stored head, and the last start in its usage of the rate. `head` has neither, because the queue decides while the
-    /// actor runs.
+    /// The hold that the head has in the store. It is kept out of `head`, because it only says when an idle actor has to start. While the
+    /// actor runs, the queue decides when the task begins.
     pub(super) stored_hold: Option<Hold>,
+    /// The latest time in the rate usage that the head has in the store, or 0. A stop need not store that usage again if it is unchanged.
     pub(super) stored_last_begin: u64,
+    /// A failure that waits for `attempt_failed`. Whoever takes it, the table or the worker, has to commit its rows.
     pub(super) failed_attempt: Option<Box<FailedAttempt>>,
-    /// Whether the commit that creates it is done (K1).
+    /// Whether the commit that creates the task is done. No attempt begins before, because a crash could still undo the task (K1).
     pub(super) is_committed: bool,
-    /// The id of the task whose attempt has last asked for it.
+    /// The id of the task whose attempt has started this one or waits for it, through a call. `askers` explains why that matters.
     pub(super) asker: Option<Arc<str>>,
     pub(super) checkpoints: Checkpoints,
-    /// Whether it waits for a version that can read it (K8).
+    /// Whether this node can't read its input or its checkpoint. It then stays out of the queue, and waits for another version (K8).
     pub(super) is_unreadable: bool,
-    /// Whether `finish` has failed in this run.
+    /// Whether `finish` has failed in this run. An operator's cancel then removes the task without that handler.
     pub(super) has_finish_failed: bool,
-    /// Whether the head counts an attempt that has not begun.
+    /// Whether `head.attempts` counts an attempt that has not begun yet. The count is taken back if it never does.
     pub(super) is_attempt_pending: bool,
     /// Whether its last turn was given in order, so that the other tasks wait for it.
     pub(super) is_in_order: bool,
-    /// Whether the last run has left an attempt open.
+    /// Whether the previous run has left an attempt open, which means that it has not stopped cleanly.
     pub(super) was_cut_off: bool,
     /// Whether the current attempt has failed to deserialize the checkpoint.
     pub(super) is_checkpoint_unreadable: bool,
@@ -192,46 +212,53 @@ impl LiveTask {
         self.progress().asker.clone()
     }
 
-    /// Returns the encoded input, if it is in memory. It is during an attempt and the handlers that follow, unless the store lacks it.
+    /// Returns the encoded input, if it is in memory. During an attempt and the handlers that follow it always is, unless the store lacks
+    /// it.
     pub(in crate::actor) fn input(&self) -> Option<Bytes> {
         self.progress().input.clone()
     }
 
-    /// Reads the input from the store, unless it is in memory.
+    /// Returns the input, and reads it from the store if it is not in memory. Returns `None` if the store lacks it.
     pub(super) async fn load_input(&self) -> Option<Bytes> {
         if let Some(input) = self.input() {
             return Some(input);
         }
         let child = &self.shared.child;
         let key = InputKey { actor: child.id().clone(), name: self.name.clone(), id: self.id.clone() };
-        // Boxed, because every worker would otherwise carry the room for a read.
+        // Boxed, because the future of every worker would otherwise be as large as that of a read.
         let input = Box::pin(self.shared.listings.read_input(child, key)).await;
         self.progress().input.clone_from(&input);
         input
     }
 
-    /// Drops an input that has a row of its own from memory. That row must be committed.
+    /// Frees the memory of a large input, whose row must be committed. A small input is part of the head, and stays.
     pub(super) fn unload_input(&self) {
         let progress = &mut *self.progress();
         progress.input.clone_from(&progress.head.input);
     }
 
-    /// Returns the head as a row, which has to be committed.
+    /// Returns the head as a row without a hold. The caller must commit it, because the task now takes it for the stored one.
     pub(super) fn head_row(&self) -> Row {
         self.held_head_row(None, Vec::new())
     }
 
-    /// Like [`head_row`](Self::head_row), with what only an actor that does not run needs there.
+    /// Like [`head_row`](Self::head_row), with a hold and the usage of the actor's rate. Those tell the store what to do after this run.
     pub(super) fn held_head_row(&self, hold: Option<Hold>, rate_usage: Vec<(u64, u32)>) -> Row {
         let progress = &mut *self.progress();
         progress.stored_hold = hold;
         progress.stored_last_begin = rate_usage.last().map_or(0, |(time, _)| *time);
         let held_until = hold.map_or(0, |hold| hold.until);
-        let held_for = hold.map(|hold| hold.reason).or(progress.is_in_order.then_some(TaskWait::Order));
+        let held_for = match hold {
+            Some(hold) => Some(hold.reason),
+            // Without a hold, `Order` records that the other tasks wait for this one.
+            None if progress.is_in_order => Some(TaskWait::Order),
+            None => None,
+        };
         let head = Head { held_until, held_for, rate_usage, ..progress.head.clone() };
         Row::head(&self.name, self.task_type.name, &head)
     }
 
+    /// Returns the row that stores the outcome, or `None` if there is none yet.
     pub(super) fn outcome_row(&self) -> Option<Row> {
         store_only!();
         let value = match self.progress().outcome.clone()? {
@@ -241,7 +268,9 @@ impl LiveTask {
         Some(Row::value(&self.name, &self.id, value))
     }
 
-    /// Waits until rows are committed. If the task or its run ends first, it waits until it is dropped.
+    /// Has the table commit rows, and waits for that and for all earlier commits of the actor.
+    ///
+    /// It never returns if the task or its run ends first. The worker is then about to be aborted, and must not go on meanwhile.
     pub(super) async fn commit(self: &Arc<Self>, rows: Vec<Row>) {
         let (sender, committed) = oneshot::channel();
         self.shared.send(Note::Commit(self.clone(), rows, sender));
@@ -267,7 +296,9 @@ impl LiveTask {
 }
 
 impl Progress {
-    /// Ends the attempt that the head has open, without a backoff. Returns whether it had one.
+    /// Marks the open attempt as ended, so that the next run does not count a crash. Returns whether there was one.
+    ///
+    /// It also clears the backoff that was stored for the case of a crash, and the count of crashes in a row.
     pub(super) fn close(&mut self) -> bool {
         if !self.head.is_open {
             return false;

@@ -1,4 +1,7 @@
 //! The settings with which a node runs one type of task.
+//!
+//! They are not stored with a task, so a deploy also changes them for the tasks that exist. The setters can't fail, and clamp their values
+//! to what the rest of the code can handle.
 
 use std::time::Duration;
 

@@ -1,8 +1,11 @@
-//! The tasks of one actor and one type that wait for an attempt, and what decides when the first of them may begin (K11).
+//! The tasks of one actor and one type that wait for an attempt, and the decision when the next of them may begin.
 //!
-//! Tasks whose time has not come are kept apart from those that are due, so that none of them can stand in front of a due one, whatever
-//! the store's clock does. If the tasks run in order, a task that has had an attempt counts as due through its backoffs, and so holds up
-//! the rest.
+//! Many things can keep a task waiting: its own time, a pause, an earlier task if they run in order, a move of the actor, the actor's
+//! limits and the node's. [`Queue::poll`] checks them in that order, and gives a [`Turn`] to each task that passes them all. It records
+//! what has stopped it as a [`Wait`], from which the schedule decides whether to set a timer and whether the actor may become idle (K11).
+//!
+//! Tasks whose time has not come are kept apart from those that are due, so that none of them can stand in front of a due one, whatever the
+//! store's clock does. If the tasks run in order, one that has had an attempt counts as due during its backoffs, and so holds up the rest.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +22,11 @@ use crate::for_actors::{
     BoxCall, Demand, Permit, QueueWait, Shortage, TaskWait, Ticket, Urgency, store_only, to_system_time,
 };
 
-/// An actor may stop while a limit holds its tasks back, if that saves a second for this many of them. Its next run has to read them all.
+/// Decides whether an actor may stop while a limit holds its tasks back. Its next run has to read them all again, so it stops only if the
+/// wait has at least a second for this many tasks.
 const HELD_PER_SECOND_MAX: u64 = 100;
 
-/// How long an actor whose tasks run in order keeps its slot of the node between two of them, in microseconds.
+/// How long an actor whose tasks run in order keeps its slot in the node's limit between two of them, in microseconds.
 const SLOT_KEPT_MAX: u64 = 1_000_000;
 
 /// What `limits_for` has returned, or the text of its panic.
@@ -30,18 +34,21 @@ pub(super) type ChosenLimits = Result<TaskLimits, Arc<str>>;
 
 /// How the last call of `prepare_attempt` has ended.
 pub(super) enum Preparations {
+    /// It has returned, or has not been called yet.
     Work,
+    /// It has panicked with this text. No task begins until a handler may have changed the state.
     Panic(Arc<str>),
-    /// It has panicked with an earlier state. One task at a time tries again, or each handler would give a whole backlog a turn.
+    /// It has panicked, and a handler has run since. Only one task at a time tries again. Otherwise every handler would give a turn to the
+    /// whole backlog, only for all of it to panic again.
     InDoubt,
 }
 
-/// The place of a task among those that are due.
+/// The position of a task among those that are due. The lowest goes first, and the fields are compared from the top.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    /// In order, the tasks that have had an attempt come first.
+    /// Whether the tasks run in order and this one has had no attempt. So a task that is being retried stays in front.
     is_new: bool,
-    /// When it has become due: for this attempt, or in order for its first.
+    /// When it has become due. That is for this attempt, or for its first one if the tasks run in order.
     due: u64,
     /// The order in which handlers have started the tasks.
     serial: Serial,
@@ -54,15 +61,16 @@ pub(super) enum Wait {
     NotDue(Option<u64>),
     /// A limit holds the tasks back for long enough that the actor may stop.
     Held(Hold),
-    /// The tasks run in order, and one is under way.
+    /// The tasks run in order, and an earlier one has not ended.
     Behind,
-    /// Like `Behind`, but its attempt has just ended, so the queue keeps its slot of the node until this time.
+    /// Like `Behind`, but the earlier task's attempt is over. The queue keeps its slot in the node's limit until this time.
     Finish(u64),
-    /// It has a ticket for the node's limits.
+    /// The node's limits have no room. The queue's ticket wakes it when they have.
     Node,
     /// The actor runs as many attempts as it may.
     Slots,
-    /// It waits for something else that only a running actor notices, and at most until this time if there is one.
+    /// The actor has to keep running: it waits for a commit, for a move, or for a limit that ends soon. The queue needs another poll at
+    /// this time, if there is one.
     Awake(Option<u64>),
 }
 
@@ -71,30 +79,35 @@ pub(super) struct Queue {
     shared: Arc<RunShared>,
     pub(super) task_type: Arc<TaskType>,
     due: BTreeMap<Rank, Arc<LiveTask>>,
-    /// The others, by their time.
+    /// The tasks that are not due yet, by their time.
     later: BTreeMap<(u64, Serial), Arc<LiveTask>>,
-    /// Those of both that an attempt has asked for, by the id of its task.
+    /// An index of the tasks in `due` and `later` that another task's attempt has asked for, by the id of that task. Only these may begin
+    /// while the actor waits to move.
     asked: BTreeMap<(Arc<str>, Rank), Arc<LiveTask>>,
     /// How many tasks of this type the table has, including those that are under way.
     pub(super) table_len: usize,
+    /// What `limits_for` has last returned for the actor's state.
     chosen: TaskLimits,
-    /// Whether a handler of this run has changed them.
+    /// Whether a handler has changed `chosen` since the queue was created. That handler may not be committed yet, so attempts have to wait
+    /// for the actor's commits from then on.
     has_chosen_again: bool,
     pub(super) limits: Arc<ActorLimits>,
-    /// A panic of `limits_for` or `prepare_attempt` holds the tasks back. The status shows it with one of them.
+    /// The panic of the last call of `limits_for`. The limits are then unknown, so no task begins.
     limits_panic: Option<Arc<str>>,
     pub(super) preparations: Preparations,
+    /// The task with which the status shows a panic of `limits_for` or `prepare_attempt`.
     shows_panic: Option<Arc<LiveTask>>,
-    /// Waits for the end of a grace period.
+    /// While a move or a leave keeps tasks from beginning, a future that resolves when those of this urgency may begin again.
     grace: Option<(Urgency, BoxCall<()>)>,
+    /// The actor's position among those that wait for the node's limits.
     pub(super) ticket: Option<Ticket>,
-    /// See [`Wait::Finish`]. It is `None` until the attempt with the last turn has ended.
+    /// The time of [`Wait::Finish`]. It is `None` until the attempt with the last turn has ended.
     slot_kept_until: Option<u64>,
     /// The result of the last poll.
     pub(super) wait: Wait,
-    /// Resolves when the attempt with the last turn has begun.
+    /// Resolves when the attempt with the last turn has begun or given up. The next turn waits for it, which keeps attempts in order.
     last_begun: Option<oneshot::Receiver<()>>,
-    /// What operators see of that.
+    /// The reason that operators see for the tasks that wait here. They share it, so a change need not touch each of them.
     pub(super) shown: Arc<QueueWait>,
 }
 
@@ -103,7 +116,9 @@ impl LiveTask {
         let progress = self.progress();
         let head = &progress.head;
         let time = if is_in_order { head.start_time } else { head.not_before };
-        let is_new = is_in_order && head.attempts == u32::from(progress.is_attempt_pending);
+        // The count may include an attempt that was committed with the task and has not begun.
+        let has_never_begun = head.attempts == u32::from(progress.is_attempt_pending);
+        let is_new = is_in_order && has_never_begun;
         Rank { is_new, due: progress.arrival.max(time), serial: self.serial }
     }
 
@@ -139,7 +154,7 @@ impl Queue {
         queue
     }
 
-    /// Adds a task, whose times, attempts and asker must not change until it is removed.
+    /// Adds a task. Its times, attempts and asker must not change until it is removed, because they make up its keys in the maps.
     pub(super) fn push(&mut self, task: Arc<LiveTask>) {
         if let Some(asker) = task.asker() {
             self.asked.insert((asker, task.rank(false)), task.clone());
@@ -175,6 +190,7 @@ impl Queue {
         self.tasks().next()
     }
 
+    /// Moves the tasks whose time has come from `later` to `due`.
     fn take_due(&mut self, now: u64) {
         while let Some(next) = self.later.first_entry().filter(|next| next.key().0 <= now) {
             let task = next.remove();
@@ -185,12 +201,13 @@ impl Queue {
 
 // The limits.
 impl Queue {
-    /// Follows a change of the actor's state.
+    /// Applies the limits that `limits_for` has returned for a changed state.
     pub(super) fn choose_again(&mut self, chosen: ChosenLimits) {
         self.has_chosen_again = true;
         self.adopt(chosen);
     }
 
+    /// Puts limits into force. Where the actor has chosen none, those of the type's options apply.
     fn adopt(&mut self, chosen: ChosenLimits) {
         let was_in_order = self.chosen.is_in_order;
         self.limits_panic = None;
@@ -198,9 +215,11 @@ impl Queue {
             Ok(chosen) => self.chosen = chosen,
             Err(panic) => self.limits_panic = Some(panic),
         }
+        // Ranks depend on whether the tasks run in order, so all tasks have to be sorted again.
         if self.chosen.is_in_order != was_in_order {
-            let due = std::mem::take(&mut self.due).into_values();
-            for task in due.chain(std::mem::take(&mut self.later).into_values()) {
+            let due = std::mem::take(&mut self.due);
+            let later = std::mem::take(&mut self.later);
+            for task in due.into_values().chain(later.into_values()) {
                 self.push(task);
             }
         }
@@ -212,6 +231,7 @@ impl Queue {
             rate: self.chosen.rate.or(options.rate_max_per_actor),
             pause_end: if self.limits_panic.is_some() { u64::MAX } else { self.chosen.pause_end() },
         });
+        // The turns that have been given already took no account of the order.
         if self.chosen.is_in_order && !was_in_order {
             self.limits.revoke_turns();
         }
@@ -224,6 +244,7 @@ impl Queue {
         }
     }
 
+    /// Returns the panic of user code that keeps the tasks from beginning, if there is one.
     fn panic(&self) -> Option<&Arc<str>> {
         match &self.preparations {
             Preparations::Panic(panic) => self.limits_panic.as_ref().or(Some(panic)),
@@ -231,7 +252,7 @@ impl Queue {
         }
     }
 
-    /// Returns what keeps all tasks from beginning because the actor says so, or has failed to.
+    /// Returns the pause that the actor has chosen. A panic of `limits_for` or `prepare_attempt` counts as a pause without an end.
     pub(super) fn pause(&self, now: u64) -> Option<Hold> {
         if self.panic().is_some() {
             return Some(Hold { reason: TaskWait::Panic, until: u64::MAX });
@@ -240,14 +261,19 @@ impl Queue {
         (until > now).then_some(Hold { reason: TaskWait::Paused, until })
     }
 
-    /// Returns the limit that holds the tasks back, if it ends only at a time or through a handler.
+    /// Returns the pause, the order or the rate that holds all tasks back, if one does. The actor can be idle behind such a limit.
     pub(super) fn hold(&self, now: u64) -> Option<Hold> {
-        self.pause(now).or_else(|| self.hold_of_order(now)).or_else(|| {
-            let until = self.limits.room(now).next_turn_at?;
-            Some(Hold { reason: TaskWait::Rate, until })
-        })
+        if let Some(pause) = self.pause(now) {
+            return Some(pause);
+        }
+        if let Some(hold) = self.hold_of_order(now) {
+            return Some(hold);
+        }
+        let until = self.limits.room(now).next_turn_at?;
+        Some(Hold { reason: TaskWait::Rate, until })
     }
 
+    /// Returns how long the task in front holds up the others, if they run in order: until it has ended, or until its backoff has.
     fn hold_of_order(&self, now: u64) -> Option<Hold> {
         if !self.chosen.is_in_order {
             return None;
@@ -256,12 +282,13 @@ impl Queue {
         (until > now).then_some(Hold { reason: TaskWait::Order, until })
     }
 
-    /// Whether the tasks run in order, and one is running, waits for `finish` or can't be read.
+    /// Whether the tasks run in order, and one is outside the queue: it is running, waits for `finish` or can't be read.
     fn is_behind(&self) -> bool {
         self.chosen.is_in_order && self.table_len > self.len()
     }
 
-    /// Estimates how many new tasks would begin at once. `is_listed` says whether the stored tasks are known.
+    /// Estimates how many new tasks would begin at once, so that the commit which creates them can open their attempts too. `is_listed`
+    /// says whether the stored tasks are known.
     pub(super) fn room(&self, now: u64, is_listed: bool) -> usize {
         let is_first_in_order = is_listed && self.table_len == 0;
         let is_held = self.pause(now).is_some() || (self.chosen.is_in_order && !is_first_in_order);
@@ -276,7 +303,7 @@ impl Queue {
 
 // The turns.
 impl Queue {
-    /// Adds the tasks that may begin to `turns`, and notes why the next may not. `cx` is woken when the node lets it begin.
+    /// Moves the tasks that may begin to `turns`, and records why the next may not. `cx` is woken when the node lets that one begin.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: u64, turns: &mut Vec<(Arc<LiveTask>, Turn)>) {
         self.take_due(now);
         self.wait = loop {
@@ -285,16 +312,18 @@ impl Queue {
                 Err(wait) => break wait,
             }
         };
-        // A ticket that nothing polls would keep its permits from other actors.
+        // The node grants permits to a ticket whether or not they are taken. A queue that waits for something else would keep them from
+        // other actors.
         if !matches!(self.wait, Wait::Node | Wait::Slots | Wait::Finish(_)) {
             self.ticket = None;
         }
         self.show_panic();
     }
 
-    /// Has the status name a panic. It lists tasks, so the first one stands for all.
+    /// Reports a panic of `limits_for` or `prepare_attempt` in the status. The status lists tasks and not queues, so the panic is attached
+    /// to the first task, and moves when another becomes the first.
     fn show_panic(&mut self) {
-        let first = self.panic().and(self.first()).cloned();
+        let first = if self.panic().is_some() { self.first().cloned() } else { None };
         if first.as_ref().map(Arc::as_ptr) == self.shows_panic.as_ref().map(Arc::as_ptr) {
             return;
         }
@@ -307,20 +336,27 @@ impl Queue {
         }
     }
 
+    /// Takes the next task out of the queue and gives it a turn, or returns why it has to wait.
     fn next_turn(&mut self, cx: &mut Context<'_>, now: u64) -> Result<(Arc<LiveTask>, Turn), Wait> {
         let first = self.first().ok_or(Wait::NotDue(None))?.clone();
         if let Some(pause) = self.pause(now) {
             return Err(self.wait_for(pause, now));
-        } else if self.due.is_empty() {
+        }
+        if self.due.is_empty() {
             return Err(Wait::NotDue(Some(first.not_before())));
-        } else if let Some(hold) = self.hold_of_order(now) {
+        }
+        if let Some(hold) = self.hold_of_order(now) {
+            // Called in either case, because it also shows the reason to operators.
             let wait = self.wait_for(hold, now);
             return Err(if self.is_behind() { self.keep_slot(cx, now) } else { wait });
-        } else if matches!(self.preparations, Preparations::InDoubt) && self.limits.has_turn_pending() {
+        }
+        // One task is already finding out whether `prepare_attempt` still panics.
+        if matches!(self.preparations, Preparations::InDoubt) && self.limits.has_turn_pending() {
             return Err(Wait::Awake(None));
         }
 
         let (task, urgency) = self.next_task(cx, now, first)?;
+        // A crash could still undo the handler that has started the task, so it must have no effects yet (K1).
         if !task.progress().is_committed {
             self.shown.set(None);
             return Err(Wait::Awake(None));
@@ -342,12 +378,16 @@ impl Queue {
         Ok((task, turn))
     }
 
-    /// Asks for the next slot of the node while the task in front is under way. Otherwise another actor's slow attempt would take the slot
-    /// each time. A `finish` that fails or a task that can't be read must not keep it for long.
+    /// Asks the node for the next slot while the task in front is still under way.
+    ///
+    /// Tasks in order run one at a time, so the actor gives its slot up after each. Without this, another actor's slow attempt would take
+    /// the slot every time. The request lapses soon after the attempt, so that a failing `finish` or an unreadable task does not block the
+    /// slot.
     fn keep_slot(&mut self, cx: &mut Context<'_>, now: u64) -> Wait {
-        let Some(ticket) = self.ticket.as_ref().filter(|_| self.task_type.options.running_max.is_some()) else {
+        if self.task_type.options.running_max.is_none() {
             return Wait::Behind;
-        };
+        }
+        let Some(ticket) = &self.ticket else { return Wait::Behind };
         let mut wait = Wait::Slots;
         if !self.limits.has_slot_taken() {
             let until = *self.slot_kept_until.get_or_insert(now + SLOT_KEPT_MAX);
@@ -360,8 +400,9 @@ impl Queue {
         wait
     }
 
-    /// Shows a hold, and returns whether the actor may stop during it.
+    /// Shows a hold to operators. Returns `Held` if it lasts long enough for the actor to stop meanwhile, and otherwise `Awake`.
     fn wait_for(&self, hold: Hold, now: u64) -> Wait {
+        // With an order, the time is only the end of the first task's backoff, and says nothing about when the others begin.
         let is_own_time = hold.until < u64::MAX && hold.reason != TaskWait::Order;
         self.shown.set(Some((hold.reason, is_own_time.then(|| to_system_time(hold.until)))));
         let seconds_left = hold.until.saturating_sub(now) / 1_000_000;
@@ -369,7 +410,10 @@ impl Queue {
         if is_far { Wait::Held(hold) } else { Wait::Awake(Some(hold.until)) }
     }
 
-    /// Returns the first task, or in a grace period the first that is awaited.
+    /// Chooses the task for the next turn, which is normally the first.
+    ///
+    /// While a move or a leave waits for running attempts, new ones would delay it, so tasks wait for the actor's next run. The exception
+    /// is a task that such an attempt is itself waiting for, here or on another node. That attempt could not end without it (K5).
     fn next_task(
         &mut self,
         cx: &mut Context<'_>,
@@ -388,7 +432,7 @@ impl Queue {
             if awaited.not_before() > now {
                 until = Some(awaited.not_before());
             } else if self.shared.child.may_begin_work(Urgency::Awaited) {
-                // In order, an attempt that waits for one task waits for all before it too.
+                // In order, the awaited task can't begin until all before it have ended, so those are awaited too.
                 return Ok((if self.chosen.is_in_order { first } else { awaited }, Urgency::Awaited));
             } else {
                 urgency = Urgency::Awaited;
@@ -399,18 +443,22 @@ impl Queue {
         Err(Wait::Awake(until))
     }
 
-    /// Returns the first task that a pressed attempt has asked for.
+    /// Returns the first task that is awaited by an attempt for which a move or a leave is waiting.
     fn first_awaited(&self, now: u64) -> Option<Arc<LiveTask>> {
-        let first_of = |asker: Arc<str>| {
-            let ((first_asker, rank), task) = self.asked.range((asker.clone(), Rank::default())..).next()?;
-            (*first_asker == asker).then_some((*rank, task))
-        };
-        let firsts = self.shared.pressed.current(now).into_iter().filter_map(first_of);
-        firsts.min_by_key(|(rank, _)| *rank).map(|(_, task)| task.clone())
+        let mut first: Option<(Rank, &Arc<LiveTask>)> = None;
+        for asker in self.shared.pressed.current(now) {
+            let mut from_asker = self.asked.range((asker.clone(), Rank::default())..);
+            let Some(((found_asker, rank), task)) = from_asker.next() else { continue };
+            if *found_asker == asker && first.is_none_or(|(first_rank, _)| *rank < first_rank) {
+                first = Some((*rank, task));
+            }
+        }
+        first.map(|(_, task)| task.clone())
     }
 
     /// Has `cx` woken when work of this urgency may begin, because the move is called off.
     fn await_end_of_grace(&mut self, cx: &mut Context<'_>, urgency: Urgency) {
+        // A future that waits for another urgency would wake the queue at the wrong moment.
         self.grace.take_if(|(awaited, _)| *awaited != urgency);
         let (_, end) = self.grace.get_or_insert_with(|| {
             let child = self.shared.child.clone();
@@ -427,12 +475,15 @@ impl Queue {
         let room = self.limits.room(now);
         if let Some(until) = room.next_turn_at {
             return Err(self.wait_for(Hold { reason: TaskWait::Rate, until }, now));
-        } else if room.turns == 0 {
+        }
+        // The rate is used up by turns whose attempts have not begun. The time of the next turn is known only when they do.
+        if room.turns == 0 {
             self.shown.set(Some((TaskWait::Rate, None)));
             return Err(Wait::Awake(None));
         }
 
-        // The ticket also waits while the actor is at its own limit. A slot that it frees would otherwise go to another actor at once.
+        // The ticket asks before the actor's own slots are checked. If it did not wait while the actor is at its own limit, each slot of
+        // the node that the actor frees would go to another actor at once.
         if let Some(limits) = &self.task_type.node_limits {
             let count = if self.chosen.is_in_order { 1 } else { self.due.len().min(room.turns) };
             let ticket = self.ticket.get_or_insert_with(|| limits.ticket(self.shared.child.id()));
@@ -442,8 +493,9 @@ impl Queue {
             self.shown.set(Some((TaskWait::ActorLimit, None)));
             return Err(Wait::Slots);
         }
-        let reason = match self.ticket.as_ref().map(Ticket::take).transpose() {
-            Ok(permit) => return Ok(permit),
+        let Some(ticket) = &self.ticket else { return Ok(None) };
+        let reason = match ticket.take() {
+            Ok(permit) => return Ok(Some(permit)),
             Err(Shortage::Slots) => TaskWait::NodeLimit,
             Err(Shortage::Rate) => TaskWait::NodeRate,
         };
@@ -455,6 +507,7 @@ impl Queue {
 impl Drop for Queue {
     fn drop(&mut self) {
         store_only!();
+        // Otherwise the actor would get a fresh period of its rate each time that it is parked or stopped.
         self.limits.hand_over(self.shared.now());
     }
 }

@@ -1,4 +1,7 @@
 //! The error with which an attempt chooses its own retry.
+//!
+//! `Task::run` returns a boxed error, which the user may have wrapped in others. So the choice travels inside the error, and the worker
+//! looks for it along the chain of sources.
 
 use std::error::Error;
 use std::fmt;
@@ -32,7 +35,8 @@ use crate::BoxError;
 #[doc(alias = "snooze", alias = "discard", alias = "retry_after", alias = "permanent")]
 pub struct Retry(Chosen);
 
-/// The source of a [`Retry`]. A transparent wrapper, such as `anyhow::Error`, hides the error that it holds, and shows only its sources.
+/// The content of a [`Retry`], which is also its source. A transparent wrapper, such as `anyhow::Error`, hides the error that it holds and
+/// shows only the sources of that. So the `Retry` itself could not be found there, but this can.
 #[derive(Debug)]
 struct Chosen {
     choice: Choice,

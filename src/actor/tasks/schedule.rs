@@ -1,4 +1,8 @@
-//! The tasks of one run that wait for an attempt. It has a timer for the next, and decides whether the run has to stay in memory for them.
+//! The queues of one run, one for each type of task, and what they need from the run as a whole.
+//!
+//! An actor should not stay in memory for tasks that can't begin for a long time, and must not stop while one is about to. After each poll
+//! of its queues, the schedule looks at what they wait for. It keeps the run awake if any needs that, and sets one timer for the earliest
+//! of their times.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -18,12 +22,14 @@ pub(super) struct Schedule {
     kind: Arc<KindState>,
     /// One for each type that has had a task in this run.
     pub(super) queues: Vec<Queue>,
-    /// The limits of the types for which the actor's state gives other than the default, by their names.
+    /// What `limits_for` has last returned for each type, by its name, also for types without a queue. A missing type has the default.
     chosen: Vec<(&'static str, ChosenLimits)>,
-    /// The tickets of the actor's last run, until the queues have taken them.
+    /// The tickets that the actor's previous run has left with the node, until the queues have taken them.
     tickets: Vec<(&'static str, Ticket)>,
     timer: Option<Timer>,
+    /// Keeps the run from being stopped, as idle or to make room.
     awake: Option<Awake>,
+    /// Whether the run ignores its idle timeout. It may still be stopped to make room.
     postpones_idle: bool,
 }
 
@@ -44,6 +50,7 @@ impl Schedule {
         Schedule { shared, kind, queues: Vec::new(), chosen, tickets, timer: None, awake: None, postpones_idle: false }
     }
 
+    /// Returns the queue of a type, and creates it if there is none.
     pub(super) fn queue(&mut self, task_type: &Arc<TaskType>) -> &mut Queue {
         let known = self.queues.iter().position(|queue| Arc::ptr_eq(&queue.task_type, task_type));
         let at = known.unwrap_or(self.queues.len());
@@ -60,7 +67,7 @@ impl Schedule {
         found.map_or(Ok(TaskLimits::default()), |(_, chosen)| chosen.clone())
     }
 
-    /// Calls `limits_for` of each type with the actor's state.
+    /// Calls `limits_for` of each type with the actor's state, and returns the results that differ from the limits in force.
     pub(super) fn limit_changes(&self, state: &dyn Any) -> LimitChanges {
         let mut changes = Vec::new();
         for task_type in &self.kind.task_types {
@@ -73,7 +80,7 @@ impl Schedule {
         LimitChanges(changes)
     }
 
-    /// Whether the limits that these changes replace can have held stored tasks back.
+    /// Whether these changes may end a hold in the store. That needs earlier limits under which an idle actor holds its tasks.
     pub(super) fn may_end_hold(&self, LimitChanges(changes): &LimitChanges) -> bool {
         let could_hold = |task_type: &TaskType| {
             task_type.options.rate_max_per_actor.is_some() || self.chosen_for(task_type) != Ok(TaskLimits::default())
@@ -104,6 +111,7 @@ impl Schedule {
 
     /// Returns the tasks that may begin now. Call it again after every change, and when `cx` is woken.
     pub(super) fn take_turns(&mut self, cx: &mut Context<'_>) -> Vec<(Arc<LiveTask>, Turn)> {
+        // The stored tasks are listed by now. A ticket without a queue has no task left, and is dropped.
         for (task_type, ticket) in self.tickets.drain(..) {
             if let Some(queue) = self.queues.iter_mut().find(|queue| queue.task_type.name == task_type) {
                 queue.ticket = Some(ticket);
@@ -127,12 +135,14 @@ impl Schedule {
         self.queues.iter().map(|queue| queue.wait)
     }
 
+    /// Keeps the run in memory if a queue waits for something that would not start it again.
     fn stay_as_needed(&mut self) {
         let is_awake = self.waits().any(|wait| matches!(wait, Wait::Awake(_) | Wait::Slots | Wait::Finish(_)));
         if is_awake != self.awake.is_some() {
             self.awake = if is_awake { Some(self.shared.child.keep_awake()) } else { None };
         }
-        // Such an actor makes room if that is needed. Otherwise it stays, because the next scan would only start it again.
+        // An actor that waits for the node's limits may be stopped to make room, because its ticket then starts it again. It does not stop
+        // as idle, because its tasks are due and the next scan would only start it again.
         let postpones_idle = self.waits().any(|wait| wait == Wait::Node);
         if postpones_idle != self.postpones_idle {
             self.postpones_idle = postpones_idle;
@@ -140,6 +150,7 @@ impl Schedule {
         }
     }
 
+    /// Sets the timer to the earliest time that a queue waits for.
     fn set_timer(&mut self) {
         let time_of = |wait| match wait {
             Wait::NotDue(time) | Wait::Awake(time) => time,
@@ -160,7 +171,8 @@ impl Schedule {
         self.timer = Some(self.kind.timetable.set_timer(time, notify));
     }
 
-    /// Leaves the tickets with the node, because the actor is stopped to make room.
+    /// Leaves the tickets with the node when the actor is stopped to make room, so that it keeps its position and is started for its
+    /// permit.
     pub(super) fn leave_tickets(&mut self) {
         for queue in &mut self.queues {
             if let Some(ticket) = queue.ticket.take() {

@@ -1,7 +1,16 @@
-//! The tasks of one run, as its handlers have left them. It turns their changes and the notes of their workers into effects to commit.
+//! The tasks of one run, and the only place that commits their rows.
+//!
+//! Handlers start and cancel tasks, while workers store checkpoints and failures at any time. If each wrote to the store by itself, a late
+//! write could bring back a cancelled task or overwrite its successor. So all changes go through the table, which runs in the actor's loop.
+//! It knows which task currently has each name, ignores all others, and turns the rest into effects for the actor's one queue of commits
+//! (K9).
+//!
+//! A handler's changes take three steps. [`TaskTable::prepare`] adds their rows to its effects, which can still make it fail.
+//! [`TaskTable::apply`] changes the table once the handler is certain to be kept. Only after the commit are the workers of ended tasks
+//! aborted, and new tasks allowed to begin.
 //!
 //! `resuming` takes over the tasks in the store, and `stopping` leaves them there. `holds` keeps the store from starting an actor whose
-//! tasks can't begin. `pending` has what waits for a turn between handlers. `requests` answers waiting callers and operators, and `sweeps`
+//! tasks can't begin. `pending` has the calls that need the actor's state. `requests` answers waiting callers and operators, and `sweeps`
 //! changes all tasks in slices.
 
 mod holds;
@@ -38,7 +47,8 @@ use requests::Waiters;
 use resuming::Listing;
 use sweeps::Sweeps;
 
-/// A new task keeps a large input in memory only if it is due, and fewer than this many wait before it.
+/// A waiting task keeps a large input in memory only if it is due, and its queue is no longer than this. Otherwise a backlog would fill the
+/// memory. The others read their input again before their attempt.
 const LOADED_INPUTS_MAX: usize = 1_024;
 
 /// A task that a handler has started.
@@ -67,14 +77,15 @@ impl Drop for Spawned {
     }
 }
 
+/// What the table has under one name.
 struct Entry {
-    /// `None` if this node does not know the task (K8).
+    /// `None` if this node does not know the task's type, or the store has no head for it. The entry then only stands for the rows (K8).
     task: Option<Arc<LiveTask>>,
-    /// `None` while the task waits for a turn.
+    /// `None` while the task waits for a turn. Dropping it aborts the attempt.
     worker: Option<Spawned>,
-    /// Which of its parts the store has, or is about to have.
+    /// Which rows the store has or is about to have, indexed by [`Part`]. Only those need removing when the task ends.
     rows: [bool; 3],
-    /// Whether a cancel of all tasks has yet to get to it. It neither waits nor runs meanwhile (K16).
+    /// Whether an operator's cancel of all tasks covers this one, and has not reached it yet. It neither waits nor runs meanwhile (K16).
     is_cancelling: bool,
 }
 
@@ -86,9 +97,10 @@ impl Entry {
     }
 }
 
-/// The tasks of a handler whose rows are among its effects.
+/// The tasks that a handler has started or ended, on their way from [`TaskTable::prepare`] to [`TaskTable::apply`].
 pub(in crate::actor) struct Changes(Vec<Change>);
 
+/// The end of the task that has this name, if there is one, and perhaps the start of another.
 struct Change {
     name: Arc<str>,
     /// The task that takes this name, if there is one.
@@ -101,20 +113,24 @@ pub(in crate::actor) struct TaskTable {
     kind: Arc<KindState>,
     entries: BTreeMap<Arc<str>, Entry>,
     schedule: Schedule,
+    /// The read of the stored tasks, while it is under way. `entries` is incomplete until then.
     listing: Option<Listing>,
     notes: mpsc::UnboundedReceiver<Box<Note>>,
+    /// The calls that workers have asked for, and that have to wait until no handler is running.
     pending: VecDeque<Pending>,
     handler: Option<CurrentHandler>,
+    /// `None` until the first sweep or its timer is needed, because most runs have neither.
     sweeps: Option<Box<Sweeps>>,
     waiters: Waiters,
-    /// How many tasks this run has started.
+    /// How many tasks this run has started. With the run's token, that count makes each id unique.
     started: u64,
-    /// The arrival of the latest task.
+    /// The arrival of the latest task. No new task gets an earlier one, even if the store's clock goes back.
     last_arrival: u64,
 }
 
 impl TaskTable {
-    /// Reads the stored tasks if there may be any. `started` is the number of tasks that this run has started so far.
+    /// Begins to read the stored tasks if there may be any. `started` is the number of tasks that this run had started before it was
+    /// parked.
     pub(in crate::actor) fn new(
         child: &ChildContext,
         key: Arc<str>,
@@ -149,7 +165,8 @@ impl TaskTable {
         }
     }
 
-    /// Returns how many tasks this run has started, if a new table needs nothing else to take the place of this one.
+    /// Returns how many tasks this run has started, if that count is all that the table still holds. The actor can then be parked without
+    /// it.
     ///
     /// A parked actor has room for only 32 bits, so a run that has started more keeps its table.
     pub(in crate::actor) fn started_if_unused(&self) -> Option<u32> {
@@ -168,20 +185,26 @@ impl TaskTable {
         }
     }
 
-    /// Returns how the limits would change with the state that a handler has left. [`follow_state`](Self::follow_state) makes them.
+    /// Returns how the limits would change with the state that a handler has left. [`follow_state`](Self::follow_state) applies the
+    /// changes.
     pub(in crate::actor) fn limit_changes(&self, state: &dyn Any) -> LimitChanges {
         self.schedule.limit_changes(state)
     }
 
-    /// Returns what a handler with these changes has to wait for before it is kept: the listing, if they may end a hold.
+    /// Returns a channel that closes at the end of the listing, if a handler with these changes has to wait for that before it is kept.
     ///
-    /// Its commit has to release the first stored task (K14), and only the listing tells which that is.
+    /// A handler that ends a pause or a similar limit must release the first stored task from its hold in the same commit. After a crash
+    /// nothing would otherwise start the actor. Only the listing tells which task is the first (K14).
     pub(in crate::actor) fn listing_before(&mut self, changes: &LimitChanges) -> Option<oneshot::Receiver<()>> {
-        let listing = self.listing.as_mut().filter(|_| self.schedule.may_end_hold(changes))?;
+        let listing = self.listing.as_mut()?;
+        if !self.schedule.may_end_hold(changes) {
+            return None;
+        }
         Some(listing.end())
     }
 
-    /// Follows a handler that is kept and may have changed the state. Returns what has to be committed before that handler's effects.
+    /// Applies the limits of a handler that is kept and may have changed the state. Returns effects that must be queued before the
+    /// handler's.
     pub(in crate::actor) fn follow_state(&mut self, changes: LimitChanges) -> Vec<Effects> {
         self.schedule.change_limits(changes);
         for queue in &mut self.schedule.queues {
@@ -190,7 +213,8 @@ impl TaskTable {
         self.release_first_tasks()
     }
 
-    /// Adds the rows for the tasks that a handler has started or ended to its effects. [`apply`](Self::apply) follows unless it fails.
+    /// Adds the rows for the tasks that a handler has started or ended to its effects. It changes no entry, because the handler may still
+    /// fail, for example if the rows exceed the limits of a commit. Otherwise [`apply`](Self::apply) follows.
     pub(in crate::actor) fn prepare(&mut self, effects: &mut Effects, limit_changes: &LimitChanges) -> Changes {
         let asked = effects.take_tasks();
         if effects.deletes {
@@ -198,10 +222,13 @@ impl TaskTable {
             return Changes(Vec::new());
         }
         let now = self.shared.now();
+        // For each type, how many more of the new tasks are expected to begin at once.
         let mut rooms = BTreeMap::new();
         let mut changes = Vec::new();
         for (name, new) in asked {
-            // The head of an unknown task is removed too. That commit fails in a replaced run, whose successor may have the task.
+            // Remove the rows of the task that has this name. During the listing, the store may have any row of a task that is not in the
+            // table yet. Afterwards the head is still removed for an unknown name, to force a commit. That fails if this run has been
+            // replaced by one that has such a task, so the caller is not told that it was cancelled.
             let may_be_stored = self.listing.is_some();
             let rows = self.entries.get(&name).map_or([true, may_be_stored, may_be_stored], |entry| entry.rows);
             for part in Part::ALL.into_iter().filter(|part| rows[*part as usize]) {
@@ -213,6 +240,7 @@ impl TaskTable {
             };
 
             let room = rooms.entry(new.task_type).or_insert_with(|| self.room_for(new.task_type, now));
+            // The room was estimated with the limits before this handler, so it says nothing if the handler changes them.
             let begins_at_once = new.not_before <= now && *room > 0 && limit_changes.is_empty();
             if begins_at_once {
                 *room -= 1;
@@ -232,7 +260,8 @@ impl TaskTable {
         self.schedule.queue(&known).room(now, self.listing.is_none())
     }
 
-    /// An attempt that begins at once is opened by the same commit (K4). A task that waits is not, or every stop would have to close it.
+    /// Returns the head of a new task. If the task is expected to begin at once, the head opens its first attempt, which saves a commit
+    /// (K4). A task that waits is not opened, because every stop would have to close it, and a crash would be counted against it.
     fn new_head(&mut self, new: &NewTask, now: u64, begins_at_once: bool) -> Head {
         self.started += 1;
         let serial = Serial { token: self.shared.child.token().unwrap_or(0), number: self.started };
@@ -250,7 +279,10 @@ impl TaskTable {
         }
     }
 
-    /// Makes the changes of a handler that is kept. Their work stops and begins when it is committed (K1, K2).
+    /// Changes the table for a handler that is kept.
+    ///
+    /// Ended tasks leave the table at once, so that no later handler gets their result. Their workers stop, and new tasks begin, only when
+    /// the handler is committed (K1, K2).
     pub(in crate::actor) fn apply(&mut self, Changes(changes): Changes, effects: &mut Effects) {
         let mut ended = Vec::new();
         let mut created = Vec::new();
@@ -269,6 +301,7 @@ impl TaskTable {
                 ended.push(entry);
             }
             if let Some(listing) = &mut self.listing {
+                // The listing may still return the old task with this name.
                 listing.note_ended(&name);
             }
             match new {
@@ -284,9 +317,11 @@ impl TaskTable {
 
         let shared = self.shared.clone();
         effects.after_commit.push(Box::new(move |_, _| {
+            // This aborts the workers of the ended tasks.
             drop(ended);
             for (task, is_near) in &created {
                 task.progress().is_committed = true;
+                // Only now does the store have the input, so that it can be read again.
                 if !is_near {
                     task.unload_input();
                 }
@@ -295,12 +330,13 @@ impl TaskTable {
         }));
     }
 
-    /// Whether a task that has just been queued is likely to begin soon.
+    /// Whether a task that has just been queued is likely to begin soon, so that its input is worth keeping in memory.
     fn is_near(&mut self, task: &LiveTask) -> bool {
         let is_due = task.progress().head.not_before <= self.shared.now();
         is_due && self.schedule.queue(&task.task_type).len() <= LOADED_INPUTS_MAX
     }
 
+    /// Adds a task that a handler has started to the table and to its queue.
     fn insert_new(&mut self, name: Arc<str>, new: NewTask, head: Head) -> Option<Arc<LiveTask>> {
         let task_type = self.task_type(new.task_type)?;
         let rows = [true, head.input.is_none(), false];
@@ -326,11 +362,12 @@ impl TaskTable {
         self.kind.task_types.iter().find(|task_type| task_type.name == name).cloned()
     }
 
-    /// The task has to be put into an entry.
+    /// Creates a task and shows it to operators. The caller must put it into an entry, because the queue counts it from now on.
     fn new_live_task(&mut self, name: &Arc<str>, task_type: Arc<TaskType>, progress: Progress) -> Arc<LiveTask> {
         let child = &self.shared.child;
         let head = &progress.head;
         let mut described = head.describe(child.id(), name, task_type.name, self.shared.now());
+        // Operators see only the attempts that have begun.
         if progress.is_attempt_pending {
             described.attempt -= 1;
         }
@@ -368,13 +405,16 @@ impl TaskTable {
         Some(entry)
     }
 
-    /// Returns `None` if the task was ended or replaced, or is about to be cancelled.
+    /// Returns the entry of this very task. Returns `None` if it has ended, another task has taken its name, or it is about to be
+    /// cancelled.
     fn entry_of(&mut self, task: &Arc<LiveTask>) -> Option<&mut Entry> {
-        let is_current = |entry: &&mut Entry| entry.task.as_ref().is_some_and(|own| Arc::ptr_eq(own, task));
-        self.entries.get_mut(&task.name).filter(is_current).filter(|entry| !entry.is_cancelling)
+        let entry = self.entries.get_mut(&task.name)?;
+        let is_current = entry.task.as_ref().is_some_and(|own| Arc::ptr_eq(own, task));
+        if is_current && !entry.is_cancelling { Some(entry) } else { None }
     }
 
-    /// Handles the next note, and returns what has to be committed for it. That must follow at once, before any handler.
+    /// Handles the next note, and returns its effects. The caller must queue those before any handler's, so that the store gets the changes
+    /// in the order in which the table has made them.
     pub(in crate::actor) fn poll_note(
         &mut self,
         cx: &mut Context<'_>,
@@ -416,10 +456,11 @@ impl TaskTable {
         Poll::Ready(to_commit)
     }
 
-    /// Begins the attempts whose turn has come, and returns what has to be committed. That must follow at once, before any handler.
+    /// Continues the sweeps, and spawns a worker for each task whose turn has come. Returns effects, as [`poll_note`](Self::poll_note)
+    /// does.
     pub(in crate::actor) fn advance(&mut self, cx: &mut Context<'_>) -> Vec<Effects> {
-        // New tasks wait for the listing, so that they don't overtake stored ones (K11). A run that stops can begin nothing, and its
-        // queues must still say what they were waiting for.
+        // New tasks wait for the listing, so that they don't overtake stored ones (K11). A run that is stopping can begin nothing. Its
+        // queues are not polled either, because `stop` needs to know what they were waiting for before.
         if self.listing.is_some() || self.shared.child.is_stopping() {
             return Vec::new();
         }
@@ -431,11 +472,12 @@ impl TaskTable {
             }
         }
         self.time_holds();
+        // The turns have put other tasks in front, which may still be held in the store.
         to_commit.extend(self.release_first_tasks());
         to_commit
     }
 
-    /// Returns `None` if the table no longer holds the task.
+    /// Returns the effects that store these rows of a task, or `None` if the table no longer has the task.
     fn row_effects(&mut self, task: &Arc<LiveTask>, rows: Vec<Row>) -> Option<Effects> {
         self.entry_of(task)?.note_rows(&rows);
         let mut effects = Effects::default();

@@ -1,4 +1,7 @@
 //! The limits that an actor chooses for its own tasks of one type.
+//!
+//! The options of a type are the same for all actors, but one actor may need its own rate, or a pause. Such limits are derived from its
+//! state and are not stored themselves, so they are committed and undone with that state.
 
 use std::time::{Duration, SystemTime};
 

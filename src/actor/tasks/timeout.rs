@@ -1,4 +1,8 @@
-//! The timeout of one attempt. A new checkpoint may restart it, and a checkpoint that waits for the store holds it up.
+//! The timeout of one attempt.
+//!
+//! An attempt that saves a checkpoint waits for the store, and must not time out only because that is slow or down. So the timer is
+//! extended by the time that such a commit takes beyond a second. With `reset_on_checkpoint`, a new checkpoint also restarts it. The
+//! commits only record this in [`Checkpoints`], and [`poll_timeout`] applies it to the timer.
 
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
@@ -17,8 +21,9 @@ pub(super) struct Checkpoints {
     /// How many are being committed, and since when any has been, by the store's clock.
     open: usize,
     open_since: u64,
-    /// What the timer has yet to learn: the time that does not count, and whether it restarts.
+    /// The time that does not count, and by which the timer has not been extended yet.
     stalled: Duration,
+    /// Whether the timer has to be restarted.
     restarts: bool,
 }
 
@@ -54,13 +59,16 @@ impl Drop for Saving<'_> {
         let now = self.task.shared.now();
         let checkpoints = &mut self.task.progress().checkpoints;
         checkpoints.stalled += checkpoints.stall(now);
+        // The stall so far is accounted for. Other open commits must not count it again.
         checkpoints.open_since = now;
         checkpoints.open -= 1;
         checkpoints.restarts |= self.restarts;
     }
 }
 
-/// Polls the timer of an attempt, after the attempt itself. The end of a commit wakes that, so the timer need not.
+/// Polls the timer of an attempt. Call it after polling the attempt.
+///
+/// During a stall it registers no waker. The end of the commit wakes the attempt, and the timer is then polled again.
 pub(super) fn poll_timeout(task: &LiveTask, mut timer: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Poll<()> {
     let mut progress = task.progress();
     let checkpoints = &mut progress.checkpoints;
@@ -78,6 +86,6 @@ pub(super) fn poll_timeout(task: &LiveTask, mut timer: Pin<&mut Sleep>, cx: &mut
     if is_stalled {
         return Poll::Pending;
     }
-    // An attempt that is always ready uses up the budget of its tokio task.
+    // An attempt that is always ready uses up the cooperative budget of its tokio task, and a timer without budget never fires.
     pin!(tokio::task::unconstrained(timer)).poll(cx)
 }

@@ -1,6 +1,16 @@
-//! Carries out one attempt at a task, on a tokio task of its own (K4), and after the last one the attempts at `finish` (K3).
+//! Carries out one attempt at a task, on a tokio task of its own, and sees its outcome through to `finish`.
 //!
-//! The table aborts it when the end of the task is committed, or when the run ends.
+//! The process may die at any point, and the next run has to know from the store alone what to do. So a worker takes these steps:
+//!
+//! - It loads the input and has the actor prepare it.
+//! - It commits the attempt as *open*. A run that finds an open attempt knows that a crash has cut it off (K4).
+//! - It waits for the rates, and runs the user's code under its timeout.
+//! - After a failure with attempts left, it commits the backoff and returns the task to its queue.
+//! - Otherwise it asks for `finish` until that succeeds. If that fails or is slow to come, it stores the outcome, so that the work is not
+//!   repeated (K3).
+//!
+//! A worker commits nothing itself, but sends notes to the table. The table aborts it when the end of the task is committed, or when the
+//! run ends. That is why some functions here wait for ever in place of returning.
 
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};
@@ -26,12 +36,15 @@ use crate::for_actors::task_rows::{Row, Value};
 use crate::for_actors::{Awake, BoxCall, SuspectTurn, Working, abridged, shapes, to_system_time, with_sources};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// The backoffs after a crash, and after a failure of `finish`.
+/// The first and the longest backoff after repeated crashes, so that a task which ends its process does not do so without pause.
 const CRASH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(3_600));
+/// The first and the longest wait before a `finish` that has failed is called again.
 const FINISH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(60));
-/// A task is a suspect after this many crashes in a row (K12). After one it runs again at once, because most crashes have other causes.
+/// After this many crashes in a row a task is a *suspect*: it may be what ends the process, so it is retried apart from other suspects
+/// (K12). After one crash it runs again at once, because most crashes have other causes.
 const SUSPECT_CRASHES_MIN: u32 = 2;
-/// How long a suspect keeps its turn while it runs. It doubles with each crash, in case the task takes long to end its process.
+/// How long a running suspect keeps other suspects waiting, at first and at most. The time doubles with each crash, in case the task takes
+/// long to end its process.
 const SUSPECT_TURN: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(600));
 /// An outcome that has waited this long for its `finish` is stored, because a handler may hang until the run is aborted.
 const STORE_AFTER: Duration = SECOND;
@@ -40,7 +53,7 @@ const HANDLER_WAIT_MAX: Duration = SECOND;
 /// How much of an error the head keeps.
 const ERROR_CHARS_MAX: usize = 256;
 
-/// Returns the delay after this many earlier ones.
+/// Returns the first delay of a backoff, doubled for each earlier one, up to the longest.
 fn delay(backoff: (Duration, Duration), earlier: u32) -> Duration {
     let (first, longest) = backoff;
     first.saturating_mul(1 << earlier.min(31)).min(longest)
@@ -60,7 +73,7 @@ impl From<TaskError> for Failure {
 
 /// How a turn has ended.
 enum End {
-    /// The task has its outcome.
+    /// The task has its outcome. The guard keeps a move or a leave waiting until that is safe in the store.
     Done(Working),
     /// It waits for another turn.
     Again,
@@ -68,19 +81,20 @@ enum End {
     Unreadable(String),
 }
 
-/// Uses a task's turn.
+/// The worker of a task that has got a turn. `_awake` keeps the actor from becoming idle while it runs.
 pub(super) async fn work(task: Arc<LiveTask>, turn: Turn, _awake: Awake) {
     match task.attempt(turn).await {
         End::Done(working) => task.finish(Some(working)).await,
         End::Again => task.shared.send(Note::Waits(task.clone())),
         End::Unreadable(why) => {
+            // The task does not go back to its queue, because every attempt of this run would fail in the same way.
             task.progress().is_unreadable = true;
             task.monitor.wait_as_unreadable(&abridged(&why));
         }
     }
 }
 
-/// Has an outcome handled that no attempt of this run has produced.
+/// The worker of a task that already has an outcome when the run takes it over from the store. It only has `finish` called.
 pub(super) async fn finish_stored(task: Arc<LiveTask>, _awake: Awake) {
     // `finish` may be what has ended the process, so it backs off like an attempt.
     let not_before = to_system_time(task.progress().head.not_before);
@@ -88,26 +102,30 @@ pub(super) async fn finish_stored(task: Arc<LiveTask>, _awake: Awake) {
         task.shared.child.sleep(left).await;
     }
     task.load_input().await;
+    // If `finish` ends the process, the next run has to count that crash and back off further.
     task.open(Opening::default()).await;
     task.finish(None).await;
 }
 
-/// Has the cancellation of a task handled, whose head the table has committed as open.
+/// The worker of a task that an operator has cancelled. It only has `finish` called, because the table commits the head as open itself.
 pub(super) async fn finish_cancelled(task: Arc<LiveTask>, _awake: Awake) {
     task.load_input().await;
     task.finish(None).await;
 }
 
-/// What the store is told before user code runs.
+/// What the head records about the user code that is about to run.
 #[derive(Default)]
 struct Opening {
     /// Whether an attempt follows, as opposed to `finish`.
     is_attempt: bool,
+    /// Whether no other suspect runs on the node, so that a crash can be blamed on this task.
     is_alone: bool,
+    /// Whether the attempt still has to wait for a rate, so that a crash may well come before it begins.
     is_early: bool,
 }
 
 impl LiveTask {
+    /// Takes a task from its turn to the end of one attempt.
     async fn attempt(self: &Arc<Self>, mut turn: Turn) -> End {
         self.progress().is_in_order = turn.is_in_order;
         let suspect_turn = self.await_suspect_turn(&mut turn).await;
@@ -115,8 +133,11 @@ impl LiveTask {
             Ok(input) => input,
             Err(end) => return end,
         };
+        // From here on, a move or a leave waits for the attempt. If one has begun since the turn was given, the attempt waits instead.
         let Some(mut working) = self.shared.child.begin_work(turn.urgency) else { return End::Again };
         self.commit_attempt(&turn, suspect_turn.as_ref()).await;
+        // The actor may have paused its tasks or lowered a limit during the commit. The attempt is then closed again, so that it counts
+        // neither as an attempt nor as a crash.
         if !turn.begin(&self.shared).await {
             drop(turn);
             self.progress().close();
@@ -132,6 +153,7 @@ impl LiveTask {
         let attempt = (self.task_type.code.begin)(input, self, attached);
         self.monitor.begin(number);
         let result = self.run_attempt(attempt, span, &mut working, suspect_turn).await;
+        // The limits count attempts, so the next one need not wait for this one's commits and handlers.
         drop(turn);
         self.conclude(result, working).await
     }
@@ -149,6 +171,7 @@ impl LiveTask {
                 return Err(End::Unreadable(format!("cannot deserialize its input, so it waits: {why}")));
             }
         };
+        // `prepare_attempt` needs the state, and so may have to wait for a handler. A type that does not implement it is spared that.
         if self.task_type.has_preparation() == Some(false) {
             return Ok(input);
         }
@@ -157,19 +180,23 @@ impl LiveTask {
         prepared.await.map_err(|_| End::Again)
     }
 
-    /// Waits until the store has the attempt as open, and has every state on which its turn and its input rest.
+    /// Waits until the attempt is open in the store, and until the states that have allowed and prepared it are committed. Otherwise it
+    /// could act on a state that a crash then undoes.
     async fn commit_attempt(self: &Arc<Self>, turn: &Turn, suspect_turn: Option<&SuspectTurn>) {
         // The commit that has created the task may have opened it already.
         if self.progress().is_attempt_pending {
             if turn.awaits_commits || self.task_type.has_preparation() == Some(true) {
+                // A commit without rows only waits for the earlier ones.
                 self.commit(Vec::new()).await;
             }
             return;
         }
-        // A crash is not held against an early attempt. That is allowed only once, or a task that ends its process would never be found.
+        // An attempt that waits for a rate after its commit may never have begun when a crash comes, so it is marked as early, and such a
+        // crash does not count. That is not allowed twice in a row, or a task that ends its process would never become a suspect (K13).
         let is_early = turn.is_early() && !self.progress().was_cut_off;
         let is_alone = suspect_turn.is_some_and(SuspectTurn::is_alone);
         self.open(Opening { is_attempt: true, is_alone, is_early }).await;
+        // The rates learn from this how long a commit takes. A suspect's time also includes its wait for other suspects.
         if suspect_turn.is_none() {
             turn.note_committed(self.shared.now());
         }
@@ -181,11 +208,13 @@ impl LiveTask {
         if crashes < SUSPECT_CRASHES_MIN {
             return None;
         }
-        // The actor's other tasks do not wait with it.
+        // Give up the position in the order of attempts, so that the actor's other tasks do not wait for the suspects too.
         turn.order = BeginOrder::default();
         self.monitor.wait_as_suspect();
+        // Only a crash in which the task was the only suspect counts towards `crashes_max`.
         let wants_to_be_alone = self.task_type.options.crashes_max.is_some();
         let suspect_turn = self.shared.child.take_suspect_turn(crashes, wants_to_be_alone);
+        // The wait may be long, so other attempts get this one's share of the node's rate meanwhile.
         Some(match &turn.permit {
             Some(permit) => permit.step_aside(suspect_turn).await,
             None => suspect_turn.await,
@@ -197,8 +226,9 @@ impl LiveTask {
         let earlier = self.progress().head.crashes.saturating_sub(SUSPECT_CRASHES_MIN);
         self.shared.child.sleep(delay(SUSPECT_TURN, earlier)).await;
         if turn.is_alone() {
+            // It stays alone for as long as no other suspect is waiting, so that a late crash still counts against it.
             turn.until_wanted().await;
-            // Otherwise the next suspect could end the process, and this one would be blamed.
+            // The store must know before the next suspect begins. If that one ended the process, this one would otherwise be blamed.
             self.progress().head.is_alone = false;
             self.commit_head().await;
         }
@@ -207,12 +237,13 @@ impl LiveTask {
     }
 
     /// Stores that an attempt or `finish` is under way, before it begins. If the process dies meanwhile, the next run finds that mark and
-    /// counts a crash. And a replaced run begins nothing, because its commit fails.
+    /// counts a crash. It also keeps a run that has been replaced from beginning anything, because its commit fails.
     async fn open(self: &Arc<Self>, opening: Opening) {
         {
             let progress = &mut *self.progress();
             progress.is_attempt_pending = opening.is_attempt;
             let head = &mut progress.head;
+            // Nothing can be stored during a crash, so the backoff that would follow one is stored now. The first crash has none.
             let backoff = head.crashes.checked_sub(1).map(|earlier| delay(CRASH_BACKOFF, earlier));
             head.attempts = head.attempts.saturating_add(opening.is_attempt.into());
             head.is_open = true;
@@ -223,7 +254,9 @@ impl LiveTask {
         self.commit_head().await;
     }
 
-    /// Decides what follows an attempt. `working` is held until the store knows, so a stop does not take the attempt for unfinished.
+    /// Decides what follows an attempt: `finish`, a retry, or a wait for another version.
+    ///
+    /// `working` is held until the store has the result. A move would otherwise stop the run in between, and the attempt would be repeated.
     async fn conclude(self: &Arc<Self>, result: Result<Outcome, Failure>, working: Working) -> End {
         let Failure { error, choice } = match result {
             Ok(outcome) => {
@@ -232,18 +265,21 @@ impl LiveTask {
             }
             Err(failure) => failure,
         };
+        // That is no failure of the task. Counting it would let a rollback use up the attempts (K8).
         if self.is_for_checkpoint(&error) {
             self.progress().close();
             self.commit_head().await;
             return End::Unreadable(format!("it waits for a version that can read its checkpoint: {error}"));
         }
 
+        // `attempt_failed` is called only for real failures, and only if the type implements it.
         let is_counted = !matches!(choice, Choice::Postpone(_));
         let is_handled = is_counted && (self.task_type.code.has_attempt_failed)();
         let Some(wait) = self.note_failure(&error, choice) else {
             self.progress().outcome = Some(Err(error.clone()));
             if is_handled {
-                let rows = [Some(self.head_row()), self.outcome_row()].into_iter().flatten().collect();
+                let mut rows = vec![self.head_row()];
+                rows.extend(self.outcome_row());
                 self.commit_with_handler(error, rows).await;
             }
             return End::Done(working);
@@ -262,7 +298,7 @@ impl LiveTask {
         End::Again
     }
 
-    /// Commits the rows of a failure together with `attempt_failed`, or alone if that gets no turn in time.
+    /// Commits the rows of a failure together with the handler `attempt_failed`, or alone if other handlers keep that waiting too long.
     async fn commit_with_handler(self: &Arc<Self>, error: TaskError, rows: Vec<Row>) {
         let (sender, mut committed) = oneshot::channel();
         self.progress().failed_attempt = Some(Box::new(FailedAttempt { error, rows, committed: sender }));
@@ -271,7 +307,8 @@ impl LiveTask {
             biased;
             result = &mut committed => result,
             () = self.shared.child.sleep(HANDLER_WAIT_MAX) => {
-                // Whoever takes the failure commits it, so its handler runs at most once.
+                // The table takes the failure when it calls the handler. If it is still here, taking it back makes sure that the handler is
+                // never called, and that the rows are committed only once (K17).
                 let unhandled = self.progress().failed_attempt.take();
                 if let Some(failed) = unhandled {
                     self.monitor.count_unhandled_failure();
@@ -295,6 +332,7 @@ impl LiveTask {
     /// Returns the wait after a failure. It adds up to half, so that tasks which have failed together are not retried together.
     fn backoff(&self, earlier_failures: u32) -> Duration {
         let backoff @ (_, longest) = self.task_type.options.backoff;
+        // The jitter comes from the id and the count, so it needs no source of randomness.
         let hash = XxHash3_64::oneshot_with_seed(earlier_failures.into(), self.id.as_bytes());
         let jitter = (hash % 1_000) as f64 / 2_000.0;
         delay(backoff, earlier_failures).mul_f64(1.0 + jitter).min(longest)
@@ -319,10 +357,12 @@ impl LiveTask {
         wait
     }
 
-    /// Commits a checkpoint, and with it the new counts if it restarts them. `are_equal` compares two that differ only in their order.
+    /// Commits a checkpoint. With `reset_on_checkpoint`, one that differs from the last also resets the timeout and the counts of failures
+    /// and crashes. `are_equal` decodes two checkpoints and compares their values.
     pub(super) async fn save_checkpoint(self: &Arc<Self>, encoded: Bytes, are_equal: fn(&[u8], &[u8]) -> bool) {
         let last = self.progress().checkpoint.replace(encoded.clone());
-        // A hash set is encoded in another order each time, and only the type tells it from a list.
+        // Different bytes need not mean progress: a hash set is encoded in another order each time. If only the order differs, the decoded
+        // values have to decide, because only the type tells a set from a list.
         let is_same =
             |last: &Bytes| *last == encoded || (shapes::are_identical(last, &encoded) && are_equal(last, &encoded));
         let resets = self.task_type.options.resets_on_checkpoint && !last.as_ref().is_some_and(is_same);
@@ -331,6 +371,7 @@ impl LiveTask {
             self.monitor.recover();
             rows.push(self.head_row());
         }
+        // While this guard lives, a slow store does not use up the attempt's timeout.
         let _saving = Saving::begin(self, resets);
         self.commit(rows).await;
     }
@@ -357,12 +398,14 @@ impl LiveTask {
         let TaskOptions { timeout, grace_period, .. } = self.task_type.options;
         self.progress().checkpoints = Checkpoints::default();
         let mut timer = pin!(self.shared.child.sleep(timeout));
+        // A stop waits for the longest grace period of the actor's types. A type with a shorter one has to end that wait itself.
         let mut grace = None;
         if grace_period < self.shared.grace_period {
             grace = Some(Box::pin(working.limit_to(grace_period)));
         }
         let mut suspect_turn = suspect_turn.map(|turn| Box::pin(self.clone().end_suspect_turn(turn)) as BoxCall<_>);
 
+        // `grace` and `suspect_turn` never finish. They are polled for their effects, and end with the attempt.
         let result = poll_fn(|cx| {
             if let Some(grace) = &mut grace {
                 _ = grace.as_mut().poll(cx);
@@ -376,12 +419,15 @@ impl LiveTask {
             poll_timeout(self, timer.as_mut(), cx).map(|()| Err(TaskError::TimedOut(timeout).into()))
         })
         .await;
+        // Dropping the future runs the user's destructors, which may panic.
         _ = guarded(|| span.in_scope(|| drop(attempt)));
         result
     }
 
+    /// Polls the user's code once, and turns its error or panic into a failure.
     fn poll_attempt(&self, attempt: &mut Attempt, span: &Span, cx: &mut Context<'_>) -> Poll<Result<Outcome, Failure>> {
         let child = &self.shared.child;
+        // The run has lost the right to act, and is about to be aborted. The attempt must have no further effects meanwhile.
         if !child.is_authorised() {
             // The run is about to be aborted.
             return Poll::Pending;
@@ -399,34 +445,39 @@ impl LiveTask {
         }
     }
 
-    /// Has the outcome handled until that succeeds. A stop waits for that while `working` is held, until the outcome is stored.
+    /// Asks for `finish` to be called, again and again until it succeeds.
+    ///
+    /// `working` is `Some` while the outcome is only in memory, and makes a move or a leave wait. Usually `finish` succeeds at once, and
+    /// the outcome never needs a row. If it fails or has to wait, the outcome is stored, and the run may then stop without repeating the
+    /// work (K3).
     async fn finish(self: &Arc<Self>, mut working: Option<Working>) {
         let child = &self.shared.child;
         self.monitor.await_finish(None);
         for failures in 0.. {
             let (sender, mut failed) = oneshot::channel();
             self.shared.send(Note::Finished(self.clone(), sender));
-            let early = tokio::select! {
+            let prompt_answer = tokio::select! {
                 biased;
                 result = &mut failed => Some(result),
                 () = child.sleep(STORE_AFTER), if working.is_some() => None,
             };
-            let is_handled = matches!(early, Some(Err(_)));
+            // The channel carries the handler's error, so a closed channel means success.
+            let is_handled = matches!(prompt_answer, Some(Err(_)));
             if working.is_some() && !is_handled {
                 self.commit(Vec::from_iter(self.outcome_row())).await;
                 working = None;
             }
 
-            let result = match early {
+            let result = match prompt_answer {
                 Some(result) => result,
                 None => failed.await,
             };
-            // The sender is dropped when the handler has succeeded.
             let Ok(why) = result else { break };
             self.progress().has_finish_failed = true;
             self.monitor.await_finish(Some(abridged(&format!("its result can't be handled: {why}"))));
             child.sleep(delay(FINISH_BACKOFF, failures)).await;
         }
+        // `finish` has succeeded but is not committed yet. The worker keeps its guards until that commit aborts it.
         pending().await
     }
 }

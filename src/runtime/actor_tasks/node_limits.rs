@@ -1,9 +1,12 @@
-//! Shares the limits of one type of task on a node among its actors: `running_max` and `rate_max` (K11).
+//! Shares the limits of one type of task on a node among its actors: `running_max` and `rate_max`.
 //!
-//! An actor with due tasks holds a [`Ticket`], which says how many attempts it could begin. Whenever there is room, one actor is *granted*
-//! a [`Permit`]. If slots are scarce, that is the actor that holds the fewest, because slow attempts would otherwise collect them all. If
-//! only the rate is, the actors take turns. A ticket stays in the queue between its permits, so an actor whose attempts end together gets
-//! all their slots back.
+//! If attempts were served in the order of their arrival, one actor's backlog would keep all others waiting. So it is the actors that
+//! queue. One with due tasks holds a [`Ticket`], which says how many attempts it could begin. Whenever there is room, one actor is
+//! *granted* a [`Permit`], and goes to the end of the queue.
+//!
+//! If slots are scarce, the permit goes to the actor that holds the fewest, because slow attempts would otherwise collect them all. If only
+//! the rate is, the actors take turns. A ticket stays in the queue between its permits, so an actor whose attempts end together gets all
+//! their slots back (K11).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -28,15 +31,16 @@ pub(crate) struct NodeLimits {
 #[derive(Default)]
 struct State {
     shares: OrdMap<ChildId, Share>,
-    /// The actors that want another permit: by their turn, and by what they hold and their turn.
+    /// The actors that want another permit, by their [turn](Share::turn).
     by_turn: OrdMap<u64, ChildId>,
+    /// The same actors, as the number of permits that each holds and its turn.
     by_held: OrdSet<(usize, u64)>,
     /// The last number that a ticket or a turn has got.
     numbers: u64,
     /// The permits that are granted or in use.
     taken: usize,
     usage: RateUsage,
-    /// The store's time as an actor has last reported it. A permit that is dropped can't read it.
+    /// The store's time as an actor has last reported it. A permit or a ticket that is dropped has no clock, and uses this.
     now: u64,
     /// Fires when the rate has room for the next turn.
     timer: Option<Timer>,
@@ -45,12 +49,14 @@ struct State {
 /// What one actor holds and wants.
 #[derive(Default)]
 struct Share {
-    /// Its permits, and those of them that it has not taken yet.
+    /// How many permits it has, whether it has taken them or not.
     held: usize,
+    /// How many of those it has not taken yet.
     granted: usize,
     demand: Demand,
     /// The number of its ticket, or 0.
     ticket: u64,
+    /// Its position in the queue. It gets a new, highest number with each permit.
     turn: u64,
     waker: Option<Waker>,
 }
@@ -128,9 +134,15 @@ impl State {
         }
     }
 
+    /// Returns the actor that gets the next permit. Slots are scarce if there is not one for each actor that waits.
     fn next_actor(&self, free_slots: usize) -> Option<ChildId> {
         let are_slots_scarce = free_slots < self.by_turn.len();
-        let turn = if are_slots_scarce { &self.by_held.first()?.1 } else { self.by_turn.keys().next()? };
+        let turn = if are_slots_scarce {
+            let (_, turn) = self.by_held.first()?;
+            turn
+        } else {
+            self.by_turn.keys().next()?
+        };
         self.by_turn.get(turn).cloned()
     }
 }
@@ -162,6 +174,7 @@ impl NodeLimits {
         result
     }
 
+    /// Grants permits for as long as there is room and demand, and wakes their actors.
     fn grant(self: &Arc<Self>, state: &mut State) {
         while state.taken < self.running_max
             && let Some(actor) = state.next_actor(self.running_max - state.taken)
@@ -193,6 +206,7 @@ impl NodeLimits {
             return;
         }
         state.timer = time.map(|time| {
+            // The limits own the timer, so a strong reference would keep both alive.
             let limits = Arc::downgrade(self);
             let notify = move || {
                 if let Some(limits) = limits.upgrade() {
@@ -232,7 +246,7 @@ impl Ticket {
     /// Sets what the actor wants. Returns whether it has been granted a permit. If not, `waker` is woken when it is.
     pub(crate) fn want(&self, demand: Demand, now: Option<u64>, waker: &Waker) -> bool {
         self.limits.change(now, |state| {
-            // The caller is awake, and is about to see what it is granted now.
+            // The waker is set only afterwards. The caller sees what is granted now in the result, and need not be woken for it.
             state.update(&self.actor, |share| {
                 share.waker = None;
                 share.ticket = self.number;
@@ -253,7 +267,7 @@ impl Ticket {
         let Some(share) = state.shares.get_mut(&self.actor).filter(|share| share.granted > 0) else {
             return Err(if state.taken < limits.running_max { Shortage::Rate } else { Shortage::Slots });
         };
-        // Both fall together, so its place in the queues stays as it is.
+        // `wants_more` compares these two, and they fall together. So the queues need no update.
         share.granted -= 1;
         share.demand.count -= 1;
         let is_early = limits.rate.is_some_and(|rate| state.usage.is_ahead(rate, state.now));
@@ -288,7 +302,7 @@ impl Permit {
         self.limits.change(Some(now), |state| state.usage.next_begin_at(rate))
     }
 
-    /// Leaves the attempt's place within the rate to others for as long as it awaits something else. It keeps its slot.
+    /// Awaits something else before the attempt begins, and leaves its reservation in the rate to others meanwhile. It keeps its slot.
     pub(crate) async fn step_aside<T>(&self, wait: impl Future<Output = T>) -> T {
         self.limits.change(None, |state| state.usage.release());
         let _aside = Aside(&self.limits);
@@ -311,7 +325,8 @@ impl Permit {
     }
 }
 
-/// Reserves a place within the rate again when it is dropped, even if that has no room. The attempt then waits at the gate.
+/// Restores the reservation when it is dropped, also if the wait is cancelled, because the permit releases one in any case. The rate may
+/// have no room for it by then, and the attempt then waits at the gate.
 struct Aside<'a>(&'a NodeLimits);
 
 impl Drop for Aside<'_> {

@@ -1,8 +1,9 @@
-//! Counts the attempts that begin under a rate, of one actor or of a node (K13). All times are microseconds of the store's clock.
+//! Counts the attempts that begin under a rate, of one actor or of a node. All times are microseconds of the store's clock.
 //!
 //! An attempt gets its turn first, is then committed as open, and only then begins. If turns were given only when the rate has room, every
-//! period would be longer by one commit, and "one in 10 ms" could never be reached. So a turn *reserves* its place up to a *lead* before
-//! its time, and the attempt waits for the rest after its commit. Only the begin counts, so a stall of the store never ends in a burst.
+//! period would be longer by one commit, and "one in 10 ms" could never be reached. So a turn is given up to a *lead* before its time, and
+//! *reserves* its share of the rate. The attempt waits for the rest of that time after its commit. It counts only from when it begins, so
+//! the attempts that a stall of the store has held up do not all begin at once (K13).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -34,25 +35,27 @@ impl Rate {
 /// The attempts that have begun within the last period, and those that are about to.
 #[derive(Default)]
 pub(crate) struct RateUsage {
-    /// The earliest first.
+    /// When each attempt has begun, the earliest first.
     begins: VecDeque<u64>,
+    /// How many attempts have a turn and have not begun.
     reserved: usize,
     /// About the shortest time that recent attempts have taken from their turn to their commit. 0 until one is measured.
     commit_delay: u64,
 }
 
 impl RateUsage {
-    /// Forgets the begins of earlier periods. Call it before the other methods, with the same time.
+    /// Forgets the attempts that have begun more than a period ago. Call it before the other methods, with the same time.
     pub(crate) fn expire(&mut self, rate: Rate, now: u64) {
         while self.begins.front().is_some_and(|begin| begin + rate.period <= now) {
             self.begins.pop_front();
         }
-        // After the store's clock was set back, these would hold the rate up for that much longer.
+        // Times in the future mean that the store's clock was set back. They would block the rate until the clock has caught up.
         for begin in self.begins.iter_mut().rev().take_while(|begin| **begin > now) {
             *begin = now;
         }
     }
 
+    /// Returns how long before its time a turn may be given.
     fn lead(&self, rate: Rate) -> u64 {
         // An attempt may have to wait for the commit that is under way, and then for its own.
         let lead = (self.commit_delay * 5 / 2 + TIMER_SLACK).min(LEAD_MAX);
@@ -61,6 +64,7 @@ impl RateUsage {
 
     /// Returns how many attempts could begin from now until `ahead` later, including the reserved ones.
     fn capacity(&self, rate: Rate, now: u64, ahead: u64) -> usize {
+        // Each whole period allows a full count. The rest allows what is free now, and what leaves the period during it.
         let whole_periods = (ahead / rate.period) as usize;
         let end = now + ahead % rate.period;
         let expired = self.begins.partition_point(|begin| begin + rate.period <= end);
@@ -95,7 +99,8 @@ impl RateUsage {
         self.begin_at(rate, 0)
     }
 
-    /// Returns when an attempt may begin that has this many before it, if it has to wait for a begin to leave the period.
+    /// Returns when an attempt may begin that has `earlier` others before it: when the begin whose share it takes has left the period.
+    /// Returns `None` if there is no such begin.
     fn begin_at(&self, rate: Rate, earlier: usize) -> Option<u64> {
         let replaced = (self.begins.len() + earlier).checked_sub(rate.count)?;
         Some(self.begins.get(replaced)? + rate.period)
@@ -118,7 +123,8 @@ impl RateUsage {
         self.begins.push_back(now);
     }
 
-    /// Notes how long an attempt has taken from its turn to its commit. The lead grows only slowly, so that one stall opens no crowd.
+    /// Notes how long an attempt has taken from its turn to its commit. The estimate falls at once but grows only slowly. After one stall
+    /// of the store, a long lead would otherwise commit many attempts as open long before they can begin.
     pub(crate) fn note_commit_delay(&mut self, time: u64) {
         let time = time.clamp(1, LEAD_MAX);
         self.commit_delay = if self.commit_delay == 0 { time } else { time.min(self.commit_delay * 5 / 4 + 1_000) };
@@ -139,14 +145,15 @@ impl RateUsage {
         RateUsage { begins: std::mem::take(&mut self.begins), ..RateUsage::default() }
     }
 
-    /// Takes over the begins of an earlier run, unless it knows later ones. Those include them.
+    /// Takes over the usage of an earlier run, unless this one has a later begin. In that case it has taken the earlier ones over already.
     pub(crate) fn continue_from(&mut self, earlier: RateUsage) {
         if earlier.last_begin() > self.last_begin() {
             self.begins = earlier.begins;
         }
     }
 
-    /// Returns the begins in a few groups, each as the time of its last begin and its size. That errs on the side of a lower rate.
+    /// Returns the begins in a few groups, so that they fit into a task's head. Each group is the time of its last begin and its size. That
+    /// makes attempts seem more recent than they are, so the rate is never exceeded.
     pub(crate) fn summary(&self) -> Vec<(u64, u32)> {
         let begins = Vec::from_iter(self.begins.iter().copied());
         let group_len = begins.len().div_ceil(SUMMARY_LEN_MAX).max(1);

@@ -1,7 +1,9 @@
-//! Retries the tasks of a node apart that crashes keep cutting off, so that one which ends its process takes ever fewer with it (K12).
+//! Separates a task that keeps ending its process from the tasks that only die with it.
 //!
-//! A *suspect* needs a turn to begin an attempt. Those with the fewest crashes go first, a quarter of them at a time. So each crash
-//! leaves a quarter as many suspects with the next higher count, and the others end.
+//! A crash cuts off all running attempts, and does not tell which one has caused it. If they were all retried together, they would all die
+//! again. So a task that several crashes in a row have cut off is a *suspect*, and needs a turn to begin an attempt. Those with the fewest
+//! crashes go first, a quarter of them at a time. Each crash so leaves only a quarter as many suspects with the next higher count, while
+//! the others finish (K12).
 
 use std::sync::Arc;
 
@@ -13,7 +15,7 @@ use crate::runtime::sync::Watched;
 /// In how many groups the suspects with one count of crashes take their turns.
 const GROUPS: usize = 4;
 
-/// See the module.
+/// The suspects of one node that wait for a turn or have one.
 #[derive(Default)]
 pub(crate) struct Suspects(Watched<Turns>);
 
@@ -38,7 +40,7 @@ struct Rank {
 struct Size {
     /// How many suspects wait or have a turn.
     count: usize,
-    /// The most that did since there was none.
+    /// The highest `count` since it was last 0. Groups are sized by this, so that they do not shrink as suspects finish.
     peak: usize,
 }
 
@@ -62,6 +64,7 @@ impl Turns {
         while let Some(&key) = self.waiting.keys().next() {
             let room = self.sizes.get(&key.crashes).map_or(1, |size| size.peak.div_ceil(GROUPS));
             let holder = self.holders.iter().next();
+            // Suspects with different counts never run together, and nothing joins one that runs alone.
             let is_shut_out = holder.is_some_and(|(other, is_alone)| other.crashes != key.crashes || *is_alone);
             if is_shut_out || self.holders.len() >= room {
                 return;
@@ -69,14 +72,15 @@ impl Turns {
             let Some(waiter) = self.waiting.remove(&key) else { return };
             let is_alone = waiter.wants_to_be_alone && room == 1;
             self.holders.insert(key, is_alone);
-            // A waiter that has gone is about to give its turn up.
+            // If the waiter is gone, its `SuspectTurn` is being dropped, and that frees the turn.
             _ = waiter.admit.send(is_alone);
         }
     }
 }
 
 impl Suspects {
-    /// Waits for a turn. With `wants_to_be_alone`, it shuts out suspects that arrive later if it is the only one of its group.
+    /// Waits for a turn. With `wants_to_be_alone`, a suspect that is the only one of its group also keeps later arrivals from joining it,
+    /// so that a crash can be blamed on it.
     pub(crate) async fn take_turn(self: &Arc<Self>, crashes: u32, wants_to_be_alone: bool) -> SuspectTurn {
         let (admit, admitted) = oneshot::channel();
         let key = self.0.update(|turns| {
@@ -89,6 +93,7 @@ impl Suspects {
             turns.admit();
             key
         });
+        // Created before the wait, so that the entry is removed if this future is dropped.
         let mut turn = SuspectTurn { suspects: self.clone(), key, is_alone: false };
         turn.is_alone = admitted.await.unwrap_or(false);
         turn

@@ -1,6 +1,7 @@
-//! Keeps the places that stopped actors have in the queues for the limits of their node, and starts each actor when its turn has come (K11).
+//! Keeps the positions of stopped actors among those that wait for the limits of their node.
 //!
-//! So an actor whose tasks only wait for the node's limit can make room for others, and loses nothing by that.
+//! An actor whose tasks only wait for the node's limit should be able to make room for other actors. If it lost its position by that, it
+//! might never get a permit. So the node keeps its ticket, and starts the actor when the ticket is granted one (K11).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -22,10 +23,11 @@ struct Kept {
     start_waker: Arc<StartWaker>,
 }
 
-/// What a ticket wakes in place of its actor.
+/// The waker of a kept ticket. It has the actor started at once.
 struct StartWaker {
     actor: ChildId,
     timetable: Arc<Timetable>,
+    /// Whether the ticket has been granted a permit.
     is_woken: AtomicBool,
 }
 

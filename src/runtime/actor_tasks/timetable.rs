@@ -1,6 +1,8 @@
-//! The times that the tasks of one kind of actor wait for on this node (K10). All are those of the store's clock.
+//! The times that the tasks of one kind of actor wait for on this node.
 //!
-//! A running actor has a timer here. One that does not run has a start, if its next task is due soon. Later ones are only in the store.
+//! Tasks are due by the store's clock, which can be set and so can't be left to tokio's timers, and their actors may not be running. So the
+//! times are collected here, and one loop for each kind follows them (`task_scan::starts`). A running actor has a *timer*, which wakes it.
+//! One that does not run has a *start*, if its next task is due soon. Later tasks are only in the store, and so take no memory (K10).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +20,8 @@ pub(crate) struct Start {
     pub(crate) at: u64,
     /// Whether every node has read this task, so that only the actor's owner has to act.
     pub(crate) is_for_owner: bool,
-    /// How often it has been missed or has failed. Such starts wait for each other, and not those that are on time.
+    /// How often it has been missed or has failed. Such *late* starts have a queue of their own, so that many of them delay none that is on
+    /// time.
     pub(crate) misses: u32,
 }
 
@@ -30,19 +33,19 @@ impl Start {
 
 type Notify = Box<dyn FnOnce() + Send>;
 
-/// See the module.
+/// The timers and the starts of one kind of actor.
 #[derive(Default)]
 pub(crate) struct Timetable(Watched<Entries>);
 
 #[derive(Default)]
 struct Entries {
-    /// By their time and a number that is used once.
+    /// By their time, and by a serial number that tells timers with the same time apart.
     timers: OrdMap<(u64, u64), Notify>,
     timers_set: u64,
     starts: OrdMap<ChildId, Start>,
     /// The starts that are on time, and those that are late.
     queues: [OrdSet<(u64, ChildId)>; 2],
-    /// Counts the entries that have gone ahead of all others in their queue.
+    /// Counts the entries that have become the earliest of their queue. Only those have to wake the loop.
     revision: u64,
 }
 
@@ -61,6 +64,7 @@ impl Timer {
 
 impl Drop for Timer {
     fn drop(&mut self) {
+        // The callback is dropped after the lock is released, because that drops whatever it has captured.
         let notify = self.timetable.0.update_quietly(|entries| entries.timers.remove(&self.key));
         drop(notify);
     }
@@ -87,6 +91,7 @@ impl Timetable {
         let is_first = self.0.update_quietly(|entries| {
             if let Some(old) = entries.starts.remove(&actor) {
                 entries.queues[usize::from(old.is_late())].remove(&(old.at, actor.clone()));
+                // If only this node knows of either start, it must not leave the merged one to the owner.
                 let is_for_owner = old.is_for_owner && start.is_for_owner;
                 if old.at <= start.at {
                     start = old;
@@ -123,6 +128,7 @@ impl Timetable {
             let key = entries.timers.keys().next().copied().filter(|(at, _)| *at <= now)?;
             entries.timers.remove(&key)
         };
+        // Each callback runs without the lock, because it may set another timer.
         while let Some(notify) = self.0.update_quietly(take_due) {
             notify();
         }

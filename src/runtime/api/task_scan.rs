@@ -1,8 +1,12 @@
-//! Reads the tasks of a scope from the store, so that their actors are started on time without a caller (K7, K10).
+//! Reads the tasks of a scope from the store, so that their actors are started on time without a caller.
 //!
-//! Every node reads the tasks that become due within the next minute. When a member has gone, and about once a minute in case a start
-//! was missed, some read all that should be running. `starts` acts on what both find. `holds` has idle actors look at their
-//! limits again after a deploy.
+//! An actor that is idle, or whose node has crashed, has its tasks only in the store. Two reads find them. In a *lookahead*, every node
+//! reads the tasks that become due within the next minute, and the actor's owner starts it on time (K10). A *scan* reads all tasks that
+//! should be running already. It is made by a node that has just become ready, by a few nodes when a member has gone, and about once a
+//! minute in case a start was missed (K7).
+//!
+//! Both only add starts to the timetable of the kind, which `starts` follows. `holds` has idle actors check their limits again after a
+//! deploy.
 
 mod holds;
 mod starts;
@@ -32,8 +36,9 @@ use crate::status::MemberInfo;
 use holds::Reviewer;
 use starts::Starter;
 
-/// The interval at which the members' stores and the store's clock are checked, and the wait after a read that has failed.
+/// The interval at which the members' stores and the store's clock are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The wait after a read that has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The time between two scans of a whole cluster in which nothing happens.
 const SCAN_INTERVAL: Duration = Duration::from_secs(60);
@@ -64,6 +69,7 @@ pub(super) fn begin(node: &Node, scope: ScopeId, kinds: Vec<TaskKind>, members: 
     dispatcher.user.spawn(erased(run(Access::of_node(dispatcher, scope), node.instance(), members)));
 }
 
+/// Warns if a deploy would cut an attempt off within its grace period, because the leave or the pod ends sooner.
 fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: LeaveTimeout) {
     let total = leave_timeout.total(grace);
     let grace_secs = grace.as_secs();
@@ -81,6 +87,7 @@ fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: LeaveTimeo
     }
 }
 
+/// Spawns the helpers of a scope, and makes its reads whenever they are due, until the node is gone.
 async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<MemberInfo>>) {
     let dispatcher = &access.dispatcher;
     let scope = access.scope;
@@ -88,7 +95,7 @@ async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<Me
     let Ok(Some((store, messages))) = lookup.await else { return };
     let kinds = dispatcher.actor_tasks.kinds(scope);
 
-    // Dropping the set ends them.
+    // Dropping the set aborts the helpers, so they end with this function.
     let mut helpers = JoinSet::new();
     let with_tasks = Vec::from_iter(kinds.iter().filter(|kind| !kind.types.is_empty()).cloned());
     for kind in &with_tasks {
@@ -122,7 +129,7 @@ async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<Me
             has_failed = scanner.read_what_is_due().await.is_err();
         }
         let pause = if has_failed { RETRY_PAUSE } else { CHECK_INTERVAL };
-        // After a crash, the tasks of that node wait for the next scan.
+        // A change of the members ends the pause, because the tasks of a node that has crashed wait for the next scan.
         tokio::select! {
             biased;
             _ = members.changed(), if !has_failed => {}
@@ -134,11 +141,13 @@ async fn run(access: Access, me: InstanceId, mut members: watch::Receiver<Vec<Me
 /// When the next reads are due.
 struct Plan {
     me: InstanceId,
-    /// The members that have one of the kinds, and those that can start actors.
+    /// The members that have one of this node's kinds of actor. They take turns to scan.
     members: Vec<InstanceId>,
+    /// The members that may own actors and whose store works. The start of an actor is left to one of them.
     able: Vec<InstanceId>,
     /// The number of the last interval in which the node has scanned, or `None` if a scan is due now.
     scanned: Option<u64>,
+    /// The time since the tasks that the status reports were last compared with the store.
     since_reported: Duration,
     /// The last second that the node has looked ahead to, or `None` if it has to begin anew.
     looked_until: Option<u64>,
@@ -161,9 +170,10 @@ impl Plan {
         }
     }
 
+    /// Makes a lookahead or a scan due at once if the members have changed in a way that can leave tasks without a start.
     fn note_members(&mut self, members: Vec<InstanceId>, able: Vec<InstanceId>) {
         let has_any_gone = self.members.iter().any(|known| !members.contains(known));
-        // It may be the only one that can run some dormant actors.
+        // A member that can start actors again may be the only one that can run some dormant actors.
         let is_any_back = able.iter().any(|member| self.members.contains(member) && !self.able.contains(member));
         // Starts that were left to another member, or that only it knew of, are read again.
         if members != self.members || able != self.able {
@@ -176,6 +186,7 @@ impl Plan {
         }
     }
 
+    /// Returns this node's position among the members. All nodes compute the same order, so they share the scans without messages.
     fn rank(&self) -> usize {
         self.members.iter().filter(|other| **other < self.me).count()
     }
@@ -198,6 +209,7 @@ impl Plan {
     }
 }
 
+/// Makes the reads of one scope.
 struct Scanner {
     access: Access,
     messages: PendingMessages,
@@ -207,11 +219,13 @@ struct Scanner {
 }
 
 impl Scanner {
+    /// Returns the members that have one of this node's kinds of actor.
     fn with_own_kinds(&self, members: &[MemberInfo]) -> Vec<InstanceId> {
         let has_kind = |member: &&MemberInfo| self.kinds.iter().any(|own| member.kinds.contains(&own.kind));
         members.iter().filter(has_kind).map(|member| member.instance).collect()
     }
 
+    /// Makes the reads that the plan has due. A lookahead or a scan that fails stays due.
     async fn read_what_is_due(&mut self) -> Result<(), BoxError> {
         let now = self.store.now().ok_or("the store's clock is not known yet")?;
         let has_types = self.kinds.iter().any(|kind| !kind.types.is_empty());
@@ -234,6 +248,7 @@ impl Scanner {
         self.kinds.iter().find(|kind| kind.runs(&task.actor, &task.task_type)).map(|kind| &**kind)
     }
 
+    /// Adds a start for each of these tasks. Every node does so, and only the actor's owner acts when the time has come.
     async fn look_ahead(&self, mut heads: HeadScan) -> Result<(), BoxError> {
         while let Some(page) = heads.next(&self.messages).await? {
             for task in page {
@@ -249,6 +264,7 @@ impl Scanner {
     async fn scan(&self, now: u64) -> Result<(), BoxError> {
         let dispatcher = &self.access.dispatcher;
         let scope = self.access.scope;
+        // The scan reports the tasks of unknown types again, as far as they still exist.
         dispatcher.tasks.forget_stored(scope, |task| task.wait == Some(TaskWait::UnknownType));
         let mut heads = HeadScan::all_until(second_of(now));
         while let Some(page) = heads.next(&self.messages).await? {
@@ -272,11 +288,12 @@ impl Scanner {
         Ok(())
     }
 
-    /// Takes the tasks out of the status that have ended or gone on since, on another node or by an operator's delete.
+    /// Removes stored tasks from the status that have ended or continued since. This node is not told if that happens on another node, or
+    /// by an operator's delete.
     async fn check_reported(&self, now: u64) -> Result<(), BoxError> {
         let log = &self.access.dispatcher.tasks;
         let scope = self.access.scope;
-        // Its actor has started at that time, and reports the task itself.
+        // If the time that a task was waiting for has passed, its actor has been started, and reports the task itself.
         log.forget_stored(scope, |task| task.until.is_some_and(|until| from_system_time(until) < now));
         for reported in log.stored(scope).chunks(ACTORS_PER_LISTING_MAX) {
             let actors = Vec::from_iter(reported.iter().map(|task| task.child.clone()));

@@ -1,8 +1,11 @@
-//! Keeps the store's record of when an actor has to run for its tasks, at a cost that does not grow with a change of the limits (K14).
+//! Keeps scans from starting an idle actor whose tasks can't begin, and still has it started when they can.
 //!
-//! Scans start an actor whenever one of its heads is due. So while a limit holds the tasks back, an idle actor has to *hold* all their
-//! heads: it defers them for up to a day. Those holds are left as they are when the limit ends. Only the first task of a queue is kept
-//! up to date, because one head is enough to have the actor started, and the next task is released when it becomes the first.
+//! Nodes scan the store, and start an actor whenever the head of one of its tasks is due. An actor whose tasks are paused, or wait for a
+//! rate or an order, would so be started every minute for nothing. So before it becomes idle, it *holds* their heads: it defers them in the
+//! store for up to a day.
+//!
+//! Rewriting all those heads when the limit ends would take as long as the backlog is. But one due head is enough to have the actor
+//! started. So only the first task of a queue is kept up to date, and each other one is released when it becomes the first (K14).
 
 use std::sync::Arc;
 
@@ -28,18 +31,24 @@ impl HoldPlan {
     pub(super) fn of(queue: &Queue, now: u64) -> Option<HoldPlan> {
         let limit = queue.hold(now)?;
         let first = queue.first()?.clone();
-        // New holds end with those that the store has already. Otherwise each would start the actor once a day.
-        let stored = queue.tasks().skip(1).filter_map(|task| task.progress().stored_hold);
-        let latest = stored.map(|hold| hold.until).filter(|until| *until > now).max();
+        // New holds end together with those that the store has already. Each different end would start the actor once a day.
+        let mut latest = None;
+        for task in queue.tasks().skip(1) {
+            let Some(stored) = task.progress().stored_hold else { continue };
+            if stored.until > now {
+                latest = latest.max(Some(stored.until));
+            }
+        }
         let longest = now + micros(HOLD_MAX);
         let common = Hold { reason: limit.reason, until: latest.unwrap_or(longest).min(longest) };
         Some(HoldPlan { limit, common, first, now })
     }
 
-    /// Returns the hold that a task of the queue needs, unless the store has one that serves.
+    /// Returns the hold that has to be stored for a task of the queue, or `None` if its head needs no change.
     pub(super) fn missing_hold(&self, task: &Arc<LiveTask>) -> Option<Hold> {
         let progress = task.progress();
         let earliest = Hold { until: self.limit.until.min(self.common.until), ..self.limit };
+        // Its own start time or backoff defers it for long enough.
         if progress.head.not_before >= earliest.until {
             return None;
         }
@@ -47,7 +56,8 @@ impl HoldPlan {
         if !Arc::ptr_eq(task, &self.first) {
             return stored.is_none().then_some(self.common);
         }
-        // The first says when the limit ends, and tells operators which it is.
+        // The first task starts the actor when the limit ends, so its hold has to be exact if that is within a day. Its reason has to be
+        // right in any case, because operators see it.
         let ends_soon = self.limit.until <= self.now + micros(HOLD_MAX);
         let wanted = if ends_soon { self.limit } else { self.common };
         let serves = stored.is_some_and(|hold| hold.reason == wanted.reason && (hold == wanted || !ends_soon));
@@ -57,9 +67,10 @@ impl HoldPlan {
 
 impl TaskTable {
     /// Returns the rows that release each queue's first task from a hold that outlasts its limit. They must be committed no later than the
-    /// change that has made them necessary. Otherwise a crash would leave an actor whose heads are all held.
+    /// change that has made them necessary. Otherwise a crash would leave an actor whose heads are all held, and no scan would start it.
     pub(super) fn release_first_tasks(&mut self) -> Vec<Effects> {
         let mut to_commit = Vec::new();
+        // The first task is not known until all stored ones are listed.
         if self.listing.is_some() {
             return to_commit;
         }
@@ -69,10 +80,12 @@ impl TaskTable {
             let now = self.shared.now();
             let limit = queue.hold(now);
             let not_before = first.progress().head.not_before;
-            if stored.until <= limit.map_or(now, |limit| limit.until).max(not_before) {
+            let limit_end = limit.map_or(now, |limit| limit.until);
+            if stored.until <= limit_end.max(not_before) {
                 continue;
             }
-            // Nodes may have looked ahead past a near time already.
+            // The task stays held only if the limit ends much later. Nodes read deferred heads ahead of time, and only once, so they could
+            // miss one that is now deferred to a near time.
             let hold = limit.filter(|limit| limit.until > not_before.max(now + micros(2 * LOOKAHEAD)));
             let mut effects = Effects::default();
             effects.put_task_row(first.held_head_row(hold, Vec::new()));

@@ -1,4 +1,9 @@
-//! What workers need their actor's state for, and so wait for between its handlers: `prepare_attempt`, `attempt_failed` and `finish`.
+//! The calls that workers need the actor's state for: `prepare_attempt`, `attempt_failed` and `finish`.
+//!
+//! A running handler has the state to itself. So a worker's request waits here until the actor's loop takes it between two handlers, and is
+//! dropped if a handler has ended its task meanwhile.
+//!
+//! Some preparations must not wait for a slow handler. They only read the state, so they get a copy of it as it was before that handler.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -13,14 +18,14 @@ use crate::actor::tasks::queue::Preparations;
 use crate::for_actors::abridged;
 use crate::messages::EncodedState;
 
-/// A worker's request for a turn between handlers.
+/// A worker's request for a call, while it waits for the actor's loop.
 pub(super) enum Pending {
     Prepare(Preparation),
     Failed(Arc<LiveTask>),
     Finished(Arc<LiveTask>, oneshot::Sender<String>),
 }
 
-/// Such a request when its turn has come.
+/// Such a request when the loop takes it. Its task is still in the table.
 pub(in crate::actor) enum TaskStep {
     Prepare(Preparation),
     Failed(Arc<LiveTask>, FailedAttempt),
@@ -31,20 +36,21 @@ pub(in crate::actor) enum TaskStep {
 pub(in crate::actor) struct Finished {
     pub(in crate::actor) task: Arc<LiveTask>,
     pub(in crate::actor) outcome: Outcome,
-    /// Takes the error of that handler.
+    /// Gets the error of that handler. Dropping it tells the worker that the handler has succeeded.
     pub(in crate::actor) failed: oneshot::Sender<String>,
 }
 
 /// The handler that is under way. See [`TaskTable::queue_preparation`].
 pub(super) struct CurrentHandler {
     state_before: EncodedState,
+    /// `state_before`, decoded when the first preparation needs it.
     copy: Option<Box<dyn AnyState>>,
-    /// Whether it has had to await something.
+    /// Whether the handler has had to await something. Most return at once, and then no copy is worth making.
     is_waiting: bool,
 }
 
 impl TaskTable {
-    /// Returns the next step of a task that no handler has ended.
+    /// Returns the oldest request whose task is still in the table, and drops those before it.
     pub(in crate::actor) fn next_step(&mut self) -> Option<TaskStep> {
         while let Some(pending) = self.pending.pop_front() {
             if let Some(step) = self.step_for(pending) {
@@ -62,7 +68,7 @@ impl TaskTable {
             }
             Pending::Failed(task) => {
                 let entry = self.entry_of(&task)?;
-                // The worker takes it back when it has waited too long.
+                // The failure is gone if the worker has waited too long, and has committed it without the handler.
                 let failed = task.progress().failed_attempt.take()?;
                 entry.note_rows(&failed.rows);
                 Some(TaskStep::Failed(task, *failed))
@@ -87,6 +93,7 @@ impl TaskTable {
                 queue.preparations = Preparations::Work;
                 _ = reply.send(input);
             }
+            // This pauses the whole queue until the next handler, and costs the task no attempt.
             Err(panic) => {
                 queue.preparations = Preparations::Panic(abridged(&format!("prepare_attempt has panicked: {panic}")));
             }
@@ -108,7 +115,10 @@ impl TaskTable {
         !self.entries.is_empty() && self.handler.as_ref().is_some_and(|handler| !handler.is_waiting)
     }
 
-    /// Lets preparations go ahead that must not wait for the current handler. The state before that must be checked (H8).
+    /// Notes that the current handler awaits something, and makes the preparations that must not wait for it.
+    ///
+    /// The caller must have checked that the state before the handler can be loaded again, so that it is not undone after an attempt has
+    /// seen it (H8).
     pub(in crate::actor) fn note_waiting_handler(&mut self) {
         let Some(handler) = &mut self.handler else { return };
         handler.is_waiting = true;
@@ -124,10 +134,12 @@ impl TaskTable {
         self.handler = None;
     }
 
-    /// Queues a preparation for its turn between handlers, unless it must not wait for one that awaits something.
+    /// Queues a call of `prepare_attempt` until no handler is running. In two cases it does not wait for a handler that awaits something:
     ///
-    /// An attempt that holds a place within the node's limits would keep that from other actors meanwhile. And one of a type without
-    /// `prepare_attempt`, which only a call shows, may be what the handler is waiting for. Both get a copy of the state before the handler.
+    /// - The type has limits for the node. The attempt holds its permit already, and would keep that from other actors meanwhile. It is
+    ///   prepared with a copy of the state before the handler.
+    /// - The type does not implement `prepare_attempt`. Its attempts need nothing from the actor, and the handler may even be waiting for
+    ///   one of them. Only a call reveals this case, so the first is made with copies.
     pub(super) fn queue_preparation(&mut self, preparation: Preparation) {
         let task_type = preparation.task.task_type.clone();
         if task_type.has_preparation().is_none() {
@@ -146,7 +158,8 @@ impl TaskTable {
         self.pending.push_back(Pending::Prepare(preparation));
     }
 
-    /// Calls `prepare_attempt` with copies of the state and the input. A panic is reported when the real call is made.
+    /// Finds out whether a type implements `prepare_attempt`, by calling that with copies of the state and the input. A panic is ignored
+    /// here, because the real call reports it.
     fn find_out_about_preparation(&mut self, task: &LiveTask) {
         let Some(input) = task.input() else { return };
         let Some(copy) = self.take_copy() else { return };
@@ -160,9 +173,18 @@ impl TaskTable {
 
     /// Returns a copy of the state before the handler that is waiting, if there is one. It is decoded once for each handler.
     fn take_copy(&mut self) -> Option<Box<dyn AnyState>> {
-        let handler = self.handler.as_mut().filter(|handler| handler.is_waiting)?;
+        let handler = self.handler.as_mut()?;
+        if !handler.is_waiting {
+            return None;
+        }
+        if let Some(copy) = handler.copy.take() {
+            return Some(copy);
+        }
         let decode = self.kind.actor.decode;
-        handler.copy.take().or_else(|| catch(|| decode(&handler.state_before)).ok()?.ok())
+        match catch(|| decode(&handler.state_before)) {
+            Ok(Ok(copy)) => Some(copy),
+            Ok(Err(_)) | Err(_) => None,
+        }
     }
 
     fn return_copy(&mut self, copy: Box<dyn AnyState>) {

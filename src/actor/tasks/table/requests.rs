@@ -1,4 +1,8 @@
-//! Answers the requests about tasks, which reach no handler: those of callers that wait for a task, and those of operators.
+//! Answers the requests about tasks: those of callers that wait for a task to end, and those of operators who retry or cancel tasks.
+//!
+//! Every actor has to understand them, so they reach no handler. They wait until the stored tasks are listed, because the table can't tell
+//! before whether a task exists. Replies wait for the actor's commits, so that no caller learns of an end or a change that a crash then
+//! undoes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +15,7 @@ use crate::for_actors::task_rows::{Part, REPORTED_CRASHES_MIN};
 use crate::for_actors::{ChangeTasks, GetChangeProgress, TaskChange, WaitForTask, store_only};
 use crate::{Received, ReplyTo};
 
-/// A request that the table answers.
+/// A request that the table answers. `Progress` asks how far a change of all tasks has come.
 pub(in crate::actor) enum TaskRequest {
     Wait { name: Arc<str>, asker: Option<Asker>, reply: ReplyTo<WaitForTask> },
     Change(ChangeTasks, ReplyTo<ChangeTasks>),
@@ -71,13 +75,14 @@ impl Waiters {
 }
 
 impl TaskTable {
-    /// Returns what has to be committed for a request. That must follow at once, before any handler.
+    /// Handles a request, and returns its effects. The caller must queue those before any handler's.
     pub(in crate::actor) fn handle(&mut self, request: TaskRequest) -> Vec<Effects> {
         match request {
             TaskRequest::Progress(GetChangeProgress { number }, reply) => {
                 reply.send(self.sweeps.as_ref().and_then(|sweeps| sweeps.progress_of(number)));
                 Vec::new()
             }
+            // A change of all tasks is noted at once, so that it does not cover tasks that are started during the listing.
             TaskRequest::Change(request @ ChangeTasks { name: None, .. }, reply) => self.change_all(&request, reply),
             request if self.listing.is_some() => {
                 if let Some(listing) = &mut self.listing {
@@ -103,6 +108,7 @@ impl TaskTable {
                 let count = usize::from(changed.is_some());
                 let mut effects = changed.unwrap_or_default();
                 effects.after_commit.push(Box::new(move |_, _| reply.send(count)));
+                // The change may have put another task in front, which may still be held in the store.
                 let mut to_commit = self.release_first_tasks();
                 to_commit.push(effects);
                 to_commit
@@ -114,17 +120,23 @@ impl TaskTable {
         self.entries.get(name)?.task.clone()
     }
 
-    /// A pressed asker is kept, so that the waits of other attempts do not hide it.
+    /// Records that an attempt waits for this task. A task has room for one asker, and keeps one for which a move or a leave is waiting. It
+    /// would otherwise lose its right to begin during a grace period as soon as another attempt waits for it too.
     fn set_asker(&mut self, name: &str, asker: Asker) {
-        let Some(task) = self.task_named(name).filter(|task| !task.is_awaited()) else { return };
+        let Some(task) = self.task_named(name) else { return };
+        if task.is_awaited() {
+            return;
+        }
         let was_queued = self.dequeue(&task);
+        // The queue indexes its tasks by their asker, so that may only change outside the queue.
         task.progress().asker = Some(asker.id);
         if was_queued {
             self.enqueue(task);
         }
     }
 
-    /// Returns `None` if it does not change the task.
+    /// Retries or cancels a task for an operator. Returns `None` if that changes nothing. `is_named` says whether the operator has named
+    /// this task, and not asked for all.
     pub(super) fn change(&mut self, name: &Arc<str>, change: TaskChange, is_named: bool) -> Option<Effects> {
         match change {
             TaskChange::Retry => self.retry(name, is_named),
@@ -132,6 +144,7 @@ impl TaskTable {
         }
     }
 
+    /// Makes a task due that waits for the end of its backoff, or with `ends_start_time` also one that waits for its start time.
     fn retry(&mut self, name: &str, ends_start_time: bool) -> Option<Effects> {
         let task = self.task_named(name)?;
         let head = task.progress().head.clone();
@@ -140,6 +153,7 @@ impl TaskTable {
             return None;
         }
         let was_queued = self.dequeue(&task);
+        // A task outside the queue has a worker, or can't run on this node, so it does not wait for its time.
         if !was_queued {
             return None;
         }
@@ -157,6 +171,7 @@ impl TaskTable {
         self.row_effects(&task, vec![task.head_row()])
     }
 
+    /// Drops the attempt of a task, and has `finish` called with an error. A task whose `finish` can't be called is removed without it.
     fn cancel(&mut self, name: &Arc<str>) -> Option<Effects> {
         let Some(task) = self.task_named(name) else { return self.discard(name) };
         let progress = task.progress();
@@ -167,16 +182,20 @@ impl TaskTable {
         replacement.is_attempt_pending = progress.is_attempt_pending;
         replacement.input = progress.input.clone();
         drop(progress);
+        // Another call of `finish` would fail too. Cancelling is the operator's way to get rid of such a task.
         if is_finish_broken {
             return self.discard(name);
-        } else if has_outcome {
+        }
+        // The work is done, and `finish` is about to get its real result.
+        if has_outcome {
             return None;
         }
 
-        // A new task takes its place, so the table ignores whatever the dropped attempt still sends.
+        // Another `LiveTask` with the same id takes the entry, so that the table ignores the notes that the aborted worker has already
+        // sent.
         replacement.close();
         replacement.head.not_before = 0;
-        // `finish` follows at once, so this commit opens it too (K4).
+        // `finish` follows at once, so this commit also marks it as under way, in case it ends the process (K4).
         replacement.head.is_open = true;
         replacement.outcome = Some(Err(TaskError::cancelled()));
         let mut entry = self.remove(name)?;

@@ -1,4 +1,8 @@
 //! Takes over the tasks that a run finds in the store.
+//!
+//! An actor may have a huge backlog, and its callers should not wait until that is read. So the *listing* runs beside the handlers, and
+//! passes the tasks to the table in parts. Each head tells how the previous run has left its task: waiting, cut off by a crash, or with an
+//! outcome that only needs `finish`. A task of a type that this node does not know is left as it is, so that a rollback loses nothing (K8).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,11 +22,13 @@ const RESUMED_MAX: usize = 2_000;
 
 /// The read of the stored tasks. Handlers do not wait for it, so it may list tasks that they have ended since.
 pub(super) struct Listing {
+    /// The names that handlers have cancelled or reused meanwhile. The stored tasks with those names are ignored.
     ended: BTreeSet<Arc<str>>,
-    /// The arrival of the last stored task so far, and that of the first one that a handler has started meanwhile.
+    /// The arrival of the last stored task so far.
     last_arrival: u64,
+    /// The arrival of the first task that a handler has started meanwhile. No stored task may get a later one.
     first_own_arrival: Option<u64>,
-    /// The requests about tasks, which do wait for it.
+    /// The requests about tasks. Unlike handlers, they wait for the listing.
     pub(super) requests: Vec<TaskRequest>,
     /// Is dropped with the listing, which wakes a handler that waits for that.
     end: Option<oneshot::Sender<()>>,
@@ -68,18 +74,21 @@ impl Listing {
 async fn read(shared: Arc<RunShared>) {
     let mut tasks = Vec::from_iter(shared.listings.read(&shared.child).await);
     tasks.sort_by_cached_key(|(_, task)| task.head.as_ref().map(|stored| Serial::of_id(&stored.head.id)));
+    // This run reports its tasks from now on. What an earlier one has left in the status would be there twice, or out of date.
     shared.child.forget_reported_tasks();
     let mut tasks = tasks.into_iter();
     while tasks.len() > RESUMED_MAX {
         let (more, taken) = oneshot::channel();
         shared.send(Note::Listed(tasks.by_ref().take(RESUMED_MAX).collect(), Some(more)));
+        // The next part is sent only when the table has this one, so that the actor never takes over all of them in one poll.
         _ = taken.await;
         tokio::task::yield_now().await;
     }
     shared.send(Note::Listed(tasks.collect(), None));
 }
 
-/// Counts a crash if the last run has left an attempt open (K4). One that was committed ahead of its rate may never have begun (K13).
+/// Counts a crash if the previous run has left an attempt open, and closes that (K4). An attempt that was committed before its rate had
+/// room does not count, because it may never have begun (K13).
 fn count_crash(head: &mut Head) {
     if head.is_open && !head.is_early {
         head.crashes = head.crashes.saturating_add(1);
@@ -92,12 +101,13 @@ fn count_crash(head: &mut Head) {
     head.is_early = false;
 }
 
+/// Decodes a stored error. If that fails, `finish` gets the reason as the error.
 fn decode_error(encoded: &[u8]) -> Outcome {
     Err(task_rows::decode(encoded).unwrap_or_else(TaskError::Failed))
 }
 
 impl TaskTable {
-    /// Ends the listing of an actor that a handler deletes, which so has no stored tasks.
+    /// Abandons the listing because a handler deletes the actor, which removes all its stored tasks.
     pub(super) fn end_listing(&mut self, effects: &mut Effects) {
         let Some(listing) = self.listing.take() else { return };
         for request in listing.into_requests() {
@@ -108,10 +118,12 @@ impl TaskTable {
     /// Takes over a part of the stored tasks. Returns what has to be committed.
     pub(super) fn resume_listed(&mut self, stored: Vec<(Arc<str>, StoredTask)>, is_last: bool) -> Vec<Effects> {
         let Some(mut listing) = self.listing.take() else { return Vec::new() };
-        // Several nodes have estimated the store's clock for these times. They must not contradict the order of the tasks.
+        // Several nodes have estimated the store's clock for the times of creation, so those may contradict the order of the tasks. The
+        // arrivals are adjusted so that they never fall, and are not later than those of this run's own tasks.
         let latest = listing.first_own_arrival.unwrap_or_else(|| self.shared.now());
         let mut to_commit = Vec::new();
         for (name, mut stored_task) in stored.into_iter().filter(|(name, _)| !listing.ended.contains(name)) {
+            // Even a task that this node can't run gets an entry, so that a handler or an operator can remove its rows.
             self.entries
                 .insert(name, Entry { task: None, worker: None, rows: stored_task.rows(), is_cancelling: false });
             let Some(stored) = stored_task.head.take() else { continue };
@@ -145,11 +157,13 @@ impl TaskTable {
         };
         let has_crashed_alone = head.is_open && head.is_alone;
         count_crash(&mut head);
-        // Earlier versions store the start time only there.
+        // Earlier versions store the start time only in `not_before`.
         if head.attempts == 0 && head.not_before > 0 {
             head.start_time = head.not_before;
         }
 
+        // The hold and the usage of the rate were left for the time between two runs. They are taken out of the head, so that its next
+        // commit does not store them again. 0.1.5 stores no reason, and holds tasks only for a rate.
         let until = std::mem::take(&mut head.held_until);
         let reason = head.held_for.take().unwrap_or(TaskWait::Rate);
         progress.stored_hold = (until > 0).then_some(Hold { reason, until });
@@ -169,14 +183,16 @@ impl TaskTable {
         let is_given_up = has_crashed_too_often && progress.outcome.is_none();
         if is_given_up {
             progress.outcome = Some(Err(TaskError::crashed()));
-            // That backoff was for another attempt. After any other crash, `finish` may have been the cause.
+            // If the last crash has cut off an attempt, its backoff was for the next attempt, and `finish` need not wait. After any other
+            // crash, `finish` itself may have been the cause, so the backoff stays.
             if has_crashed_alone {
                 head.not_before = 0;
             }
         }
 
         let has_outcome = progress.outcome.is_some();
-        // Scans would find the task again and again, and no node would look ahead to it (K10).
+        // 0.1.4 writes the head of a waiting task without deferring it. Every scan would start the actor for such a head, and no node would
+        // start it on time, so it is written again (K10).
         let must_be_deferred = !has_outcome && !is_deferred && head.not_before > now;
         progress.head = head.clone();
         let task = self.new_live_task(&name, task_type, progress);
@@ -195,7 +211,7 @@ impl TaskTable {
         if must_be_deferred { self.row_effects(&task, vec![task.head_row()]) } else { None }
     }
 
-    /// Has the outcome of a task handled, which has no worker.
+    /// Spawns the worker that has `finish` called for a stored outcome.
     fn begin_finish(&mut self, task: Arc<LiveTask>) {
         let awake = self.shared.child.keep_awake();
         if let Some(entry) = self.entry_of(&task) {

@@ -1,4 +1,9 @@
-//! What a run that stops leaves of its tasks: in the store for the next run, and with its node for the start of that.
+//! What a run that stops leaves behind for its tasks.
+//!
+//! The next run takes an open attempt for a crash, repeats work whose outcome is not stored, and begins a new period of each rate. So a
+//! planned stop closes the attempts, and stores the outcomes and the usage of the rates. An actor that becomes idle also has to be started
+//! again at the right time, and not before. It defers the heads of tasks that a limit holds back, and tells its node of a task that is due
+//! soon.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +28,8 @@ struct HeadChange {
 type HeadChanges = BTreeMap<Arc<str>, HeadChange>;
 
 impl TaskTable {
-    /// Drops all work. Returns what keeps the outcomes (K3), and tells the next run that this was no crash (K4).
+    /// Aborts all workers. Returns the effects that store the outcomes (K3), and that close the open attempts so that the next run counts
+    /// no crash (K4).
     pub(in crate::actor) fn stop(mut self) -> Vec<Effects> {
         let reason = self.shared.child.stop_reason();
         let is_idle = reason == Some(StopReason::Idle);
@@ -37,6 +43,7 @@ impl TaskTable {
             return Vec::new();
         }
 
+        // After a move or a restart the actor runs again at once, so only an idle one needs holds.
         let mut changes = if is_idle { self.missing_holds() } else { HeadChanges::new() };
         self.add_rate_usages(&mut changes);
         let mut to_commit = Vec::new();
@@ -49,7 +56,11 @@ impl TaskTable {
             }
 
             let mut effects = Effects::default();
-            for row in [task.outcome_row(), last_head_row(task, changes.remove(name))].into_iter().flatten() {
+            if let Some(row) = task.outcome_row() {
+                effects.put_task_row(row);
+            }
+            let change = changes.remove(name);
+            if let Some(row) = last_head_row(task, change) {
                 effects.put_task_row(row);
             }
             if effects.need_commit() {
@@ -58,6 +69,7 @@ impl TaskTable {
         }
         self.leave_start(is_idle);
         if is_idle {
+            // The actor keeps its position among those that wait for the node's limits, and is started when it gets a permit.
             self.schedule.leave_tickets();
         }
         to_commit
@@ -78,7 +90,8 @@ impl TaskTable {
         changes
     }
 
-    /// Puts the recent starts of each type into one of its heads, so that the next run goes on with this period on any node (K13).
+    /// Stores for each type when its recent attempts have begun, in the head of one of its tasks. The next run then continues the period of
+    /// the rate on any node, where each move would otherwise begin a new one (K13).
     fn add_rate_usages(&self, changes: &mut HeadChanges) {
         let now = self.shared.now();
         for queue in &self.schedule.queues {
@@ -87,25 +100,30 @@ impl TaskTable {
             let mut tasks = self.entries.values().filter_map(|entry| entry.task.as_ref());
             let first = queue.first().or_else(|| tasks.find(|task| Arc::ptr_eq(&task.task_type, &queue.task_type)));
             let Some(task) = first else { continue };
+            // An unchanged usage needs no write. But a head that is written for its hold has to include the usage again, or would lose it.
             if task.progress().stored_last_begin != last_begin || changes.contains_key(&task.name) {
                 changes.entry(task.name.clone()).or_default().rate_usage = rate_usage;
             }
         }
     }
 
-    /// Has the node start the actor for its next task, if that is so near that the nodes may have looked past its time already (K10).
+    /// Has this node start the actor when its next task is due, if that is soon.
+    ///
+    /// Nodes read each deferred head once, up to `LOOKAHEAD` before its time. They may have read past this task's time before its head was
+    /// written, and it would then wait for the next scan (K10).
     fn leave_start(&mut self, is_idle: bool) {
         let now = self.shared.now();
         let mut next = u64::MAX;
         for task in self.entries.values().filter_map(|entry| entry.task.as_ref()) {
-            // The ticket starts the actor.
+            // A ticket starts the actor when the node has room. For a task that this node can't read, a start would be useless.
             let has_ticket = is_idle && self.schedule.queue(&task.task_type).wait == Wait::Node;
             let progress = task.progress();
             if has_ticket || progress.is_unreadable {
                 continue;
             }
             let time = progress.stored_hold.map_or(0, |hold| hold.until).max(progress.head.not_before);
-            // A task can become due just as its actor is stopped as idle. After any other stop, the next run or a scan finds those.
+            // A task that is due already counts only for an idle stop, during which it can have become due. After any other stop, the next
+            // run or a scan finds it.
             if is_idle || time > now {
                 next = next.min(time);
             }
@@ -118,7 +136,7 @@ impl TaskTable {
     }
 }
 
-/// Closes a task's open attempt, and returns its head if the store lacks that or the change.
+/// Closes a task's open attempt, and applies a change to its head. Returns the row, or `None` if neither was needed.
 fn last_head_row(task: &LiveTask, change: Option<HeadChange>) -> Option<Row> {
     let was_open = task.progress().close();
     if !was_open && change.is_none() {

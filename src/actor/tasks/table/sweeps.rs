@@ -28,11 +28,11 @@ const HOLD_DELAY_MIN: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct Sweeps {
     queue: VecDeque<Sweep>,
-    /// What the first has done when its slice is committed, if one is under way.
+    /// While a slice is being committed, the progress that the first sweep will have made with it.
     slice: Option<ChangeProgress>,
-    /// The numbers and the results of the last changes, for operators who are still asking.
+    /// The numbers and the results of the last changes. An operator whose request has timed out asks for them by number.
     ended: VecDeque<(u64, ChangeProgress)>,
-    /// Runs out before the actor becomes idle with a large backlog that is held back.
+    /// Runs while a limit holds a large backlog back. It fires before the actor becomes idle, so that a sweep can store the holds.
     hold_timer: Option<Spawned>,
 }
 
@@ -44,19 +44,21 @@ struct Sweep {
 
 enum Work {
     Change(Change),
+    /// The holds that have yet to be stored.
     Hold(VecDeque<(Arc<LiveTask>, Hold)>),
 }
 
 /// An operator's change.
 struct Change {
     change: TaskChange,
+    /// The number by which the operator asks for its progress.
     number: u64,
     reply: ReplyTo<ChangeTasks>,
     /// How many tasks this run had started when the request arrived. It does not cover later ones.
     started: u64,
     /// The tasks that are left, or `None` until the stored ones are listed.
     names: Option<VecDeque<Arc<str>>>,
-    /// Makes a move wait, which would interrupt the change.
+    /// Makes a move wait for the change. The sweep is only in memory, so the move would leave it half done.
     _working: Option<Working>,
 }
 
@@ -65,10 +67,15 @@ impl Sweeps {
         self.queue.is_empty() && self.ended.is_empty()
     }
 
+    /// Returns how far the change with this number has come, or `None` if this run does not know it.
     pub(super) fn progress_of(&self, number: u64) -> Option<ChangeProgress> {
-        let is_it = |sweep: &&Sweep| matches!(&sweep.work, Work::Change(change) if change.number == number);
-        let ended = self.ended.iter().find(|(ended, _)| *ended == number).map(|(_, progress)| *progress);
-        self.queue.iter().find(is_it).map(|sweep| sweep.progress).or(ended)
+        for sweep in &self.queue {
+            if matches!(&sweep.work, Work::Change(change) if change.number == number) {
+                return Some(sweep.progress);
+            }
+        }
+        let (_, progress) = self.ended.iter().find(|(ended, _)| *ended == number)?;
+        Some(*progress)
     }
 
     /// Notes that a slice is committed, and answers the operator after the last.
@@ -79,7 +86,7 @@ impl Sweeps {
             sweep.progress = progress;
             self.queue.push_front(sweep);
         } else if let Work::Change(change) = sweep.work {
-            // The request may have timed out.
+            // The result is kept too, because the request may have timed out.
             self.ended.push_front((change.number, progress));
             self.ended.truncate(ENDED_MAX);
             change.reply.send(progress.changed);
@@ -102,11 +109,13 @@ impl TaskTable {
         self.advance_sweeps()
     }
 
-    /// Returns the next slice to commit, if one is due. Call it before attempts begin, because it stops those that are to be cancelled.
+    /// Returns the effects of the next slice, if one is due. Call it before giving turns, because it takes the tasks that are to be
+    /// cancelled out of their queues.
     pub(super) fn advance_sweeps(&mut self) -> Vec<Effects> {
         if self.listing.is_some() {
             return Vec::new();
         }
+        // The sweeps are taken out meanwhile, because changing a task borrows the whole table.
         let Some(mut sweeps) = self.sweeps.take() else { return Vec::new() };
         for sweep in &mut sweeps.queue {
             if let Work::Change(change) = &mut sweep.work
@@ -123,9 +132,11 @@ impl TaskTable {
         {
             let (visited, left) = self.next_slice(&mut sweep.work, &mut to_commit);
             let ChangeProgress { visited: before, changed, .. } = sweep.progress;
+            // Each changed task has added one element.
             let changed = changed + to_commit.len();
             sweeps.slice = Some(ChangeProgress { visited: before + visited, changed, is_done: left == 0 });
             let shared = self.shared.clone();
+            // These empty effects are confirmed after all of the slice's, and so tell when the next slice may follow.
             let mut end = Effects::default();
             end.after_commit.push(Box::new(move |_, _| shared.send(Note::SliceCommitted)));
             to_commit.push(end);
@@ -134,12 +145,13 @@ impl TaskTable {
         to_commit
     }
 
-    /// Whether a task was there when this run had started so many.
+    /// Whether the task with this name existed when this run had started `started` tasks. A handler may have replaced it since.
     fn is_covered(&self, name: &str, started: u64) -> bool {
         let Some(entry) = self.entries.get(name) else { return false };
         entry.task.as_ref().is_none_or(|task| !self.is_later(task, started))
     }
 
+    /// Whether this run has started the task after its first `started` ones.
     fn is_later(&self, task: &LiveTask, started: u64) -> bool {
         Some(task.serial.token) == self.shared.child.token() && task.serial.number > started
     }
@@ -167,7 +179,8 @@ impl TaskTable {
         names
     }
 
-    /// Adds the effects of each task that it changes. Returns how many tasks it has gone through, and how many are left.
+    /// Changes the next tasks of a sweep, and adds the effects of each that has changed. Returns how many tasks it has gone through, and
+    /// how many are left.
     fn next_slice(&mut self, work: &mut Work, to_commit: &mut Vec<Effects>) -> (usize, usize) {
         match work {
             Work::Change(Change { change, started, names, .. }) => {
@@ -190,7 +203,8 @@ impl TaskTable {
         }
     }
 
-    /// Holds a task, if it still waits behind others and a limit.
+    /// Stores the hold of a task, unless that is no longer right: the task may have begun or become the first since the sweep was planned,
+    /// or the limit may have ended.
     fn hold(&mut self, task: &Arc<LiveTask>, hold: Hold) -> Option<Effects> {
         let is_waiting = self.entry_of(task)?.worker.is_none() && !task.progress().head.is_open;
         let queue = self.schedule.queue(&task.task_type);
@@ -201,24 +215,29 @@ impl TaskTable {
         self.row_effects(task, vec![task.held_head_row(Some(hold), Vec::new())])
     }
 
-    /// Runs the timer for as long as a large backlog is held back. A stop that had to hold all its heads would keep calls waiting.
+    /// Keeps the timer running for as long as a limit holds a large backlog back, and cancels it otherwise.
+    ///
+    /// An idle actor has to hold all those heads. If its stop did that in one go, calls would wait until it is over. So a sweep does it
+    /// before.
     pub(super) fn time_holds(&mut self) {
         let is_held = self.entries.len() > SLICE_LEN && self.schedule.waits().any(|wait| matches!(wait, Wait::Held(_)));
-        if is_held {
-            let shared = &self.shared;
-            self.sweeps.get_or_insert_default().hold_timer.get_or_insert_with(|| {
-                let shared = shared.clone();
-                Spawned::new(async move {
-                    shared.child.sleep((shared.options.idle_timeout / 2).max(HOLD_DELAY_MIN)).await;
-                    shared.send(Note::HoldsDue);
-                })
-            });
-        } else if let Some(sweeps) = &mut self.sweeps {
-            sweeps.hold_timer = None;
+        if !is_held {
+            if let Some(sweeps) = &mut self.sweeps {
+                sweeps.hold_timer = None;
+            }
+            return;
+        }
+        let sweeps = self.sweeps.get_or_insert_default();
+        if sweeps.hold_timer.is_none() {
+            let shared = self.shared.clone();
+            sweeps.hold_timer = Some(Spawned::new(async move {
+                shared.child.sleep((shared.options.idle_timeout / 2).max(HOLD_DELAY_MIN)).await;
+                shared.send(Note::HoldsDue);
+            }));
         }
     }
 
-    /// Begins to hold the heads that an idle stop would have to, if they are many.
+    /// Begins a sweep that stores the holds which an idle stop would need. If they fit into one slice, they are left to that stop.
     pub(super) fn sweep_holds(&mut self) {
         let Some(sweeps) = &mut self.sweeps else { return };
         sweeps.hold_timer = None;

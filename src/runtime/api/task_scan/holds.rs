@@ -1,8 +1,9 @@
-//! Starts the idle actors whose tasks are held, once after each deploy, so that they follow the limits of the new code (K15).
+//! Starts the idle actors whose tasks are held, once after each deploy, so that they follow the limits of the new code.
 //!
-//! A held task is deferred for up to a day, and only its actor can tell whether the rate or the pause still applies. No node knows when
-//! code has changed, so any change of the members counts. The store has no index for holds, so this reads all heads of the next day. To
-//! keep that cheap, one node does it for each kind, when the members have settled, and at a bounded pace.
+//! An idle actor whose tasks wait for a rate, a pause or an order *holds* them: it defers them in the store for up to a day. New code may
+//! lift that limit, and only the actor can tell. No node knows when code has changed, so any change of the members counts as a deploy. The
+//! store has no index for holds, so a *review* reads all heads of the next day. To keep that cheap, one node does it for each kind, when
+//! the members have settled, and at a bounded pace (K15).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -64,6 +65,7 @@ impl Reviewer {
         self.members.borrow().iter().filter(has_kind).map(|member| member.instance).collect()
     }
 
+    /// Waits until the members have not changed for [`SETTLED_AFTER`], and at most for [`DELAY_MAX`].
     async fn wait_until_settled(&self) {
         let dispatcher = &self.access.dispatcher;
         let began = dispatcher.clock.now();
@@ -85,7 +87,7 @@ impl Reviewer {
         }
     }
 
-    /// Returns the kinds for which this node is the first member.
+    /// Returns the kinds that this node reviews: those that no member with a lower instance has.
     fn own_kinds(&self) -> Vec<Arc<TaskKind>> {
         let members = self.members.borrow();
         let has_earlier = |kind: &TaskKind| {
@@ -94,6 +96,7 @@ impl Reviewer {
         self.kinds.iter().filter(|kind| !has_earlier(kind)).cloned().collect()
     }
 
+    /// Adds a start for each actor that has a held task, unless it starts soon anyway.
     async fn review(&self) -> Result<(), StoreError> {
         let kinds = self.own_kinds();
         if kinds.is_empty() {
@@ -101,7 +104,8 @@ impl Reviewer {
         }
         let now = self.store.now().ok_or(StoreError::Timeout)?;
         let mut heads = HeadScan::deferred(second_of(now), second_of(now + micros(HOLD_MAX)) + 1);
-        // The heads come in the order of their times, so those of the near future settle an actor first.
+        // The actors that need no further start. Heads come in the order of their times, so an actor that starts soon anyway is in here
+        // before its held tasks are read.
         let mut settled = BTreeSet::new();
         let mut at = now;
         while let Some(page) = heads.next(&self.messages).await? {

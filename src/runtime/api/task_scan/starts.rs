@@ -1,4 +1,8 @@
 //! Follows the timetable of one kind of actor: it fires the timers of running actors, and starts the others for their tasks.
+//!
+//! An actor is started by an empty request, like any child on demand, and then finds its tasks itself. Thousands may be due at once, so
+//! only a few starts are in flight at a time. Late starts have a limit of their own, so that a backlog after a crash delays no task that is
+//! on time.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -16,14 +20,14 @@ use crate::runtime::rpc::actor_requests::StartActor;
 use crate::runtime::sync::erased;
 use crate::spec::ChildId;
 
-/// How many actors are started at a time, of those that are on time and of those that are late. Callers wait behind them for room.
+/// How many starts that are on time may be in flight, and as many late ones. It is small because callers wait behind them for room.
 const STARTS_MAX: usize = 64;
 /// The longest sleep while something waits. The store's clock may be set meanwhile.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// The wait before a start that has failed is tried again, as for a wake call.
 const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(30) };
 
-/// See the module.
+/// The loop for one kind. Each start in flight has a clone.
 #[derive(Clone)]
 pub(super) struct Starter {
     access: Access,
@@ -42,6 +46,7 @@ impl Starter {
         let mut on_time = JoinSet::new();
         let mut late = JoinSet::new();
         loop {
+            // Read first, so that an entry which is added during this pass still ends the wait below.
             let revision = timetable.revision();
             // Nothing is due until the store's clock is known.
             let now = self.store.now().unwrap_or(0);
@@ -103,8 +108,9 @@ impl Starter {
         }
         self.exempt_if_suspect(&actor).await;
         let result = self.access.clone().on_demand(spec).send(StartActor {}).await;
+        // If the actor has not started on this node, the permits that were granted to it here would never be used or freed.
         self.kind.tickets.drop_unclaimed(&actor);
-        // Any other failure is left to the next scan.
+        // A temporary failure is retried with a backoff. Any other is left to the next scan.
         if result.is_err_and(|error| error.is_temporary()) {
             let at = self.store.now().unwrap_or(0) + micros(RETRY.nth(start.misses));
             let again = Start { at, is_for_owner: false, misses: start.misses.saturating_add(1) };
