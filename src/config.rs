@@ -78,8 +78,8 @@ pub struct Config {
     pub start_timeout: Duration,
     /// How long `Node::leave` waits for other nodes to take over children before it stops the remaining ones. Default: 10 s.
     ///
-    /// If it is 10 s and the node has actors with tasks, the longest grace period of those is added. Any other value also limits the wait
-    /// for tasks. `NodeBuilder::leave_timeout_includes_tasks` chooses either behaviour for any value.
+    /// Changing it also changes how long a leave waits for the tasks of actors, so first read
+    /// [how long a shutdown takes](crate::manual::deployments#how-long-a-shutdown-takes).
     #[serde(serialize_with = "durations::text")]
     pub leave_timeout: Duration,
     /// The initial restart delay of a child that fails too often. It doubles with each further failure. Default: 500 ms.

@@ -149,6 +149,8 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! | The children's tokio runtime is shut down | The children are dropped with it, and the node leaves immediately. |
 //! | The process dies | The other nodes detect it, usually within 0.1 s in one data centre, and take over its children. |
 //!
+//! The manual shows [how long a shutdown takes](manual::deployments#how-long-a-shutdown-takes), and what to set.
+//!
 //! # What may block
 //!
 //! Slow or blocking application code cannot stall a node or cause other nodes to declare it down:

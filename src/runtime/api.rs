@@ -1,5 +1,8 @@
 //! The public handles and builders for nodes, scopes and supervisors.
 
+// First, because rustdoc shows the `impl` blocks of `Supervisor` in the order of their modules, and this one has the common methods.
+pub(crate) mod supervisor;
+
 pub(crate) mod actors;
 pub(crate) mod apply;
 mod erasure;
@@ -8,5 +11,4 @@ pub(crate) mod or_update;
 mod rollout;
 pub(crate) mod scope_builder;
 pub(crate) mod send_to_actor;
-pub(crate) mod supervisor;
 mod task_scan;

@@ -1,7 +1,10 @@
 //! Running children on tokio: the `Child` trait, its context and inbox, and the task of each run.
 
-mod child_span;
+// First, because rustdoc shows the `impl` blocks of `ChildContext` in the order of their modules, and these have the common methods.
 pub(crate) mod context;
+pub(crate) mod saved_state;
+
+mod child_span;
 pub(crate) mod durable_messages;
 pub(crate) mod handler_monitor;
 mod idle_timer;
@@ -9,7 +12,6 @@ pub(crate) mod inbox;
 pub(crate) mod kinds;
 pub(crate) mod reply_to;
 pub(crate) mod runs;
-pub(crate) mod saved_state;
 mod specs;
 pub(crate) mod state_codec;
 pub(crate) mod state_use;

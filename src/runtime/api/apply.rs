@@ -13,6 +13,7 @@ use crate::runtime::sync::BoxCall;
 use crate::spec::{Applied, ChildSet, ChildSpec};
 use crate::status::Which;
 
+/// # Sets of children
 impl Supervisor {
     /// Makes `children` the only children in the named set: starts missing ones, updates those with a different spec, and terminates the
     /// other children of the set. Children outside the set are not affected.

@@ -26,9 +26,9 @@ use crate::status::Standing;
 /// application code can block, such as logging. Its first call to a child starts one more thread, for timeouts.
 ///
 /// When the last handle is dropped (this one, its clones and every [`Supervisor`](crate::Supervisor) of the node), the node leaves in the
-/// background as [`leave`](Self::leave) does: it moves its children to other nodes for up to `leave_timeout`, then stops the rest. If the
-/// tokio runtime on which it was started shuts down, its children are dropped and the node leaves immediately. To be sure that it has left
-/// before the process exits, await [`leave`](Self::leave).
+/// background as [`leave`](Self::leave) does: it moves its children to other nodes, and stops the rest. If the tokio runtime on which it
+/// was started shuts down, its children are dropped and the node leaves immediately. To be sure that it has left before the process exits,
+/// await [`leave`](Self::leave).
 ///
 /// # Example
 /// ```
@@ -105,11 +105,10 @@ impl NodeBuilder {
 
     /// Sets whether [`Config::leave_timeout`] includes the time that a leave waits for the [tasks](crate::actor::Task) of actors.
     ///
-    /// - With `true`, it limits the whole leave. Tasks that are still running when it expires are aborted, and run again on another node.
-    /// - With `false`, the longest [grace period](crate::actor::TaskOptions::grace_period) of this node's types of task is added to it. Give
-    ///   the process that much more time to terminate.
+    /// With `true`, it limits the whole leave. With `false`, the longest [grace period](crate::actor::TaskOptions::grace_period) of this
+    /// node's task types is added to it. Default: `false` if `leave_timeout` has its default of 10 s, and `true` otherwise.
     ///
-    /// Default: `false` if `leave_timeout` has its default of 10 s, and `true` otherwise. It has no effect on a node without types of task.
+    /// Most services need not call this. See [how long a shutdown takes](crate::manual::deployments#how-long-a-shutdown-takes).
     ///
     /// # Example
     /// ```
@@ -288,15 +287,12 @@ impl Node {
 
     /// Moves all children to other nodes and leaves the cluster. Resolves when the sockets are closed.
     ///
-    /// The node stays until the next runs of its children have received their [handed-over](crate::ChildContext::hand_over) state. Children
-    /// that no node takes over within `leave_timeout` are stopped according to their shutdown policies, and their state gets one more
-    /// second to transfer. Calls in flight, including those of clients, may finish within their own timeouts, up to `leave_timeout`. All
-    /// later requests fail with [`Unavailable::NodeGone`].
+    /// It waits for running tasks, for saves, for [handed-over](crate::ChildContext::hand_over) state and for calls in flight, up to a
+    /// deadline that [`Config::leave_timeout`] sets. Children that are still here then are stopped according to their shutdown policies.
+    /// All later requests fail with [`Unavailable::NodeGone`].
     ///
-    /// Until `leave_timeout`, children that have [loaded](crate::ChildContext::load) state are stopped only as fast as the store takes
-    /// their saves, and their shutdown timeouts are suspended while they save. So a leave takes that long if the store is down.
-    ///
-    /// Idle actors that another node can run are stopped one after another, even after `leave_timeout`. Allow a second for every 10,000.
+    /// The process must not be killed before this returns. The manual shows
+    /// [how long a shutdown takes](crate::manual::deployments#how-long-a-shutdown-takes), and what to set.
     ///
     /// Use [`ChildSpec::leave_stage`](crate::ChildSpec::leave_stage) to move children last that others depend on.
     /// [`Event::LeaveUnderWay`](crate::Event::LeaveUnderWay) and the log report progress.

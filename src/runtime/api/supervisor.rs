@@ -31,6 +31,19 @@ const READ_MAX: usize = 4_096;
 /// Every command works on any node of the scope, regardless of where the child runs. Commands wait until this node has settled in the
 /// scope. Dropping a command's future only stops waiting for the reply: a start, update or terminate that was already sent still takes
 /// effect.
+///
+/// Most services need only the first rows of this table.
+///
+/// | to | use |
+/// |---|---|
+/// | call an actor | [`actor`](Self::actor) |
+/// | [start or stop a child](#starting-and-stopping) | [`start_child`](Self::start_child), [`terminate_child`](Self::terminate_child) |
+/// | [call a child](#calling-children) | [`child`](Self::child), [`on_demand`](Self::on_demand) |
+/// | [answer a readiness probe](#readiness-probes) | [`ready_for_rollout`](Self::ready_for_rollout) |
+/// | [find out what runs where](#finding-children) | [`which_children`](Self::which_children), [`whereis`](Self::whereis) |
+/// | [observe the scope](#observing-the-scope) | [`events`](Self::events), [`members`](Self::members), [`stats`](Self::stats) |
+/// | [run the children that a configuration lists](#sets-of-children) | [`apply`](Self::apply) |
+/// | build a tool for [operators](crate::admin) | [`status`](Self::status), [`explain`](Self::explain), [`drain`](Self::drain) |
 #[derive(Clone)]
 pub struct Supervisor {
     inner: Arc<Inner>,
@@ -56,90 +69,8 @@ pub enum Started {
     Existing,
 }
 
+/// # Starting and stopping
 impl Supervisor {
-    pub(crate) fn new(
-        node: Node,
-        scope: ScopeId,
-        name: String,
-        events: broadcast::Receiver<Event>,
-        source: broadcast::WeakSender<Event>,
-        members: watch::Receiver<Vec<MemberInfo>>,
-    ) -> Self {
-        let first_events = Mutex::new(Some(events));
-        let rollout = RolloutCheck::default();
-        Supervisor { inner: Arc::new(Inner { node, scope, name, events: source, first_events, members, rollout }) }
-    }
-
-    /// Returns the name of the scope.
-    pub fn scope(&self) -> &str {
-        &self.inner.name
-    }
-
-    /// Returns the node that this supervisor belongs to.
-    pub fn node(&self) -> &Node {
-        &self.inner.node
-    }
-
-    /// Waits until this node has been admitted to its cluster and has settled in this scope.
-    ///
-    /// Until then, the node runs no children and commands wait. Once ready, it stays ready. For a readiness probe, see
-    /// [`ready_for_rollout`](Self::ready_for_rollout), which also considers the children.
-    ///
-    /// With actors or durable messages, it also stays pending while the database lacks their tables or the rights on them, so that a
-    /// rollout stops. The log says what is missing, and children run meanwhile.
-    ///
-    /// # Errors
-    /// - [`Unavailable::Refused`], [`Unavailable::Unheard`] or [`Unavailable::OtherIpVersion`] after 30 s in the corresponding
-    ///   [`Standing`](crate::Standing). The node keeps trying, so you can call this again.
-    /// - [`Unavailable::NodeGone`] or [`Unavailable::Leaving`] if the node has left or is leaving.
-    ///
-    /// # Example
-    /// ```no_run
-    /// # async fn example(supervisor: haulout::Supervisor) {
-    /// match supervisor.ready().await {
-    ///     Ok(()) => println!("this instance is ready"),
-    ///     Err(error) => eprintln!("this instance runs no children: {error}"),
-    /// }
-    /// # }
-    /// ```
-    #[doc(alias = "readiness")]
-    pub async fn ready(&self) -> Result<(), Unavailable> {
-        match self.dispatcher().command(Command::AwaitReady { scope: self.inner.scope }, None).await? {
-            Reply::Ready => Ok(()),
-            other => Err(unexpected(other)),
-        }
-    }
-
-    /// Like [`ready`](Self::ready), but also stops a rolling update whose new [version](crate::ScopeBuilder::version) can't start the
-    /// children. Call it for each readiness probe, with your own timeout.
-    ///
-    /// It differs from `ready` only on the nodes of the newest of several versions. The first of them is ready at once, so that it gets
-    /// the children of one old node. The others wait until each kind has run on the new version for 15 s, and at most for 2 minutes. If
-    /// an old node was stopped before the first new one started, that one waits too. One faulty child does not fail the check, and
-    /// neither does a kind that fails on the older version as well. See [the manual](crate::manual::deployments).
-    ///
-    /// During an update, a call may read all children of the scope. Otherwise it costs as little as `ready`.
-    ///
-    /// # Errors
-    /// [`RolloutError::CannotStart`] while this version fails to start a kind that an older one runs, even if the node was ready before.
-    /// [`RolloutError::Unavailable`] if `ready` fails.
-    ///
-    /// # Example
-    /// ```no_run
-    /// # use std::time::Duration;
-    /// # async fn example(supervisor: haulout::Supervisor) -> u16 {
-    /// match tokio::time::timeout(Duration::from_millis(500), supervisor.ready_for_rollout()).await {
-    ///     Ok(Ok(())) => 200,
-    ///     _ => 503,
-    /// }
-    /// # }
-    /// ```
-    #[doc(alias = "readiness")]
-    pub async fn ready_for_rollout(&self) -> Result<(), RolloutError> {
-        self.ready().await?;
-        self.inner.rollout.run(self.dispatcher(), self.inner.scope).await
-    }
-
     /// Starts a child on the node that placement chooses.
     ///
     /// The future resolves when *this node* has accepted the command. Chain [`replicated`](StartChild::replicated) or
@@ -284,168 +215,10 @@ impl Supervisor {
             other => Err(unexpected(other).into()),
         }
     }
+}
 
-    /// Lists the children known to this node, sorted by id.
-    ///
-    /// The listing is read from local state in pages, so even a long one does not stall the node. It reflects all earlier commands made
-    /// through this handle, but is not a snapshot: concurrent changes may or may not appear. Each child is listed at most once, and each
-    /// entry is consistent in itself.
-    ///
-    /// # Errors
-    /// [`Unavailable::NodeGone`] if the node has left.
-    ///
-    /// # Example
-    /// ```no_run
-    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::Unavailable> {
-    /// for child in supervisor.which_children(haulout::Which::Global).await? {
-    ///     println!("{}: {}", child.id, child.state);
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    #[doc(alias = "list_children")]
-    pub async fn which_children(&self, which: Which) -> Result<Vec<ChildInfo>, Unavailable> {
-        let mut children = Vec::new();
-        let mut end = None;
-        loop {
-            let page = self.page(move |node, scope, max| node.page(scope, which, end, max)).await?;
-            let Some(page) = page else { return self.list_at_once(which).await };
-            if children.is_empty() && which == Which::Global {
-                children.reserve(page.children.len() + page.next.unwrap_or_default());
-            }
-            children.extend(page.children);
-            end = page.next;
-            if end.is_none() {
-                break;
-            }
-            // One page occupies the caller's thread for as long as many other tasks together, so let them run.
-            tokio::task::yield_now().await;
-        }
-        Ok(ChildInfo::sorted(children))
-    }
-
-    /// Returns the specs of the children, including their arguments, sorted by id.
-    ///
-    /// Use this to inspect ([`ChildSpec::child`]), save or replace specs. They are read from local state, like
-    /// [`which_children`](Self::which_children), which reports what the children are doing. Terminated children are omitted, even if they
-    /// are still stopping. Each spec is copied, but its arguments are shared.
-    ///
-    /// # Errors
-    /// [`Unavailable`] if the node has left, or has not been admitted to its cluster.
-    ///
-    /// # Example
-    /// ```no_run
-    /// # use haulout::{BoxError, Child, ChildContext};
-    /// # #[derive(serde::Serialize, serde::Deserialize)]
-    /// # struct Monitor { target: String }
-    /// # impl Child for Monitor {
-    /// #     const KIND: &'static str = "monitor";
-    /// #     async fn run(self, _: ChildContext) -> Result<(), BoxError> { Ok(()) }
-    /// # }
-    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::BoxError> {
-    /// use haulout::{ChildSpec, Which};
-    ///
-    /// // The database has moved.
-    /// for spec in supervisor.specs(Which::Global).await? {
-    ///     let monitor: Monitor = spec.child()?;
-    ///     if monitor.target == "db:5432" {
-    ///         let moved = ChildSpec::new(spec.id(), &Monitor { target: "db-2:5432".into() })?;
-    ///         supervisor.update_child(moved).await?;
-    ///     }
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub async fn specs(&self, which: Which) -> Result<Vec<ChildSpec>, Unavailable> {
-        self.ready().await?;
-        let mut specs = Vec::new();
-        let mut end = None;
-        loop {
-            let page = self.page(move |node, scope, max| node.specs(scope, which, end, max)).await?;
-            let page = page.ok_or(Unavailable::NodeGone)?;
-            specs.extend(page.children);
-            end = page.next;
-            if end.is_none() {
-                // If a child appears on two pages, the later entry wins.
-                sort_by_id(&mut specs, ChildSpec::id);
-                return Ok(specs);
-            }
-            tokio::task::yield_now().await;
-        }
-    }
-
-    /// Reads one page of a listing. `read` gets the scope and the page size. Returns `None` before the scope has settled.
-    async fn page<T, R>(&self, read: R) -> Result<Option<Page<T>>, Unavailable>
-    where
-        T: Send + 'static,
-        R: Fn(&proto::Node, ScopeId, usize) -> Option<Page<T>> + Send + 'static,
-    {
-        let scope = self.inner.scope;
-        consume_budget().await;
-        match self.dispatcher().view.peek(|node| read(node, scope, PEEKED_MAX)) {
-            Some(page) => Ok(page),
-            None => self.dispatcher().in_loop(move |access| access.read(|node| read(node, scope, READ_MAX))).await,
-        }
-    }
-
-    /// Returns the whole listing in one reply, once the scope has settled.
-    async fn list_at_once(&self, which: Which) -> Result<Vec<ChildInfo>, Unavailable> {
-        match self.dispatcher().command(Command::WhichChildren { scope: self.inner.scope, which }, None).await? {
-            Reply::Children(children) => Ok(children),
-            other => Err(unexpected(other)),
-        }
-    }
-
-    /// Returns where a child is running, as known to this node, or `None` if it is unknown or not running at the moment.
-    ///
-    /// The answer comes from local state, usually within microseconds.
-    ///
-    /// # Errors
-    /// [`WhereisError`] if the id is empty or too long, or the node has left.
-    ///
-    /// # Example
-    /// ```no_run
-    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::WhereisError> {
-    /// if let Some(location) = supervisor.whereis("mail-42").await? {
-    ///     println!("mail-42 runs on {}", location.node);
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    #[doc(alias = "locate", alias = "lookup")]
-    pub async fn whereis<I>(&self, id: I) -> Result<Option<Location>, WhereisError>
-    where
-        I: TryInto<ChildId>,
-        SpecError: From<I::Error>,
-    {
-        let id = id.try_into().map_err(SpecError::from);
-        consume_budget().await;
-        let id = id?;
-        let scope = self.inner.scope;
-        if let Some(location) = self.dispatcher().view.peek(|node| node.whereis(scope, &id)).flatten() {
-            return Ok(location);
-        }
-        match self.dispatcher().command(Command::Whereis { scope, id }, None).await? {
-            Reply::Whereis(location) => Ok(location),
-            other => Err(unexpected(other).into()),
-        }
-    }
-
-    /// Waits until a child is running on some node, and returns its location. Resolves immediately if it is already running.
-    ///
-    /// # Errors
-    /// [`WaitError::Timeout`] if the child is not running within `timeout`; [`why_not_running`](Self::why_not_running) gives the reason.
-    /// [`WaitError::NotFound`] if the child is unknown, or is terminated during the wait.
-    pub async fn wait_until_running<I>(&self, id: I, timeout: Duration) -> Result<Location, WaitError>
-    where
-        I: TryInto<ChildId>,
-        SpecError: From<I::Error>,
-    {
-        let id = id.try_into().map_err(SpecError::from);
-        consume_budget().await;
-        self.until_running(id?, timeout).await
-    }
-
+/// # Calling children
+impl Supervisor {
     /// Returns a handle for calling a child, wherever it runs now or later.
     ///
     /// The handle costs nothing until it is used. An invalid id is reported by the first call.
@@ -501,10 +274,6 @@ impl Supervisor {
         self.access().on_demand(spec)
     }
 
-    pub(in crate::runtime) fn admin(&self) -> Admin {
-        Admin { access: self.access(), home: Some(self.inner.node.instance()), by: None }
-    }
-
     /// Sends the same request to many children: all that this node lists when the future is awaited, or only those [of a
     /// kind](CallEach::of_kind) or [with an id prefix](CallEach::with_prefix). Costs one listing, plus one call per child.
     ///
@@ -529,13 +298,160 @@ impl Supervisor {
         let listing = Box::pin(async move { supervisor.which_children(Which::Global).await });
         CallEach::new(self.access(), &request, listing)
     }
+}
 
-    fn dispatcher(&self) -> &Arc<Dispatcher> {
-        self.inner.node.dispatcher()
+/// # Readiness probes
+impl Supervisor {
+    /// Waits until this node has been admitted to its cluster and has settled in this scope.
+    ///
+    /// Until then, the node runs no children and commands wait. Once ready, it stays ready. For a readiness probe, see
+    /// [`ready_for_rollout`](Self::ready_for_rollout), which also considers the children.
+    ///
+    /// With actors or durable messages, it also stays pending while the database lacks their tables or the rights on them, so that a
+    /// rollout stops. The log says what is missing, and children run meanwhile.
+    ///
+    /// # Errors
+    /// - [`Unavailable::Refused`], [`Unavailable::Unheard`] or [`Unavailable::OtherIpVersion`] after 30 s in the corresponding
+    ///   [`Standing`](crate::Standing). The node keeps trying, so you can call this again.
+    /// - [`Unavailable::NodeGone`] or [`Unavailable::Leaving`] if the node has left or is leaving.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) {
+    /// match supervisor.ready().await {
+    ///     Ok(()) => println!("this instance is ready"),
+    ///     Err(error) => eprintln!("this instance runs no children: {error}"),
+    /// }
+    /// # }
+    /// ```
+    #[doc(alias = "readiness")]
+    pub async fn ready(&self) -> Result<(), Unavailable> {
+        match self.dispatcher().command(Command::AwaitReady { scope: self.inner.scope }, None).await? {
+            Reply::Ready => Ok(()),
+            other => Err(unexpected(other)),
+        }
     }
 
-    fn access(&self) -> Access {
-        Access::of_node(self.dispatcher(), self.inner.scope)
+    /// Like [`ready`](Self::ready), but also stops a rolling update whose new [version](crate::ScopeBuilder::version) can't start the
+    /// children. Call it for each readiness probe, with your own timeout.
+    ///
+    /// It differs from `ready` only on the nodes of the newest of several versions. The first of them is ready at once, so that it gets
+    /// the children of one old node. The others wait until each kind has run on the new version for 15 s, and at most for 2 minutes. If
+    /// an old node was stopped before the first new one started, that one waits too. One faulty child does not fail the check, and
+    /// neither does a kind that fails on the older version as well. See [the manual](crate::manual::deployments).
+    ///
+    /// During an update, a call may read all children of the scope. Otherwise it costs as little as `ready`.
+    ///
+    /// # Errors
+    /// [`RolloutError::CannotStart`] while this version fails to start a kind that an older one runs, even if the node was ready before.
+    /// [`RolloutError::Unavailable`] if `ready` fails.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # async fn example(supervisor: haulout::Supervisor) -> u16 {
+    /// match tokio::time::timeout(Duration::from_millis(500), supervisor.ready_for_rollout()).await {
+    ///     Ok(Ok(())) => 200,
+    ///     _ => 503,
+    /// }
+    /// # }
+    /// ```
+    #[doc(alias = "readiness")]
+    pub async fn ready_for_rollout(&self) -> Result<(), RolloutError> {
+        self.ready().await?;
+        self.inner.rollout.run(self.dispatcher(), self.inner.scope).await
+    }
+}
+
+/// # Finding children
+impl Supervisor {
+    /// Lists the children known to this node, sorted by id.
+    ///
+    /// The listing is read from local state in pages, so even a long one does not stall the node. It reflects all earlier commands made
+    /// through this handle, but is not a snapshot: concurrent changes may or may not appear. Each child is listed at most once, and each
+    /// entry is consistent in itself.
+    ///
+    /// # Errors
+    /// [`Unavailable::NodeGone`] if the node has left.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::Unavailable> {
+    /// for child in supervisor.which_children(haulout::Which::Global).await? {
+    ///     println!("{}: {}", child.id, child.state);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "list_children")]
+    pub async fn which_children(&self, which: Which) -> Result<Vec<ChildInfo>, Unavailable> {
+        let mut children = Vec::new();
+        let mut end = None;
+        loop {
+            let page = self.page(move |node, scope, max| node.page(scope, which, end, max)).await?;
+            let Some(page) = page else { return self.list_at_once(which).await };
+            if children.is_empty() && which == Which::Global {
+                children.reserve(page.children.len() + page.next.unwrap_or_default());
+            }
+            children.extend(page.children);
+            end = page.next;
+            if end.is_none() {
+                break;
+            }
+            // One page occupies the caller's thread for as long as many other tasks together, so let them run.
+            tokio::task::yield_now().await;
+        }
+        Ok(ChildInfo::sorted(children))
+    }
+
+    /// Returns where a child is running, as known to this node, or `None` if it is unknown or not running at the moment.
+    ///
+    /// The answer comes from local state, usually within microseconds.
+    ///
+    /// # Errors
+    /// [`WhereisError`] if the id is empty or too long, or the node has left.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::WhereisError> {
+    /// if let Some(location) = supervisor.whereis("mail-42").await? {
+    ///     println!("mail-42 runs on {}", location.node);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "locate", alias = "lookup")]
+    pub async fn whereis<I>(&self, id: I) -> Result<Option<Location>, WhereisError>
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        let id = id.try_into().map_err(SpecError::from);
+        consume_budget().await;
+        let id = id?;
+        let scope = self.inner.scope;
+        if let Some(location) = self.dispatcher().view.peek(|node| node.whereis(scope, &id)).flatten() {
+            return Ok(location);
+        }
+        match self.dispatcher().command(Command::Whereis { scope, id }, None).await? {
+            Reply::Whereis(location) => Ok(location),
+            other => Err(unexpected(other).into()),
+        }
+    }
+
+    /// Waits until a child is running on some node, and returns its location. Resolves immediately if it is already running.
+    ///
+    /// # Errors
+    /// [`WaitError::Timeout`] if the child is not running within `timeout`; [`why_not_running`](Self::why_not_running) gives the reason.
+    /// [`WaitError::NotFound`] if the child is unknown, or is terminated during the wait.
+    pub async fn wait_until_running<I>(&self, id: I, timeout: Duration) -> Result<Location, WaitError>
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        let id = id.try_into().map_err(SpecError::from);
+        consume_budget().await;
+        self.until_running(id?, timeout).await
     }
 
     /// Returns why a child is not running, as known to this node, or `None` if it is running.
@@ -579,27 +495,54 @@ impl Supervisor {
         })
     }
 
-    /// Returns the status of the scope's store on this node, or `None` if the scope was joined without one. [`Event::Store`] and the log
-    /// report its changes.
+    /// Returns the specs of the children, including their arguments, sorted by id.
+    ///
+    /// Use this to inspect ([`ChildSpec::child`]), save or replace specs. They are read from local state, like
+    /// [`which_children`](Self::which_children), which reports what the children are doing. Terminated children are omitted, even if they
+    /// are still stopping. Each spec is copied, but its arguments are shared.
     ///
     /// # Errors
-    /// [`Unavailable::NodeGone`] if the node has left.
+    /// [`Unavailable`] if the node has left, or has not been admitted to its cluster.
     ///
     /// # Example
     /// ```no_run
-    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::Unavailable> {
-    /// let is_durable = supervisor.store_status().await? == Some(haulout::StoreStatus::Durable);
+    /// # use haulout::{BoxError, Child, ChildContext};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Monitor { target: String }
+    /// # impl Child for Monitor {
+    /// #     const KIND: &'static str = "monitor";
+    /// #     async fn run(self, _: ChildContext) -> Result<(), BoxError> { Ok(()) }
+    /// # }
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::BoxError> {
+    /// use haulout::{ChildSpec, Which};
+    ///
+    /// // The database has moved.
+    /// for spec in supervisor.specs(Which::Global).await? {
+    ///     let monitor: Monitor = spec.child()?;
+    ///     if monitor.target == "db:5432" {
+    ///         let moved = ChildSpec::new(spec.id(), &Monitor { target: "db-2:5432".into() })?;
+    ///         supervisor.update_child(moved).await?;
+    ///     }
+    /// }
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn store_status(&self) -> Result<Option<StoreStatus>, Unavailable> {
-        let scope = self.inner.scope;
-        self.dispatcher().in_loop(move |access| access.read(|node| node.store_status(scope))).await
-    }
-
-    /// Executes a command in this scope.
-    pub(crate) async fn command(&self, make: impl FnOnce(ScopeId) -> Command) -> Result<Reply, Unavailable> {
-        self.dispatcher().command(make(self.inner.scope), None).await
+    pub async fn specs(&self, which: Which) -> Result<Vec<ChildSpec>, Unavailable> {
+        self.ready().await?;
+        let mut specs = Vec::new();
+        let mut end = None;
+        loop {
+            let page = self.page(move |node, scope, max| node.specs(scope, which, end, max)).await?;
+            let page = page.ok_or(Unavailable::NodeGone)?;
+            specs.extend(page.children);
+            end = page.next;
+            if end.is_none() {
+                // If a child appears on two pages, the later entry wins.
+                sort_by_id(&mut specs, ChildSpec::id);
+                return Ok(specs);
+            }
+            tokio::task::yield_now().await;
+        }
     }
 
     async fn until_running(&self, id: ChildId, timeout: Duration) -> Result<Location, WaitError> {
@@ -611,25 +554,31 @@ impl Supervisor {
         }
     }
 
-    /// Returns a receiver for the live members of the scope, sorted by name and including this node. The channel closes when the node has
-    /// left.
-    pub fn members(&self) -> watch::Receiver<Vec<MemberInfo>> {
-        self.inner.members.clone()
-    }
-
-    /// Returns this node's metrics for the scope.
-    ///
-    /// The cost is linear in the number of members, and of children that are failing or behind. Healthy children cost nothing.
-    ///
-    /// # Errors
-    /// [`Unavailable::NodeGone`] if the node has left.
-    #[doc(alias = "metrics")]
-    pub async fn stats(&self) -> Result<ScopeStats, Unavailable> {
+    /// Reads one page of a listing. `read` gets the scope and the page size. Returns `None` before the scope has settled.
+    async fn page<T, R>(&self, read: R) -> Result<Option<Page<T>>, Unavailable>
+    where
+        T: Send + 'static,
+        R: Fn(&proto::Node, ScopeId, usize) -> Option<Page<T>> + Send + 'static,
+    {
         let scope = self.inner.scope;
-        let stats = self.dispatcher().in_loop(move |access| access.scope_stats(scope)).await?;
-        stats.ok_or(Unavailable::NodeGone)
+        consume_budget().await;
+        match self.dispatcher().view.peek(|node| read(node, scope, PEEKED_MAX)) {
+            Some(page) => Ok(page),
+            None => self.dispatcher().in_loop(move |access| access.read(|node| read(node, scope, READ_MAX))).await,
+        }
     }
 
+    /// Returns the whole listing in one reply, once the scope has settled.
+    async fn list_at_once(&self, which: Which) -> Result<Vec<ChildInfo>, Unavailable> {
+        match self.dispatcher().command(Command::WhichChildren { scope: self.inner.scope, which }, None).await? {
+            Reply::Children(children) => Ok(children),
+            other => Err(unexpected(other)),
+        }
+    }
+}
+
+/// # Observing the scope
+impl Supervisor {
     /// Subscribes to the events of this scope: those of its children on this node, and those of its members.
     ///
     /// The first receiver obtained from a supervisor or its clones gets all events since the join. Later receivers get the events after
@@ -664,6 +613,86 @@ impl Supervisor {
         // The node has left, so the caller gets a channel that is closed.
         let (_, closed) = broadcast::channel(1);
         closed
+    }
+
+    /// Returns a receiver for the live members of the scope, sorted by name and including this node. The channel closes when the node has
+    /// left.
+    pub fn members(&self) -> watch::Receiver<Vec<MemberInfo>> {
+        self.inner.members.clone()
+    }
+
+    /// Returns this node's metrics for the scope.
+    ///
+    /// The cost is linear in the number of members, and of children that are failing or behind. Healthy children cost nothing.
+    ///
+    /// # Errors
+    /// [`Unavailable::NodeGone`] if the node has left.
+    #[doc(alias = "metrics")]
+    pub async fn stats(&self) -> Result<ScopeStats, Unavailable> {
+        let scope = self.inner.scope;
+        let stats = self.dispatcher().in_loop(move |access| access.scope_stats(scope)).await?;
+        stats.ok_or(Unavailable::NodeGone)
+    }
+
+    /// Returns the status of the scope's store on this node, or `None` if the scope was joined without one. [`Event::Store`] and the log
+    /// report its changes.
+    ///
+    /// # Errors
+    /// [`Unavailable::NodeGone`] if the node has left.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::Unavailable> {
+    /// let is_durable = supervisor.store_status().await? == Some(haulout::StoreStatus::Durable);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn store_status(&self) -> Result<Option<StoreStatus>, Unavailable> {
+        let scope = self.inner.scope;
+        self.dispatcher().in_loop(move |access| access.read(|node| node.store_status(scope))).await
+    }
+
+    /// Returns the name of the scope.
+    pub fn scope(&self) -> &str {
+        &self.inner.name
+    }
+
+    /// Returns the node that this supervisor belongs to.
+    pub fn node(&self) -> &Node {
+        &self.inner.node
+    }
+}
+
+// What the methods above and other modules build on.
+impl Supervisor {
+    pub(crate) fn new(
+        node: Node,
+        scope: ScopeId,
+        name: String,
+        events: broadcast::Receiver<Event>,
+        source: broadcast::WeakSender<Event>,
+        members: watch::Receiver<Vec<MemberInfo>>,
+    ) -> Self {
+        let first_events = Mutex::new(Some(events));
+        let rollout = RolloutCheck::default();
+        Supervisor { inner: Arc::new(Inner { node, scope, name, events: source, first_events, members, rollout }) }
+    }
+
+    pub(in crate::runtime) fn admin(&self) -> Admin {
+        Admin { access: self.access(), home: Some(self.inner.node.instance()), by: None }
+    }
+
+    fn dispatcher(&self) -> &Arc<Dispatcher> {
+        self.inner.node.dispatcher()
+    }
+
+    fn access(&self) -> Access {
+        Access::of_node(self.dispatcher(), self.inner.scope)
+    }
+
+    /// Executes a command in this scope.
+    pub(crate) async fn command(&self, make: impl FnOnce(ScopeId) -> Command) -> Result<Reply, Unavailable> {
+        self.dispatcher().command(make(self.inner.scope), None).await
     }
 }
 

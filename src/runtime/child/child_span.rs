@@ -17,7 +17,7 @@ use crate::runtime::system::simulation;
 /// How long a span stays open after its actor has first parked. A busy actor would otherwise open one for each request.
 const KEPT_FOR: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// The open span of a run, and the timer that closes it once its actor has parked.
 pub(super) struct ChildSpan {
     pub(super) span: Span,
     closing: Option<Pin<Box<Sleep>>>,

@@ -112,7 +112,19 @@ pub trait Child: Serialize + DeserializeOwned + Send + 'static {
     fn run(self, ctx: ChildContext) -> impl Future<Output = Result<(), BoxError>> + Send;
 }
 
-/// The context of one run of a child: its identity, stop signal, handed-over state and inbox. Cheap to clone.
+/// The context of one run of a child: its stop signal, identity, inbox and state. Cheap to clone.
+///
+/// Most children need only the first rows of this table. The last three need a [store](crate::manual::store).
+///
+/// | to | use |
+/// |---|---|
+/// | [stop when asked to](#stopping) | [`stopping`](Self::stopping), [`stop_reason`](Self::stop_reason) |
+/// | [know which run this is](#about-this-run) | [`id`](Self::id), [`node`](Self::node), [`start_reason`](Self::start_reason) |
+/// | [answer and make calls](#calls) | [`inbox`](Self::inbox), [`child`](Self::child), [`actor`](Self::actor) |
+/// | [keep state through a move](#handing-state-over) | [`hand_over`](Self::hand_over), [`inherited`](Self::inherited) |
+/// | [keep state through a crash](#saved-state) | [`load`](Self::load), [`save`](Self::save) |
+/// | [keep a replaced run from acting](#fencing) | [`token`](Self::token), [`is_authorised`](Self::is_authorised) |
+/// | [send durable messages and set alarms](#durable-messages) | [`commit`](Self::commit), [`now`](Self::now) |
 #[derive(Clone)]
 pub struct ChildContext {
     inner: Arc<Inner>,
@@ -167,113 +179,8 @@ pub(crate) struct NodeServices {
     pub(crate) state_bytes_max: usize,
 }
 
+/// # Stopping
 impl ChildContext {
-    pub(crate) fn new(start: &StartChild, start_info: Arc<StartInfo>, store: Option<Arc<StoreUse>>) -> Self {
-        let inner = Inner {
-            id: start.id.clone(),
-            epoch: start.epoch,
-            run: start.run,
-            signal: StopSignal::default(),
-            start_info,
-            store,
-        };
-        ChildContext { inner: Arc::new(inner) }
-    }
-
-    /// Creates the span for the child's log output.
-    ///
-    /// Do not call this on the protocol loop: the subscriber is notified of each span and may block.
-    pub(crate) fn span(&self) -> Span {
-        let Inner { id, epoch, start_info, .. } = &*self.inner;
-        let node = start_info.services.node.get();
-        // The highest level, so that the span is enabled for every line of the child that passes the filter.
-        error_span!(
-            target: "haulout::child", parent: node, "child", scope = &*start_info.scope, child = %crate::logging::Escaped(id), epoch = %epoch
-        )
-    }
-
-    /// Polls the child and records the poll for the detection of blocked threads.
-    pub(crate) fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
-        trace(Trace::PollBegins(self.id()));
-        let result = self.dispatcher().polls.during(self.inner.run, poll);
-        trace(Trace::PollEnds);
-        result
-    }
-
-    /// Polls the child. An exclusive run whose lease has ended is aborted instead.
-    pub(crate) fn poll_authorised<T>(&self, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
-        let Some(store) = self.store_use().filter(|store| store.is_exclusive()) else { return poll() };
-        match store.execute(poll) {
-            Some(polled) => polled,
-            None => {
-                self.revoke().wake();
-                Poll::Pending
-            }
-        }
-    }
-
-    /// Aborts an exclusive run whose lease has ended.
-    pub(crate) fn revoke(&self) -> PendingWakes {
-        if let Some(store) = self.store_use() {
-            store.revoke();
-        }
-        let notice = StopNotice { reason: StopReason::LeaseEnding, abort_at: Some(Time::ZERO) };
-        self.signal().raise(StopLevel::Abort, notice)
-    }
-
-    pub(crate) fn store_use(&self) -> Option<&Arc<StoreUse>> {
-        self.inner.store.as_ref()
-    }
-
-    /// Sends an event of this run to the protocol loop. That fails only if the node is gone, and then the event is irrelevant.
-    pub(crate) fn send_event(&self, event: ChildEvent) {
-        let _ = self.services().reports.send((self.inner.run, event));
-    }
-
-    /// Returns the child's id.
-    pub fn id(&self) -> &ChildId {
-        &self.inner.id
-    }
-
-    /// Returns the number of this run, which is higher than that of every earlier run known to this node.
-    ///
-    /// Epochs can repeat after a partition or a pause, and start over when the whole cluster restarts. For fencing, use
-    /// [`token`](Self::token). With [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
-    pub fn epoch(&self) -> Epoch {
-        self.inner.start_info.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
-    }
-
-    /// Returns the name of the node on which the child is running.
-    pub fn node(&self) -> &str {
-        self.services().node.name()
-    }
-
-    /// Returns the name of the child's scope.
-    pub fn scope(&self) -> &str {
-        &self.inner.start_info.scope
-    }
-
-    /// Returns why this run was started, in terms of what happened to the previous run. Available from the beginning of `init`. See the
-    /// [table of reasons](crate#why-a-child-starts-and-stops).
-    ///
-    /// # Example
-    /// ```
-    /// # use haulout::{BoxError, ChildContext, StartReason};
-    /// # async fn check_journal() -> Result<(), BoxError> { Ok(()) }
-    /// async fn prepare(ctx: &ChildContext) -> Result<(), BoxError> {
-    ///     match ctx.start_reason() {
-    ///         // The previous run received no stop signal.
-    ///         StartReason::TakenOver { .. } | StartReason::Unknown => check_journal().await?,
-    ///         StartReason::Restarted { after } => println!("restarted after {after:?}"),
-    ///         _ => {}
-    ///     }
-    ///     Ok(())
-    /// }
-    /// ```
-    pub fn start_reason(&self) -> &StartReason {
-        self.inner.start_info.permitted().map_or(&self.inner.start_info.reason, |permission| &permission.reason)
-    }
-
     /// Resolves when the child receives the stop signal, or immediately if it already has.
     ///
     /// The child then has the [time](Self::time_left) that its [`Shutdown`](crate::Shutdown) policy allows before its future is dropped.
@@ -325,7 +232,136 @@ impl ChildContext {
         let abort_at = self.inner.signal.notice()?.abort_at?;
         Some(abort_at.since(self.services().clock.now()))
     }
+}
 
+/// # About this run
+impl ChildContext {
+    /// Returns the child's id.
+    pub fn id(&self) -> &ChildId {
+        &self.inner.id
+    }
+
+    /// Returns the name of the node on which the child is running.
+    pub fn node(&self) -> &str {
+        self.services().node.name()
+    }
+
+    /// Returns the name of the child's scope.
+    pub fn scope(&self) -> &str {
+        &self.inner.start_info.scope
+    }
+
+    /// Returns the number of this run, which is higher than that of every earlier run known to this node.
+    ///
+    /// Epochs can repeat after a partition or a pause, and start over when the whole cluster restarts. For fencing, use
+    /// [`token`](Self::token). With [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
+    pub fn epoch(&self) -> Epoch {
+        self.inner.start_info.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
+    }
+
+    /// Returns why this run was started, in terms of what happened to the previous run. Available from the beginning of `init`. See the
+    /// [table of reasons](crate#why-a-child-starts-and-stops).
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{BoxError, ChildContext, StartReason};
+    /// # async fn check_journal() -> Result<(), BoxError> { Ok(()) }
+    /// async fn prepare(ctx: &ChildContext) -> Result<(), BoxError> {
+    ///     match ctx.start_reason() {
+    ///         // The previous run received no stop signal.
+    ///         StartReason::TakenOver { .. } | StartReason::Unknown => check_journal().await?,
+    ///         StartReason::Restarted { after } => println!("restarted after {after:?}"),
+    ///         _ => {}
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    pub fn start_reason(&self) -> &StartReason {
+        self.inner.start_info.permitted().map_or(&self.inner.start_info.reason, |permission| &permission.reason)
+    }
+}
+
+/// # Calls
+impl ChildContext {
+    /// Returns the child's inbox, which receives the requests of [calls](crate::ChildRef::call).
+    ///
+    /// Read it in [`run`](Child::run), alone or in a `select!` with other work. Requests are queued at their callers until the child first
+    /// reads the inbox. A child has only one inbox: calling this again closes the earlier one.
+    ///
+    /// # Example
+    /// ```
+    /// use haulout::{BoxError, Child, ChildContext, Request};
+    /// use serde::{Deserialize, Serialize};
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// struct Deposit { amount: u64 }
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// struct Receipt { balance: u64 }
+    ///
+    /// impl Request for Deposit {
+    ///     const NAME: &'static str = "deposit";
+    ///     type Reply = Receipt;
+    /// }
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// struct Account {
+    ///     balance: u64,
+    /// }
+    ///
+    /// impl Child for Account {
+    ///     const KIND: &'static str = "account";
+    ///
+    ///     async fn run(mut self, ctx: ChildContext) -> Result<(), BoxError> {
+    ///         let mut inbox = ctx.inbox();
+    ///         while let Some(mut received) = inbox.next().await {
+    ///             if let Some((Deposit { amount }, reply)) = received.read() {
+    ///                 self.balance += amount;
+    ///                 reply.send(Receipt { balance: self.balance });
+    ///             }
+    ///         }
+    ///         Ok(())
+    ///     }
+    /// }
+    /// ```
+    #[doc(alias = "mailbox")]
+    pub fn inbox(&self) -> Inbox {
+        Inbox::new(self.clone())
+    }
+
+    /// Returns a handle for calling another child of this scope, wherever it runs. An invalid id is reported by the first call.
+    ///
+    /// A child does not handle requests while it waits for a reply. So two children that call each other at the same time deadlock until
+    /// one call times out. If you do not need a reply, [detach](crate::SendToChild::detach) a send instead.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{BoxError, ChildContext, Request};
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
+    /// # impl Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
+    /// async fn pay(ctx: &ChildContext, amount: u64) -> Result<u64, BoxError> {
+    ///     Ok(ctx.child("account-7").call(Deposit { amount }).await?)
+    /// }
+    /// ```
+    pub fn child<I>(&self, id: I) -> ChildRef
+    where
+        I: TryInto<ChildId>,
+        SpecError: From<I::Error>,
+    {
+        Access::of_node(self.dispatcher(), self.scope_id()).child(id)
+    }
+
+    /// Returns a handle whose calls start another child of this scope if there is none. See
+    /// [`Supervisor::on_demand`](crate::Supervisor::on_demand).
+    pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
+        Access { run: Some(self.inner.run), ..Access::of_node(self.dispatcher(), self.scope_id()) }.on_demand(spec)
+    }
+}
+
+/// # Handing state over
+///
+/// This state goes from one run to the next in memory, and needs no store.
+impl ChildContext {
     /// Passes state to the next run of this child, on whichever node that starts. The next run reads it with
     /// [`inherited`](Self::inherited).
     ///
@@ -430,6 +466,71 @@ impl ChildContext {
         let start_info = &self.inner.start_info;
         start_info.permitted().map_or(start_info.state_status, |permission| permission.state_status)
     }
+}
+
+// What the runtime uses to drive a run.
+impl ChildContext {
+    pub(crate) fn new(start: &StartChild, start_info: Arc<StartInfo>, store: Option<Arc<StoreUse>>) -> Self {
+        let inner = Inner {
+            id: start.id.clone(),
+            epoch: start.epoch,
+            run: start.run,
+            signal: StopSignal::default(),
+            start_info,
+            store,
+        };
+        ChildContext { inner: Arc::new(inner) }
+    }
+
+    /// Creates the span for the child's log output.
+    ///
+    /// Do not call this on the protocol loop: the subscriber is notified of each span and may block.
+    pub(crate) fn span(&self) -> Span {
+        let Inner { id, epoch, start_info, .. } = &*self.inner;
+        let node = start_info.services.node.get();
+        // The highest level, so that the span is enabled for every line of the child that passes the filter.
+        error_span!(
+            target: "haulout::child", parent: node, "child", scope = &*start_info.scope, child = %crate::logging::Escaped(id), epoch = %epoch
+        )
+    }
+
+    /// Polls the child and records the poll for the detection of blocked threads.
+    pub(crate) fn polled<T>(&self, poll: impl FnOnce() -> T) -> T {
+        trace(Trace::PollBegins(self.id()));
+        let result = self.dispatcher().polls.during(self.inner.run, poll);
+        trace(Trace::PollEnds);
+        result
+    }
+
+    /// Polls the child. An exclusive run whose lease has ended is aborted instead.
+    pub(crate) fn poll_authorised<T>(&self, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
+        let Some(store) = self.store_use().filter(|store| store.is_exclusive()) else { return poll() };
+        match store.execute(poll) {
+            Some(polled) => polled,
+            None => {
+                self.revoke().wake();
+                Poll::Pending
+            }
+        }
+    }
+
+    /// Aborts an exclusive run whose lease has ended.
+    pub(crate) fn revoke(&self) -> PendingWakes {
+        if let Some(store) = self.store_use() {
+            store.revoke();
+        }
+        let notice = StopNotice { reason: StopReason::LeaseEnding, abort_at: Some(Time::ZERO) };
+        self.signal().raise(StopLevel::Abort, notice)
+    }
+
+    pub(crate) fn store_use(&self) -> Option<&Arc<StoreUse>> {
+        self.inner.store.as_ref()
+    }
+
+    /// Sends an event of this run to the protocol loop. That fails only if the node is gone, and then the event is irrelevant.
+    pub(crate) fn send_event(&self, event: ChildEvent) {
+        let _ = self.services().reports.send((self.inner.run, event));
+    }
 
     pub(crate) fn stop_level(&self) -> StopLevel {
         self.inner.signal.get()
@@ -441,80 +542,6 @@ impl ChildContext {
 
     pub(super) fn services(&self) -> &NodeServices {
         &self.inner.start_info.services
-    }
-
-    /// Returns the child's inbox, which receives the requests of [calls](crate::ChildRef::call).
-    ///
-    /// Read it in [`run`](Child::run), alone or in a `select!` with other work. Requests are queued at their callers until the child first
-    /// reads the inbox. A child has only one inbox: calling this again closes the earlier one.
-    ///
-    /// # Example
-    /// ```
-    /// use haulout::{BoxError, Child, ChildContext, Request};
-    /// use serde::{Deserialize, Serialize};
-    ///
-    /// #[derive(Serialize, Deserialize)]
-    /// struct Deposit { amount: u64 }
-    ///
-    /// #[derive(Serialize, Deserialize)]
-    /// struct Receipt { balance: u64 }
-    ///
-    /// impl Request for Deposit {
-    ///     const NAME: &'static str = "deposit";
-    ///     type Reply = Receipt;
-    /// }
-    ///
-    /// #[derive(Serialize, Deserialize)]
-    /// struct Account {
-    ///     balance: u64,
-    /// }
-    ///
-    /// impl Child for Account {
-    ///     const KIND: &'static str = "account";
-    ///
-    ///     async fn run(mut self, ctx: ChildContext) -> Result<(), BoxError> {
-    ///         let mut inbox = ctx.inbox();
-    ///         while let Some(mut received) = inbox.next().await {
-    ///             if let Some((Deposit { amount }, reply)) = received.read() {
-    ///                 self.balance += amount;
-    ///                 reply.send(Receipt { balance: self.balance });
-    ///             }
-    ///         }
-    ///         Ok(())
-    ///     }
-    /// }
-    /// ```
-    #[doc(alias = "mailbox")]
-    pub fn inbox(&self) -> Inbox {
-        Inbox::new(self.clone())
-    }
-
-    /// Returns a handle for calling another child of this scope, wherever it runs. An invalid id is reported by the first call.
-    ///
-    /// A child does not handle requests while it waits for a reply. So two children that call each other at the same time deadlock until
-    /// one call times out. If you do not need a reply, [detach](crate::SendToChild::detach) a send instead.
-    ///
-    /// # Example
-    /// ```
-    /// # use haulout::{BoxError, ChildContext, Request};
-    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }
-    /// # impl Request for Deposit { const NAME: &'static str = "deposit"; type Reply = u64; }
-    /// async fn pay(ctx: &ChildContext, amount: u64) -> Result<u64, BoxError> {
-    ///     Ok(ctx.child("account-7").call(Deposit { amount }).await?)
-    /// }
-    /// ```
-    pub fn child<I>(&self, id: I) -> ChildRef
-    where
-        I: TryInto<ChildId>,
-        SpecError: From<I::Error>,
-    {
-        Access::of_node(self.dispatcher(), self.scope_id()).child(id)
-    }
-
-    /// Returns a handle whose calls start another child of this scope if there is none. See
-    /// [`Supervisor::on_demand`](crate::Supervisor::on_demand).
-    pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
-        Access { run: Some(self.inner.run), ..Access::of_node(self.dispatcher(), self.scope_id()) }.on_demand(spec)
     }
 
     /// Runs the child's `init` and records its calls as dependencies.

@@ -93,6 +93,9 @@ pub(super) struct OpenCommit {
     pub(super) state_change: StateChange,
 }
 
+/// # Saved state
+///
+/// This state is in the scope's [store](crate::manual::store), and survives a crash.
 impl ChildContext {
     /// Returns the state that a run of this child has [saved](Self::save), or `None` if there is none. Call it once, before the first save.
     ///
@@ -130,6 +133,51 @@ impl ChildContext {
         .await
     }
 
+    /// Replaces the child's saved state, which may take up to 16 MiB. When this returns `Ok`, the database has committed it, so reply to a
+    /// caller after that. See [`load`](Self::load) for an example.
+    ///
+    /// The state is serialized at once. Saves of all children of this node share their statements. While the store fails, it keeps trying
+    /// for the length of the lease. Waiting behind other requests and a slow transfer do not count. If the future is dropped, the save may
+    /// still take effect, but not after a later one.
+    ///
+    /// A child may save after its stop signal. If it is stopped as idle, to move, or because its node leaves, the save is retried without
+    /// limit and the [shutdown timeout](crate::Shutdown) is suspended meanwhile, so do not put a timeout around it.
+    ///
+    /// # Errors
+    /// [`SaveError`], which says whether the state may have been saved. The simplest reaction is to return the error: the next run loads
+    /// what was really saved.
+    #[doc(alias = "persist", alias = "checkpoint", alias = "write_state")]
+    pub fn save<'a, S: Serialize + ?Sized>(
+        &'a self,
+        state: &S,
+    ) -> impl Future<Output = Result<(), SaveError>> + Send + use<'a, S> {
+        let written = self.check_save().and_then(|_| self.encode(state));
+        async move { self.replace_saved(Some(written?.0), None).await }
+    }
+
+    /// Deletes the child's saved state, and cancels its alarms. It needs a [`load`](Self::load) before, even one that could not deserialize
+    /// the state. Otherwise it works like a [`save`](Self::save).
+    ///
+    /// To remove a child together with its state, use [`Supervisor::delete_child`](crate::Supervisor::delete_child). Calling this on
+    /// [`StopReason::Terminated`](crate::StopReason::Terminated) misses a child that has ended as idle, or is already stopping or moving.
+    ///
+    /// # Errors
+    /// As for [`save`](Self::save).
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::{BoxError, ChildContext};
+    /// async fn empty_cart(ctx: &ChildContext, items: &mut Vec<String>) -> Result<(), BoxError> {
+    ///     ctx.delete_saved().await?;
+    ///     items.clear();
+    ///     Ok(())
+    /// }
+    /// ```
+    #[doc(alias = "clear_state")]
+    pub async fn delete_saved(&self) -> Result<(), SaveError> {
+        self.commit_encoded(None).await
+    }
+
     /// Like [`load`](Self::load), with a function that deserializes the state, for example to migrate it.
     ///
     /// # Errors
@@ -154,49 +202,6 @@ impl ChildContext {
         self.load_as(StateType::of::<S>(), read).await
     }
 
-    /// The same, for a caller that hides the type of the state.
-    pub(crate) async fn load_as<S>(
-        &self,
-        read_as: &'static StateType,
-        read: impl FnOnce(&EncodedState) -> Result<S, LoadError>,
-    ) -> Result<Option<S>, LoadError> {
-        let store = self.store_use().ok_or(LoadError::NoStore)?;
-        let send = || {
-            store.with_mailbox(Mailbox::begin_load);
-            self.send_event(ChildEvent::Load);
-            Ok(())
-        };
-        let Some(Completed::Load(result)) = store.request(send).await else {
-            return Err(LoadError::Superseded);
-        };
-        let (_, saved) = result?;
-        let state = saved.map(|bytes| read(&EncodedState(bytes))).transpose();
-        store.note_load(read_as, state.is_ok());
-        state
-    }
-
-    /// Replaces the child's saved state, which may take up to 16 MiB. When this returns `Ok`, the database has committed it, so reply to a
-    /// caller after that. See [`load`](Self::load) for an example.
-    ///
-    /// The state is serialized at once. Saves of all children of this node share their statements. While the store fails, it keeps trying
-    /// for the length of the lease. Waiting behind other requests and a slow transfer do not count. If the future is dropped, the save may
-    /// still take effect, but not after a later one.
-    ///
-    /// A child may save after its stop signal. If it is stopped as idle, to move, or because its node leaves, the save is retried without
-    /// limit and the [shutdown timeout](crate::Shutdown) is suspended meanwhile, so do not put a timeout around it.
-    ///
-    /// # Errors
-    /// [`SaveError`], which says whether the state may have been saved. The simplest reaction is to return the error: the next run loads
-    /// what was really saved.
-    #[doc(alias = "persist", alias = "checkpoint", alias = "write_state")]
-    pub fn save<'a, S: Serialize + ?Sized>(
-        &'a self,
-        state: &S,
-    ) -> impl Future<Output = Result<(), SaveError>> + Send + use<'a, S> {
-        let written = self.check_save().and_then(|_| self.encode(state));
-        async move { self.replace_saved(Some(written?.0), None).await }
-    }
-
     /// Serializes a state as [`save`](Self::save) would, for [`commit_encoded`](Self::commit_encoded) or as a snapshot to go back to.
     ///
     /// # Errors
@@ -219,27 +224,25 @@ impl ChildContext {
         })
     }
 
-    /// Deletes the child's saved state, and cancels its alarms. It needs a [`load`](Self::load) before, even one that could not deserialize
-    /// the state. Otherwise it works like a [`save`](Self::save).
-    ///
-    /// To remove a child together with its state, use [`Supervisor::delete_child`](crate::Supervisor::delete_child). Calling this on
-    /// [`StopReason::Terminated`](crate::StopReason::Terminated) misses a child that has ended as idle, or is already stopping or moving.
-    ///
-    /// # Errors
-    /// As for [`save`](Self::save).
-    ///
-    /// # Example
-    /// ```
-    /// # use haulout::{BoxError, ChildContext};
-    /// async fn empty_cart(ctx: &ChildContext, items: &mut Vec<String>) -> Result<(), BoxError> {
-    ///     ctx.delete_saved().await?;
-    ///     items.clear();
-    ///     Ok(())
-    /// }
-    /// ```
-    #[doc(alias = "clear_state")]
-    pub async fn delete_saved(&self) -> Result<(), SaveError> {
-        self.commit_encoded(None).await
+    /// The same, for a caller that hides the type of the state.
+    pub(crate) async fn load_as<S>(
+        &self,
+        read_as: &'static StateType,
+        read: impl FnOnce(&EncodedState) -> Result<S, LoadError>,
+    ) -> Result<Option<S>, LoadError> {
+        let store = self.store_use().ok_or(LoadError::NoStore)?;
+        let send = || {
+            store.with_mailbox(Mailbox::begin_load);
+            self.send_event(ChildEvent::Load);
+            Ok(())
+        };
+        let Some(Completed::Load(result)) = store.request(send).await else {
+            return Err(LoadError::Superseded);
+        };
+        let (_, saved) = result?;
+        let state = saved.map(|bytes| read(&EncodedState(bytes))).transpose();
+        store.note_load(read_as, state.is_ok());
+        state
     }
 
     pub(super) fn check_save(&self) -> Result<Generation, SaveError> {
@@ -278,7 +281,12 @@ impl ChildContext {
             _ => Err(SaveError::Superseded { may_be_saved }),
         }
     }
+}
 
+/// # Fencing
+///
+/// These methods keep a run that another has replaced from acting on other systems.
+impl ChildContext {
     /// Returns the fencing token of this run: a number below 2^53 that is higher than that of every earlier run of the child, also across
     /// a stop of all nodes.
     ///

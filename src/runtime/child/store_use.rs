@@ -101,7 +101,7 @@ struct Inner {
     reader: Option<Waker>,
 }
 
-/// See the module.
+/// One run's use of the store: its fencing token, whether it may still act, its mailbox, and the load or save that it waits for.
 pub(crate) struct StoreUse {
     shared: Arc<SharedStore>,
     is_exclusive: bool,

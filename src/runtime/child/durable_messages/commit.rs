@@ -23,6 +23,9 @@ use crate::runtime::store::task_rows::{Row, RowKey};
 use crate::runtime::sync::BoxCall;
 use crate::runtime::system::clock::wall_ms;
 
+/// # Durable messages
+///
+/// A plain child commits its [messages and alarms](crate::manual::messages) itself. An actor does not need these methods.
 impl ChildContext {
     /// Begins a [`save`](Self::save) that also sends, cancels and acknowledges [durable messages](crate::messages), all in one
     /// transaction. The state is serialized at once. It costs one statement, shared with the other children of this node.
