@@ -11,8 +11,8 @@ services:
     # Also makes Compose stop the database last, so that the actors can save.
     depends_on:
       - db
-    # Must exceed leave_timeout (10 s by default) plus the time that the remaining jobs take to stop. Allow 120 s if actors have tasks.
-    stop_grace_period: 30s
+    # Enough for a node to leave, even with running tasks. See "How long a shutdown takes" in docs/deployments.md.
+    stop_grace_period: 120s
     # Docker's default may be 1,024 open files, which is less than the connections that a node may accept.
     ulimits:
       nofile: 65536

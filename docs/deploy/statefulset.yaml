@@ -15,8 +15,8 @@ spec:
       labels:
         app: jobs
     spec:
-      # Must exceed HAULOUT_LEAVE_TIMEOUT plus the time that the remaining jobs take to stop. Allow 120 s if actors have tasks.
-      terminationGracePeriodSeconds: 30
+      # Enough for a node to leave, even with running tasks. See "How long a shutdown takes" in docs/deployments.md.
+      terminationGracePeriodSeconds: 120
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -68,8 +68,6 @@ spec:
                   key: url
             - name: HAULOUT_SEEDS # lets a pod join the others while the database is down
               value: jobs:7946
-            - name: HAULOUT_LEAVE_TIMEOUT # 100s if actors have tasks
-              value: 10s
             - name: HAULOUT_SECURITY_FILE
               value: /etc/haulout/keys
           ports:
