@@ -2,4 +2,5 @@
 
 mod layers;
 mod operations;
+mod packages;
 mod pages;

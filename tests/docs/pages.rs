@@ -31,16 +31,16 @@ const RULES: &str = "src/proto/simulation/rules.rs";
 /// The prefixes by which a path in a page is recognised.
 const FOLDERS: [&str; 8] = [".ci/", "benches/", "docs/", "examples/", "fuzz/", "sim/", "src/", "tests/"];
 
-fn root() -> &'static Path {
+pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn read(path: &str) -> String {
+pub(crate) fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
 /// Whether this is the repository. The published package lacks some of the files that its pages name.
-fn is_repository() -> bool {
+pub(crate) fn is_repository() -> bool {
     root().join("sim").is_dir()
 }
 
@@ -58,7 +58,7 @@ fn files(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
     }
 }
 
-fn all_files(ending: &str) -> Vec<PathBuf> {
+pub(crate) fn all_files(ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     files(root(), ending, &mut found);
     found.sort();
@@ -66,7 +66,7 @@ fn all_files(ending: &str) -> Vec<PathBuf> {
 }
 
 /// Returns the paragraphs, headings and table rows of a page, each with its first line number. Code blocks are skipped.
-fn prose(page: &str) -> Vec<(usize, String)> {
+pub(crate) fn prose(page: &str) -> Vec<(usize, String)> {
     let mut prose = Vec::<(usize, String)>::new();
     let mut is_fenced = false;
     let mut goes_on = false;
@@ -89,7 +89,7 @@ fn prose(page: &str) -> Vec<(usize, String)> {
 }
 
 /// Returns the code spans of a line, each with the text since the previous one.
-fn spans(line: &str) -> Vec<(&str, &str)> {
+pub(crate) fn spans(line: &str) -> Vec<(&str, &str)> {
     let parts: Vec<&str> = line.split('`').collect();
     parts.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
 }
@@ -159,7 +159,7 @@ fn rules() -> BTreeSet<String> {
 }
 
 #[track_caller]
-fn assert_none(faults: &[String]) {
+pub(crate) fn assert_none(faults: &[String]) {
     let mut text = String::new();
     for fault in faults.iter() {
         writeln!(text, "{fault}").expect("writing to a string cannot fail");
@@ -261,7 +261,7 @@ fn without_code(line: &str) -> String {
 }
 
 /// Returns the link targets of a line, except those in code spans.
-fn links(line: &str) -> Vec<String> {
+pub(crate) fn links(line: &str) -> Vec<String> {
     let text = without_code(line);
     let inline = text.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(target, _)| target.to_owned());
     let defined = definition(&text).map(|(_, target)| target.to_owned());
