@@ -5,7 +5,6 @@
 
 mod actor_tasks;
 pub(crate) mod admin;
-mod admin_methods;
 pub(crate) mod api;
 pub(crate) mod child;
 mod client;
@@ -21,6 +20,9 @@ mod sync;
 mod system;
 #[cfg(feature = "testing")]
 pub mod testing;
+
+// Last, because rustdoc shows `impl` blocks in the order of their modules, and few users need the operators' methods.
+mod admin_methods;
 
 pub use api::apply::Apply;
 pub use api::node::{Node, NodeBuilder};

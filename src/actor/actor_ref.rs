@@ -203,6 +203,7 @@ impl<A: Actor> ActorRef<A> {
     }
 }
 
+/// # Calling actors
 impl Supervisor {
     /// Returns a [handle](ActorRef) to the actor with this key. This node need not have registered it. If the id `KIND/key` is longer than
     /// 255 bytes, every request fails.
@@ -258,6 +259,7 @@ impl Client {
     }
 }
 
+/// # Calling actors
 impl ChildContext {
     /// Returns a handle to an actor of this scope. See [`Supervisor::actor`].
     pub fn actor<A: Actor>(&self, key: impl Display) -> ActorRef<A> {

@@ -25,7 +25,9 @@ macro_rules! admin_methods {
             }
         }
 
-        /// For [operators](crate::admin). Each request to a node times out after 5 s.
+        /// # For operators
+        ///
+        /// These methods are for [tools](crate::admin) such as the `haulout` program. Each request to a node times out after 5 s.
         impl $handle {
             /// Returns the members, the numbers of children by condition, and [what needs attention](ScopeStatus::problems).
             ///
