@@ -19,7 +19,7 @@ const SMALL_BYTES_MAX: usize = 192;
 /// How many large datagrams are set aside, 1.4 MB at most. It is less than the replay window, so they are still accepted later.
 const BACKLOG_MAX: usize = 1_024;
 
-/// See the module.
+/// The UDP socket, and the large datagrams that were set aside so that small ones could overtake them.
 pub(crate) struct Datagrams {
     socket: UdpSocket,
     /// One byte longer than the largest valid datagram, so that a longer one is refused by its length.

@@ -23,7 +23,7 @@ pub(in crate::runtime) enum Progress {
     Slow(oneshot::Receiver<Progress>),
 }
 
-/// See the module.
+/// Whether a sweep is scheduled, and how far the last one has come.
 #[derive(Default)]
 pub(super) struct Sweeps {
     is_scheduled: AtomicBool,
