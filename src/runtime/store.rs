@@ -1,6 +1,6 @@
 //! The store: a database that remembers children, their saved state and their locks.
 //!
-//! A [`Store`] is the sending end of a queue of [jobs](Job). A back end works through that queue on a thread of its own.
+//! A [`Store`] is the sending end of a queue of [requests](Request). A back end works through that queue on a thread of its own.
 
 mod builder;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
@@ -53,7 +53,7 @@ pub use stored_rows::{StoredRow, StoredRows};
 #[derive(Clone)]
 pub struct Store {
     setup: StoreSetup,
-    jobs: mpsc::UnboundedSender<Queued>,
+    requests: mpsc::UnboundedSender<Queued>,
 }
 
 /// A scope within a store, which several clusters may share.
@@ -63,23 +63,26 @@ pub(crate) struct ScopeName {
     pub(crate) scope: Box<str>,
 }
 
-/// An operation on its way to the back end.
+/// An operation on its way to the back end, with its timeout and the callbacks that report on it.
 #[cfg_attr(not(any(feature = "postgres", feature = "sqlite")), allow(dead_code, reason = "only back ends read it"))]
-pub(crate) struct Job {
+pub(crate) struct Request {
     pub(crate) scope: Arc<ScopeName>,
     pub(crate) operation: Operation,
-    /// How long the job may go without [progress](crate::proto::store::StoreRequest::timeout). It then fails with
+    /// How long the request may go without [progress](crate::proto::store::StoreRequest::timeout). It then fails with
     /// [`StoreError::Timeout`].
     pub(crate) timeout: Duration,
-    /// Called at most every [`PROGRESS_INTERVAL`](crate::proto::store::PROGRESS_INTERVAL) while the job makes progress, on a thread of the
-    /// store. It does not block.
+    /// Called at most every [`PROGRESS_INTERVAL`](crate::proto::store::PROGRESS_INTERVAL) while the request makes progress, on a thread of
+    /// the store. It does not block.
     pub(crate) progress: Box<dyn Fn() + Send + Sync>,
     /// Called once, on a thread of the store. It does not block.
     pub(crate) done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>,
 }
 
-/// A job, and when it was submitted.
-pub(super) type Queued = (Job, Instant);
+/// The name of [`Request`] in the driver and the test kit.
+pub(crate) type Job = Request;
+
+/// A request, and when it was submitted.
+pub(super) type Queued = (Request, Instant);
 
 /// A longer timeout is cut to this, so that adding it to the clock cannot overflow.
 const TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
@@ -200,20 +203,20 @@ impl Store {
 
     /// Creates the handle of a back end.
     pub(super) fn new(started: Started) -> Store {
-        let (id, jobs) = started;
-        Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, jobs }
+        let (id, requests) = started;
+        Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, requests }
     }
 
     pub(crate) fn setup(&self) -> StoreSetup {
         self.setup
     }
 
-    /// Queues a job. Never blocks, so the protocol loop may call it.
-    pub(crate) fn submit(&self, mut job: Job) {
+    /// Queues a request. Never blocks, so the protocol loop may call it.
+    pub(crate) fn submit(&self, mut request: Request) {
         store_only!();
-        job.timeout = job.timeout.min(TIMEOUT_MAX);
-        if let Err(mpsc::error::SendError((job, _))) = self.jobs.send((job, now())) {
-            (job.done)(Err(thread_ended()));
+        request.timeout = request.timeout.min(TIMEOUT_MAX);
+        if let Err(mpsc::error::SendError((request, _))) = self.requests.send((request, now())) {
+            (request.done)(Err(thread_ended()));
         }
     }
 
@@ -223,7 +226,7 @@ impl Store {
         let done = Box::new(|result| {
             let _ = sender.send(result);
         });
-        self.submit(Job { scope: scope.clone(), operation, timeout, progress: Box::new(|| {}), done });
+        self.submit(Request { scope: scope.clone(), operation, timeout, progress: Box::new(|| {}), done });
         answer.await.map_err(|_| thread_ended())?
     }
 }

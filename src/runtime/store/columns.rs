@@ -216,25 +216,42 @@ pub(super) fn message_id(column: &[u8]) -> Result<MessageId> {
     column.last_chunk().map(|id| MessageId(*id)).ok_or_else(|| corrupt("a message has an invalid id"))
 }
 
-/// Reads a row of the table `durable_messages`, whose columns have the same order in both databases.
-///
-/// Damaged content is passed on, so that only this message fails and not all that are fetched with it.
-pub(super) fn message<'a>(
-    bytes: impl Fn(usize) -> Result<Option<&'a [u8]>>,
-    number: impl Fn(usize) -> Result<Option<i64>>,
-) -> Result<MessageRow> {
-    let text = |at| bytes(at).map(|text| text.map(|text| Arc::from(String::from_utf8_lossy(text))));
-    let body = Bytes::copy_from_slice(bytes(5)?.unwrap_or_default());
-    Ok(MessageRow {
-        id: message_id(bytes(1)?.unwrap_or_default())?,
-        to: key(bytes(2)?.unwrap_or_default())?,
-        content: Content { alarm: text(3)?, name: text(4)?.unwrap_or_default(), body },
-        due: number(6)?.map_or(0, time),
-        next_at: number(7)?.map_or(0, time),
-        attempts: number(8)?.map_or(0, tries),
-        error: text(9)?,
-        fetched: number(10)?.map(i64::cast_unsigned).zip(number(11)?.map(i64::cast_unsigned)),
-    })
+/// The columns of a row of the table `durable_messages`.
+pub(super) struct MessageColumns<'a> {
+    pub(super) id: &'a [u8],
+    pub(super) target: &'a [u8],
+    pub(super) alarm: Option<&'a [u8]>,
+    pub(super) name: &'a [u8],
+    pub(super) body: &'a [u8],
+    pub(super) due: i64,
+    pub(super) next_at: i64,
+    pub(super) attempts: i64,
+    pub(super) error: Option<&'a [u8]>,
+    pub(super) fetch_token: Option<i64>,
+    pub(super) fetch_number: Option<i64>,
+}
+
+impl MessageColumns<'_> {
+    /// Damaged content is passed on, so that only this message fails and not all that are fetched with it.
+    pub(super) fn decode(&self) -> Result<MessageRow> {
+        let text = |bytes: &[u8]| Arc::<str>::from(String::from_utf8_lossy(bytes));
+        let content =
+            Content { alarm: self.alarm.map(text), name: text(self.name), body: Bytes::copy_from_slice(self.body) };
+        let fetched = match (self.fetch_token, self.fetch_number) {
+            (Some(token), Some(number)) => Some((token.cast_unsigned(), number.cast_unsigned())),
+            _ => None,
+        };
+        Ok(MessageRow {
+            id: message_id(self.id)?,
+            to: key(self.target)?,
+            content,
+            due: time(self.due),
+            next_at: time(self.next_at),
+            attempts: tries(self.attempts),
+            error: self.error.map(text),
+            fetched,
+        })
+    }
 }
 
 /// Returns a name as the view shows it. Text in a database has no NUL.
@@ -258,36 +275,63 @@ pub(super) fn json_value(value: &[u8]) -> Result<&str> {
     std::str::from_utf8(value).map_err(|_| corrupt("a row has an invalid value"))
 }
 
-/// Reads a row of the table `request_keys`, whose columns have the same order in both databases.
-pub(super) fn request_key<'a>(
-    bytes: impl Fn(usize) -> Result<&'a [u8]>,
-    number: impl Fn(usize) -> Result<i64>,
-) -> Result<KeyRow> {
-    let call = RecordedCall { digest: Digest(number(3)?.cast_unsigned()), reply: Bytes::copy_from_slice(bytes(4)?) };
-    let to = key(bytes(1)?)?;
-    let key = RequestKey(Bytes::copy_from_slice(bytes(2)?));
-    Ok(KeyRow { to, key, call, expires: time(number(5)?) })
+/// The columns of a row of the table `request_keys`.
+pub(super) struct KeyColumns<'a> {
+    pub(super) target: &'a [u8],
+    pub(super) key: &'a [u8],
+    pub(super) digest: i64,
+    pub(super) reply: &'a [u8],
+    pub(super) expires: i64,
+}
+
+impl KeyColumns<'_> {
+    pub(super) fn decode(&self) -> Result<KeyRow> {
+        Ok(KeyRow {
+            to: key(self.target)?,
+            key: RequestKey(Bytes::copy_from_slice(self.key)),
+            call: RecordedCall {
+                digest: Digest(self.digest.cast_unsigned()),
+                reply: Bytes::copy_from_slice(self.reply),
+            },
+            expires: time(self.expires),
+        })
+    }
+}
+
+/// The columns of a row of the table `outside_messages`.
+pub(super) struct OutsideColumns<'a> {
+    pub(super) number: i64,
+    pub(super) target: &'a [u8],
+    pub(super) spec: Option<&'a [u8]>,
+    pub(super) name: &'a [u8],
+    pub(super) body: &'a [u8],
+    pub(super) due: Option<i64>,
+    pub(super) key: Option<&'a [u8]>,
+    /// Only SQLite allows NULL here. The digest is then computed from the body.
+    pub(super) digest: Option<i64>,
+    pub(super) deadline: Option<i64>,
+    pub(super) sent: i64,
 }
 
 impl RowDecoder {
-    /// Reads a row of the table `outside_messages` with its number. Its columns have the same order in both databases.
-    pub(super) fn outside<'a>(
-        &mut self,
-        bytes: impl Fn(usize) -> Result<Option<&'a [u8]>>,
-        number: impl Fn(usize) -> Result<Option<i64>>,
-    ) -> Result<(u64, OutsideRow)> {
-        let body = Bytes::copy_from_slice(bytes(5)?.unwrap_or_default());
-        let row = OutsideRow {
-            to: key(bytes(2)?.unwrap_or_default())?,
-            spec: bytes(3)?.and_then(|spec| self.spec(spec)),
-            name: String::from_utf8_lossy(bytes(4)?.unwrap_or_default()).into(),
-            due: number(6)?.map(time),
-            key: bytes(7)?.map(Bytes::copy_from_slice),
-            digest: number(8)?.map_or_else(|| Digest::of_bytes(&body), |digest| Digest(digest.cast_unsigned())),
-            deadline: number(9)?.map(time),
-            sent: number(10)?.map(time),
-            body,
+    /// Returns a message from outside with its number.
+    pub(super) fn outside(&mut self, columns: &OutsideColumns<'_>) -> Result<(u64, OutsideRow)> {
+        let body = Bytes::copy_from_slice(columns.body);
+        let digest = match columns.digest {
+            Some(digest) => Digest(digest.cast_unsigned()),
+            None => Digest::of_bytes(&body),
         };
-        Ok((counter(number(1)?.unwrap_or(0), "the number of a message")?, row))
+        let row = OutsideRow {
+            to: key(columns.target)?,
+            spec: columns.spec.and_then(|spec| self.spec(spec)),
+            name: String::from_utf8_lossy(columns.name).into(),
+            body,
+            due: columns.due.map(time),
+            key: columns.key.map(Bytes::copy_from_slice),
+            digest,
+            deadline: columns.deadline.map(time),
+            sent: Some(time(columns.sent)),
+        };
+        Ok((counter(columns.number, "the number of a message")?, row))
     }
 }

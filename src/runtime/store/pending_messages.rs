@@ -298,12 +298,18 @@ mod tests {
     async fn a_batch_that_keeps_conflicting_is_halved_down_to_one_message() {
         let conflict = StoreError::Database("40001: a message has just been acknowledged".into());
         for (len_max, expected) in [(3, Ok(600)), (0, Err(conflict.clone()))] {
-            let (sender, mut jobs) = tokio::sync::mpsc::unbounded_channel::<Queued>();
+            let (sender, mut requests) = tokio::sync::mpsc::unbounded_channel::<Queued>();
             let conflict = conflict.clone();
             tokio::spawn(async move {
-                while let Some((job, _)) = jobs.recv().await {
-                    let Operation::EditMessages(Edit::Retry(ids)) = job.operation else { panic!("another operation") };
-                    (job.done)(if ids.len() > len_max { Err(conflict.clone()) } else { Ok(Answer::Edited(ids.len())) });
+                while let Some((request, _)) = requests.recv().await {
+                    let Operation::EditMessages(Edit::Retry(ids)) = request.operation else {
+                        panic!("another operation")
+                    };
+                    (request.done)(if ids.len() > len_max {
+                        Err(conflict.clone())
+                    } else {
+                        Ok(Answer::Edited(ids.len()))
+                    });
                 }
             });
             let ids = (0..600).map(|at| MessageId::new(1, 1, at));

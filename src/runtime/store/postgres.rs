@@ -1,11 +1,18 @@
 //! The PostgreSQL back end: a thread with a small [pool] of connections.
 //!
-//! Each operation calls one function of the schema, whose source is in `postgres/sql`. No statement is named and no setting outlives its
-//! transaction, so a connection may lead through PgBouncer in transaction mode.
+//! Leases depend on this database, which may be far away, behind a pooler, or in a failover. So each operation is one round trip that calls
+//! a function of the schema, whose source is in `postgres/sql`. No statement is named and no setting outlives its transaction, so a
+//! connection may lead through PgBouncer in transaction mode.
+//!
+//! [`pool`] decides when a request is sent and on which connection, and [`connect`] opens those. [`operations`] passes the request to the
+//! module for its subject. That module builds the arguments, lets [`additions`] choose a statement that the schema has, sends it with
+//! [`statement`], and reads its [`results`].
 
+mod additions;
 mod carried;
 mod certificate;
 mod children;
+mod commit_results;
 mod commits;
 mod connect;
 mod errors;
@@ -17,6 +24,7 @@ mod operations;
 mod outside_queries;
 mod pool;
 mod restores;
+mod results;
 mod row_queries;
 mod sessions;
 mod settings;
@@ -30,7 +38,7 @@ mod url;
 
 use super::builder::Opening;
 use super::password::Password;
-use super::worker::{self, Jobs, Opened};
+use super::worker::{self, Opened, Requests};
 use super::{Started, variable};
 use crate::logging::line;
 use crate::proto::store::ID_UNKNOWN;
@@ -42,28 +50,28 @@ use settings::Settings;
 /// Connects to the database of a URL or a `key=value` string.
 pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
     let connector = Connector::new(read_settings(url)?, password, opening);
-    worker::spawn(|opened, jobs| {
-        let _ = worker::block_on(open_and_serve(connector, opened, jobs));
+    worker::spawn(|opened, requests| {
+        let _ = worker::block_on(open_and_serve(connector, opened, requests));
     })
     .await
 }
 
-/// Connects, and begins the transaction that serves all jobs.
+/// Connects, and begins the transaction that serves all requests.
 pub(super) async fn start_snapshot(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
     let connector = Connector::new(read_settings(url)?, password, opening);
-    worker::spawn(|opened, jobs| {
-        let _ = worker::block_on(snapshot::open_and_serve(connector, opened, jobs));
+    worker::spawn(|opened, requests| {
+        let _ = worker::block_on(snapshot::open_and_serve(connector, opened, requests));
     })
     .await
 }
 
-/// Checks the settings, and leaves connecting to the first job.
+/// Checks the settings, and leaves connecting to the first request.
 pub(super) fn start_lazy(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
     let settings = read_settings(url)?;
     tls::configure(&settings)?;
     let connector = Connector::new(settings, password, opening);
-    let sender = worker::spawn_lazy(|jobs| {
-        let _ = worker::block_on(Pool::new(connector).serve(jobs));
+    let sender = worker::spawn_lazy(|requests| {
+        let _ = worker::block_on(Pool::new(connector).serve(requests));
     })?;
     Ok((ID_UNKNOWN, sender))
 }
@@ -82,15 +90,16 @@ fn read_settings(url: &str) -> Result<Settings> {
     Ok(settings)
 }
 
-async fn open_and_serve(connector: Connector, mut opened: Opened, jobs: Jobs) {
+async fn open_and_serve(connector: Connector, mut opened: Opened, requests: Requests) {
     let mut pool = Pool::new(connector);
     let id = tokio::select! {
         id = pool.open() => id,
+        // Nobody waits for the store any more, so a login that hangs must not keep this thread.
         () = opened.closed() => return,
     };
     let is_open = id.is_ok();
     let _ = opened.send(id);
     if is_open {
-        pool.serve(jobs).await;
+        pool.serve(requests).await;
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::saved_states::unexpected_answer;
-use super::{Job, ScopeName, Store, thread_ended};
+use super::{Request, ScopeName, Store, thread_ended};
 use crate::error::StoreError;
 use crate::proto::store::outside_messages::{Admission, OutsideRow, Sent};
 use crate::proto::store::{Answer, Operation};
@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 /// The store's time, and what became of a message.
 type Outcome = Result<(u64, Sent), StoreError>;
 
-/// See the module.
+/// The messages that wait to be sent to one scope, and the turns that limit how many statements are under way.
 #[derive(Debug)]
 pub(crate) struct SendQueue {
     store: Store,
@@ -105,7 +105,7 @@ impl SendQueue {
             drop(turn);
         });
         let operation = Operation::Send { messages, admission: self.admission.clone() };
-        self.store.submit(Job {
+        self.store.submit(Request {
             scope: self.scope.clone(),
             operation,
             timeout: TIMEOUT,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::ScopeName;
-use super::worker::{Jobs, Opened};
+use super::worker::{Opened, Requests};
 use crate::error::StoreError;
 use crate::proto::crdt::Seen;
 use crate::proto::store::transactions::Result;
@@ -14,31 +14,33 @@ use crate::proto::store::{Answer, ID_UNKNOWN, Operation, Snapshot};
 /// A snapshot ends if it is not read for this long, because the database keeps every old row for it.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(300);
 
-/// Answers jobs until the store is dropped or the snapshot has ended. Dropping `read` must end the transaction.
-pub(super) async fn serve(mut jobs: Jobs, mut read: impl AsyncFnMut(&ScopeName, &Operation) -> Result<Answer>) {
+/// Answers requests until the store is dropped or the snapshot has ended. Dropping `read` must end the transaction.
+pub(super) async fn serve(mut requests: Requests, mut read: impl AsyncFnMut(&ScopeName, &Operation) -> Result<Answer>) {
     let why = loop {
-        let Ok(job) = timeout(IDLE_MAX, jobs.recv()).await else { break "it was not read for 5 minutes" };
-        let Some((job, _)) = job else { return };
-        if !job.operation.is_listing() {
-            (job.done)(Err(StoreError::ReadOnly("this store is a snapshot".into())));
-        } else if let Ok(result) = timeout(job.timeout, read(&job.scope, &job.operation)).await {
-            (job.done)(result);
+        let Ok(request) = timeout(IDLE_MAX, requests.recv()).await else { break "it was not read for 5 minutes" };
+        let Some((request, _)) = request else { return };
+        if !request.operation.is_listing() {
+            (request.done)(Err(StoreError::ReadOnly("this store is a snapshot".into())));
+        } else if let Ok(result) = timeout(request.timeout, read(&request.scope, &request.operation)).await {
+            (request.done)(result);
         } else {
-            (job.done)(Err(StoreError::Timeout));
+            (request.done)(Err(StoreError::Timeout));
             break "a read has timed out";
         }
     };
 
     drop(read);
-    while let Some((job, _)) = jobs.recv().await {
-        (job.done)(Err(StoreError::Unreachable(format!("the snapshot has ended, because {why}: start again").into())));
+    while let Some((request, _)) = requests.recv().await {
+        (request.done)(Err(StoreError::Unreachable(
+            format!("the snapshot has ended, because {why}: start again").into(),
+        )));
     }
 }
 
 /// Serves the snapshot of a database that has no store.
-pub(super) async fn serve_empty(opened: Opened, jobs: Jobs) {
+pub(super) async fn serve_empty(opened: Opened, requests: Requests) {
     let _ = opened.send(Ok(ID_UNKNOWN));
-    serve(jobs, async |_, operation| empty_answer(operation)).await;
+    serve(requests, async |_, operation| empty_answer(operation)).await;
 }
 
 fn empty_answer(operation: &Operation) -> Result<Answer> {
@@ -66,7 +68,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_forgotten_snapshot_ends_its_transaction_and_says_so() {
-        let (sender, jobs) = tokio::sync::mpsc::unbounded_channel();
+        let (sender, requests) = tokio::sync::mpsc::unbounded_channel();
         let transaction = Arc::new(());
         let store = Store::new((1, sender));
         let open = Arc::downgrade(&transaction);
@@ -83,6 +85,6 @@ mod tests {
             assert_eq!(open.strong_count(), 0);
             assert!(store.scopes("shop").await.unwrap_err().to_string().contains("not read for 5 minutes"));
         };
-        tokio::join!(serve(jobs, read), reader);
+        tokio::join!(serve(requests, read), reader);
     }
 }

@@ -1,6 +1,6 @@
 //! The SQLite back end: one thread with one connection.
 //!
-//! SQLite has one writer at a time and no queue for the others, which can only poll. The thread does that polling itself, so that jobs
+//! SQLite has one writer at a time and no queue for the others, which can only poll. The thread does that polling itself, so that requests
 //! time out punctually, reads go ahead, and a renewal overtakes the saves that wait.
 
 mod database;
@@ -14,7 +14,7 @@ pub(super) mod tests;
 use std::time::{Duration, Instant};
 
 use super::builder::Opening;
-use super::worker::{self, Jobs};
+use super::worker::{self, Requests};
 use super::{Started, now, snapshot, thread_ended};
 use crate::error::StoreError;
 use crate::runtime::system::random::random;
@@ -27,10 +27,10 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a blocked renewal polls. It is shorter than [`POLL_INTERVAL`], so that renewals usually get the lock first.
 const SESSION_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// How often any other blocked job polls.
+/// How often any other blocked request polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// How often a blocked thread checks whether other processes commit. It is far below any job's timeout.
+/// How often a blocked thread checks whether other processes commit. It is far below any request's timeout.
 const COMMIT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How often the write-ahead log is emptied, so that deleted data leaves the disk. A node writes every second, which makes this happen.
@@ -50,10 +50,10 @@ pub(super) async fn start(path: &str, opening: Opening) -> Result<Started, Store
         Opening::Any => Database::open,
         Opening::Existing => Database::open_existing,
     };
-    worker::spawn(move |opened, jobs| match open(&location, attempt) {
+    worker::spawn(move |opened, requests| match open(&location, attempt) {
         Ok(database) => {
             let _ = opened.send(Ok(database.id()));
-            serve(database, jobs);
+            serve(database, requests);
         }
         Err(error) => {
             let _ = opened.send(Err(error));
@@ -62,19 +62,19 @@ pub(super) async fn start(path: &str, opening: Opening) -> Result<Started, Store
     .await
 }
 
-/// Opens it, and begins the transaction that serves all jobs.
+/// Opens it, and begins the transaction that serves all requests.
 pub(super) async fn start_snapshot(path: &str, opening: Opening) -> Result<Started, StoreError> {
     let location = Location::parse(path)?;
     hazards::check_spelling(path);
-    worker::spawn(move |opened, jobs| match open(&location, Database::open_snapshot) {
+    worker::spawn(move |opened, requests| match open(&location, Database::open_snapshot) {
         Ok(database) => {
             let _ = opened.send(Ok(database.id()));
-            let _ = worker::block_on(snapshot::serve(jobs, async move |scope, operation| {
+            let _ = worker::block_on(snapshot::serve(requests, async move |scope, operation| {
                 database.read_snapshot(scope, operation)
             }));
         }
         Err(StoreError::NoStore(_)) if opening == Opening::Any => {
-            let _ = worker::block_on(snapshot::serve_empty(opened, jobs));
+            let _ = worker::block_on(snapshot::serve_empty(opened, requests));
         }
         Err(error) => {
             let _ = opened.send(Err(error));
@@ -109,26 +109,26 @@ fn open(location: &Location, attempt: fn(&Location) -> Result<Database, StoreErr
     }
 }
 
-fn serve(mut database: Database, mut jobs: Jobs) {
+fn serve(mut database: Database, mut requests: Requests) {
     let mut queue = Queue::default();
     let mut turn = Turn { began: now(), last_write: now() };
     let mut next_check = now();
     let mut next_checkpoint = now() + CHECKPOINT_INTERVAL;
     loop {
         if queue.is_empty() {
-            let Some(job) = jobs.blocking_recv() else { return };
-            queue.push(job);
+            let Some(request) = requests.blocking_recv() else { return };
+            queue.push(request);
         }
-        while let Ok(job) = jobs.try_recv() {
-            queue.push(job);
+        while let Ok(request) = requests.try_recv() {
+            queue.push(request);
         }
 
         let began = now();
         queue.advance(began);
-        let Some((at, job)) = queue.choose() else { continue };
-        let is_for_session = job.operation.is_for_session();
-        let is_write = !is_read(&job.operation);
-        let result = database.execute(&job.scope, &job.operation);
+        let Some((at, request)) = queue.choose() else { continue };
+        let is_for_session = request.operation.is_for_session();
+        let is_write = !is_read(&request.operation);
+        let result = database.execute(&request.scope, &request.operation);
         if !matches!(result, Err(StoreError::Timeout)) {
             queue.complete(at, result);
             if is_write {

@@ -9,23 +9,23 @@ use crate::runtime::system::threads;
 /// Where a back end reports the id of the store, or why it could not be opened.
 pub(super) type Opened = oneshot::Sender<Result<u64, StoreError>>;
 
-/// The jobs of a back end. The queue closes when the last clone of the store is dropped.
-pub(super) type Jobs = mpsc::UnboundedReceiver<Queued>;
+/// The requests of a back end. The queue closes when the last clone of the store is dropped.
+pub(super) type Requests = mpsc::UnboundedReceiver<Queued>;
 
 /// Runs `serve` on a new thread, and waits until it has opened the store.
-pub(super) async fn spawn(serve: impl FnOnce(Opened, Jobs) + Send + 'static) -> Result<Started, StoreError> {
+pub(super) async fn spawn(serve: impl FnOnce(Opened, Requests) + Send + 'static) -> Result<Started, StoreError> {
     let (opened, id) = oneshot::channel();
-    let sender = spawn_lazy(|jobs| serve(opened, jobs))?;
+    let sender = spawn_lazy(|requests| serve(opened, requests))?;
     let id = id.await.map_err(|_| thread_ended())??;
     Ok((id, sender))
 }
 
 /// Runs `serve` on a new thread, which keeps working while the user's runtime is blocked, and returns its queue.
 pub(super) fn spawn_lazy(
-    serve: impl FnOnce(Jobs) + Send + 'static,
+    serve: impl FnOnce(Requests) + Send + 'static,
 ) -> Result<mpsc::UnboundedSender<Queued>, StoreError> {
-    let (sender, jobs) = mpsc::unbounded_channel();
-    let thread = threads::spawn("haulout-store".into(), Box::new(|| serve(jobs)));
+    let (sender, requests) = mpsc::unbounded_channel();
+    let thread = threads::spawn("haulout-store".into(), Box::new(|| serve(requests)));
     thread.map_err(|error| StoreError::Unreachable(format!("cannot start a thread: {error}").into()))?;
     Ok(sender)
 }

@@ -1,9 +1,14 @@
-//! Asks the store which messages of a batch of commits their wake calls may carry (A19). The SQL is in `sql/messages/carry.sql`.
+//! Asks the store which messages of a batch of commits may travel in their wake calls. The SQL is in `sql/messages/carry.sql`.
+//!
+//! A receiver normally needs a transaction to fetch a message. The sender's wake call can bring it along instead, but only if no other
+//! message is due for that receiver, or it would overtake that one. The commit's statement finds those messages, with the token and the
+//! number of each receiver's slot, by which the receiver knows that it has not fetched since (A19).
 
 use tokio_postgres::Row;
 
 use super::message_queries::message_ids;
-use super::statement::{Parameter, get, ids, malformed, numbered};
+use super::results::{get, malformed};
+use super::statement::{Parameter, ids, numbered};
 use crate::proto::store::carried::Carried;
 use crate::proto::store::messages::{Commit, Committed, MessageId, Outgoing};
 use crate::proto::store::transactions::Result;
@@ -37,9 +42,9 @@ impl<'a> Carrying<'a> {
         [&self.sent_of, &self.sent, &self.targets, &self.failed_of, &self.failed]
     }
 
-    /// Adds the result of the function, which is the last column of this row, to the results of the commits.
+    /// Adds the result of the function, which has three numbers for each message, to the results of the commits.
     pub(super) fn read(&self, row: &Row, now: u64, results: &mut [Committed]) -> Result<()> {
-        let numbers: Vec<i64> = get(row, row.len() - 1)?;
+        let numbers: Vec<i64> = get(row, "carry_messages")?;
         for found in numbers.chunks(3) {
             let &[position, token, number] = found else { return Err(malformed()) };
             let at = usize::try_from(position.saturating_sub(1)).map_err(|_| malformed())?;

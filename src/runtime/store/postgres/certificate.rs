@@ -71,6 +71,7 @@ impl<'a> Version1<'a> {
         let [_, signed_algorithm, issuer, validity, subject, key] = elements(fields)?;
         let (_, after_signed) = split(parts)?;
         let signed = &parts[..parts.len() - after_signed.len()];
+        // A BIT STRING begins with the number of its unused bits.
         let signature = signature.strip_prefix(&[0])?;
         let is_version_1 = fields.first() != Some(&VERSION_TAG) && algorithm == signed_algorithm;
         is_version_1.then_some(Version1 { signed, algorithm, signature, issuer, validity, subject, key })
@@ -167,6 +168,7 @@ fn elements<const N: usize>(mut der: &[u8]) -> Option<[&[u8]; N]> {
 
 /// Returns the contents of the first DER element, and what follows it.
 fn split(der: &[u8]) -> Option<(&[u8], &[u8])> {
+    // After the tag comes a length below 128, or 128 plus the number of the bytes that hold the length.
     match der {
         [_, len @ 0..=0x7f, rest @ ..] => rest.split_at_checked(usize::from(*len)),
         [_, digits @ 0x81..=0x83, rest @ ..] => {

@@ -1,8 +1,14 @@
 //! The operations on durable children. Their SQL is in `sql/children/` and `sql/states/with-kinds.sql`.
+//!
+//! The store is one more replica of the children's records, and decides no conflict between versions. A node says which version of each
+//! child it holds, and the answer has only the rows that differ, for the node to merge. The result of a read or a snapshot begins with a
+//! row about the scope, and has one row for each child after that.
 
+use super::additions;
 use super::errors::classify;
-use super::install::{Addition, select};
-use super::statement::{Caller, Parameter, array, dots, get, ids, malformed};
+use super::install::select;
+use super::results::{Column, array, first, get, has, malformed};
+use super::statement::{Caller, Parameter, dots, ids};
 use crate::proto::crdt::replica::record_hash;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::store::transactions::Result;
@@ -10,34 +16,34 @@ use crate::proto::store::{Answer, Change, Difference, Row, Snapshot};
 use crate::proto::{Dot, InstanceId};
 use crate::runtime::store::columns::{self, ChildColumns, RowDecoder, ordered};
 
-// Reads and snapshots return a row about the scope, and then rows that begin with the columns of a child. These columns follow.
-const TOP: usize = 10;
-const IS_OVER: usize = 11;
-const KINDS: usize = 12;
-const CHECKSUM: usize = 11;
-const SEEN: usize = 12;
-
 pub(super) async fn read(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)]) -> Result<Answer> {
     let (top, differences) = compare(caller, held, false).await?;
     Ok(Answer::Compared { top, differences })
 }
 
 pub(super) async fn inspect(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)]) -> Result<Answer> {
-    let with_kinds = async {
-        let (writers, serials) = dots(held.iter().map(|(_, dot)| *dot));
-        let rows =
-            caller.call("inspect_children", &[&ids(held.iter().map(|(key, _)| key)), &writers, &serials]).await?;
-        let kinds = array::<Option<&[u8]>>(rows.first().ok_or_else(malformed)?, KINDS, held.len())?;
-        let kinds =
-            held.iter().zip(kinds).map(|((key, _), kind)| kind.map(|kind| columns::kind(key, kind)).transpose());
-        Ok((compared(&rows)?, kinds.collect::<Result<_>>()?))
-    };
-    let without_kinds = async { Ok((compare(caller, held, false).await?, vec![None; held.len()])) };
-    let ((top, differences), kinds) = caller.by_addition(Addition::Kinds, with_kinds, without_kinds).await?;
+    let ids = ids(held.iter().map(|(key, _)| key));
+    let (writers, serials) = dots(held.iter().map(|(_, dot)| *dot));
+    let returns_all = false;
+    let arguments: [&dyn Parameter; 4] = [&ids, &writers, &serials, &returns_all];
+    let choice = additions::inspect_children();
+    let rows = choice.send(caller, |function| caller.call(function.name, function.arguments(&arguments))).await?;
+
+    let scope = first(&rows)?;
+    let mut kinds = vec![None; held.len()];
+    if has(scope, "kinds") {
+        let stored = array::<Option<&[u8]>>(scope, "kinds", held.len())?;
+        for (at, (key, _)) in held.iter().enumerate() {
+            if let Some(kind) = stored[at] {
+                kinds[at] = Some(columns::kind(key, kind)?);
+            }
+        }
+    }
+    let (top, differences) = compared(&rows)?;
     Ok(Answer::Inspected { top, differences, kinds })
 }
 
-/// With `all`, this also returns the children that do not differ.
+/// Returns the scope's logical clock, and the children whose rows differ from `held`. With `all`, it also returns those that do not.
 async fn compare(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)], all: bool) -> Result<(u64, Vec<Difference>)> {
     let (writers, serials) = dots(held.iter().map(|(_, dot)| *dot));
     let rows = caller.call("read_children", &[&ids(held.iter().map(|(key, _)| key)), &writers, &serials, &all]).await?;
@@ -46,12 +52,14 @@ async fn compare(caller: &Caller<'_>, held: &[(ChildKey, Option<Dot>)], all: boo
 
 fn compared(rows: &[tokio_postgres::Row]) -> Result<(u64, Vec<Difference>)> {
     let (scope, rows) = rows.split_first().ok_or_else(malformed)?;
-    let mut decoder = RowDecoder::default();
-    let differences = rows.iter().map(|columns| {
-        let (key, row) = child(&mut decoder, columns)?;
-        Ok(Difference { key, row, is_over: get(columns, IS_OVER)? })
-    });
-    Ok((top(get(scope, TOP)?)?, differences.collect::<Result<_>>()?))
+    let mut reader = ChildReader::new(rows)?;
+    let is_over = Column::find(rows, "is_over")?;
+    let mut differences = Vec::with_capacity(rows.len());
+    for columns in rows {
+        let (key, row) = reader.read(columns)?;
+        differences.push(Difference { key, row, is_over: is_over.get(columns)? });
+    }
+    Ok((top(get(scope, "top")?)?, differences))
 }
 
 pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, changes: &[Change]) -> Result<Answer> {
@@ -77,25 +85,20 @@ pub(super) async fn write(caller: &Caller<'_>, instance: InstanceId, top: u64, c
     let rows: [&dyn Parameter; 10] =
         [&ids, &writers, &serials, &births, &over_writers, &over_serials, &runs, &runners, &hashes, &specs];
     let arguments = [&removals[..], &rows].concat();
-    let plain = caller.call_one("write_children", &arguments);
-    // The two functions differ only for a change that both removes and stores.
-    let result = if changes.iter().any(|change| change.record.is_some() && !change.removed.is_empty()) {
-        let result =
-            caller.by_addition(Addition::Updates, caller.call_one("update_children", &arguments), plain).await?;
-        if !caller.schema.has(Addition::Updates) {
-            caller.schema.report_older_updates();
-        }
-        result
-    } else {
-        plain.await?
-    };
+    let has_updates = changes.iter().any(|change| change.record.is_some() && !change.removed.is_empty());
+    let choice = additions::write_children(has_updates);
+    let result = choice.send(caller, |function| caller.call_one(function, &arguments)).await?;
 
-    let at = |position: i64| changes.get(usize::try_from(position).ok()?.checked_sub(1)?);
-    let differing: Option<Vec<&Change>> = get::<Vec<i64>>(&result, 1)?.into_iter().map(at).collect();
-    match &differing.ok_or_else(malformed)?[..] {
-        [] => Ok(Answer::Compared { top: self::top(get(&result, 0)?)?, differences: Vec::new() }),
-        differing => read_differences(caller, instance, differing).await,
+    // The function returns only positions, from 1. A large result would keep the scope locked for as long as the client does not read it.
+    let mut differing = Vec::new();
+    for position in get::<Vec<i64>>(&result, "_differing")? {
+        let at = usize::try_from(position.saturating_sub(1)).map_err(|_| malformed())?;
+        differing.push(changes.get(at).ok_or_else(malformed)?);
     }
+    if differing.is_empty() {
+        return Ok(Answer::Compared { top: self::top(get(&result, "_new_top")?)?, differences: Vec::new() });
+    }
+    read_differences(caller, instance, &differing).await
 }
 
 /// Reads the rows that a write found to differ, now that it holds no lock. They may have changed since, as they may on the way to the node.
@@ -109,6 +112,7 @@ async fn read_differences(caller: &Caller<'_>, instance: InstanceId, changes: &[
     let mut differences = Vec::new();
     for (difference, change) in rows.into_iter().zip(changes) {
         let row = &difference.row;
+        // The version may be the same, but the store has not recorded this node as the one that runs it (D4).
         let is_refused = change.runs_here && row.as_ref().is_some_and(|row| row.runner != Some(instance));
         if row.as_ref().map(|row| row.record.dot) != held(change) || is_refused {
             differences.push(difference);
@@ -119,6 +123,7 @@ async fn read_differences(caller: &Caller<'_>, instance: InstanceId, changes: &[
 
 pub(super) async fn snapshot(caller: &Caller<'_>, unless: Option<u64>) -> Result<Answer> {
     let (answer, is_miscounted) = read_all(caller, unless).await?;
+    // Nodes compare the checksum with their own, and would keep asking for snapshots while it is wrong (D5).
     if is_miscounted {
         caller.call("recount", &[]).await?;
     }
@@ -129,19 +134,22 @@ pub(super) async fn snapshot(caller: &Caller<'_>, unless: Option<u64>) -> Result
 pub(super) async fn read_all(caller: &Caller<'_>, unless: Option<u64>) -> Result<(Answer, bool)> {
     let result = caller.call("snapshot", &[&unless.map(u64::cast_signed)]).await?;
     let (scope, children) = result.split_first().ok_or_else(malformed)?;
-    let top = top(get(scope, TOP)?)?;
-    let checksum = get::<i64>(scope, CHECKSUM)?.cast_unsigned();
-    let seen = columns::seen(get::<Vec<i64>>(scope, SEEN)?.as_chunks().0.iter().copied())?;
+    let top = top(get(scope, "top")?)?;
+    let checksum = get::<i64>(scope, "checksum")?.cast_unsigned();
+    // Each range is three numbers: a writer, and its first and last serial number.
+    let seen: Vec<i64> = get(scope, "seen")?;
+    let (ranges, _) = seen.as_chunks();
+    let seen = columns::seen(ranges.iter().copied())?;
     if unless == Some(checksum) {
         return Ok((Answer::Snapshot(Snapshot { top, seen, rows: None }), false));
     }
 
-    let mut decoder = RowDecoder::default();
+    let mut reader = ChildReader::new(children)?;
     let mut rows = Vec::with_capacity(children.len());
     for columns in children {
-        let (key, row) = child(&mut decoder, columns)?;
+        let (key, row) = reader.read(columns)?;
         rows.push((key, row.ok_or_else(malformed)?));
-        // Renewals share this thread.
+        // Renewals share this thread. Without a yield, decoding a large scope would delay them.
         tokio::task::coop::consume_budget().await;
     }
     let is_miscounted = columns::checksum(&rows) != checksum;
@@ -156,29 +164,68 @@ fn top(column: i64) -> Result<u64> {
     columns::counter(column, "the logical clock of the scope")
 }
 
-fn child(decoder: &mut RowDecoder, columns: &tokio_postgres::Row) -> Result<(ChildKey, Option<Row>)> {
-    let key = columns::key(get(columns, 0)?)?;
-    let Some(writer) = get(columns, 1)? else { return Ok((key, None)) };
-    let child = ChildColumns {
-        writer,
-        serial: get(columns, 2)?,
-        birth: get(columns, 3)?,
-        over_writer: get(columns, 4)?,
-        over_serial: get(columns, 5)?,
-        run: get(columns, 6)?,
-        runner: get(columns, 7)?,
-        spec: get(columns, 9)?,
-    };
-    let row = decoder.decode(&key, &child)?;
-    if get::<i64>(columns, 8)?.cast_unsigned() != record_hash(key.hash(), row.record.dot) {
-        return Err(columns::corrupt_child(&key, "a hash that does not match its id and version"));
+/// Decodes the children in one result.
+struct ChildReader {
+    decoder: RowDecoder,
+    id: Column,
+    writer: Column,
+    serial: Column,
+    birth: Column,
+    over_writer: Column,
+    over_serial: Column,
+    run: Column,
+    runner: Column,
+    hash: Column,
+    spec: Column,
+}
+
+impl ChildReader {
+    fn new(rows: &[tokio_postgres::Row]) -> Result<ChildReader> {
+        Ok(ChildReader {
+            decoder: RowDecoder::default(),
+            id: Column::find(rows, "id")?,
+            writer: Column::find(rows, "writer")?,
+            serial: Column::find(rows, "serial")?,
+            birth: Column::find(rows, "birth")?,
+            over_writer: Column::find(rows, "over_writer")?,
+            over_serial: Column::find(rows, "over_serial")?,
+            run: Column::find(rows, "run")?,
+            runner: Column::find(rows, "runner")?,
+            hash: Column::find(rows, "hash")?,
+            spec: Column::find(rows, "spec")?,
+        })
     }
-    Ok((key, Some(row)))
+
+    /// Returns a child's key, and its row if the store has one.
+    fn read(&mut self, columns: &tokio_postgres::Row) -> Result<(ChildKey, Option<Row>)> {
+        let key = columns::key(self.id.get(columns)?)?;
+        let Some(writer) = self.writer.get(columns)? else { return Ok((key, None)) };
+        let child = ChildColumns {
+            writer,
+            serial: self.serial.get(columns)?,
+            birth: self.birth.get(columns)?,
+            over_writer: self.over_writer.get(columns)?,
+            over_serial: self.over_serial.get(columns)?,
+            run: self.run.get(columns)?,
+            runner: self.runner.get(columns)?,
+            spec: self.spec.get(columns)?,
+        };
+        let row = self.decoder.decode(&key, &child)?;
+        // The scope's checksum is the sum of these hashes, so with a wrong one it could never equal that of the nodes.
+        if self.hash.get::<i64>(columns)?.cast_unsigned() != record_hash(key.hash(), row.record.dot) {
+            return Err(columns::corrupt_child(&key, "a hash that does not match its id and version"));
+        }
+        Ok((key, Some(row)))
+    }
 }
 
 pub(super) async fn scopes(caller: &Caller<'_>) -> Result<Answer> {
     let sql = format!("SELECT name FROM \"{}\".scopes WHERE cluster = $1", caller.schema.name);
-    let rows = select(caller.client, &sql, &[caller.scope.cluster.as_bytes().typed()]).await;
-    let name = |row| get(row, 0).map(|name| String::from_utf8_lossy(name).into_owned());
-    rows.map_err(classify)?.iter().map(name).collect::<Result<_>>().map(Answer::Scopes)
+    let rows = select(caller.client, &sql, &[caller.scope.cluster.as_bytes().typed()]).await.map_err(classify)?;
+    let name = Column::find(&rows, "name")?;
+    let mut names = Vec::with_capacity(rows.len());
+    for row in &rows {
+        names.push(String::from_utf8_lossy(name.get(row)?).into_owned());
+    }
+    Ok(Answer::Scopes(names))
 }

@@ -1,4 +1,8 @@
 //! Opens a connection to whichever host accepts writes.
+//!
+//! A URL may name several hosts with several addresses each. After a failover some of them are silent, some are standbys, and one may be
+//! the former primary. Trying them in turn, each with its timeout, would outlast a lease. So a login runs a [race] between the hosts, and
+//! for each host one between its addresses. The first connection whose [server] the store may use wins.
 
 mod connection;
 mod error_gate;
@@ -58,13 +62,14 @@ struct Shared {
     opening: Opening,
     /// The index of the host that accepted the last connection. It is tried first.
     primary: AtomicUsize,
-    /// Whether these were logged for an earlier connection, and have not changed since.
+    /// The weaknesses of the last connection. Each is logged only when it appears, and not for every login.
     is_falling_back: AtomicBool,
     hides_warnings: AtomicBool,
     hides_timeline: AtomicBool,
 }
 
-/// How a login goes about it. The default makes one attempt at each address, and takes any server that accepts writes.
+/// How a login chooses its server, and how hard it tries. The default makes one attempt at each address, and takes any server that accepts
+/// writes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Plan {
     /// An address that has not answered for this long gets a further attempt beside the first, and others are tried again meanwhile.
@@ -76,6 +81,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
+    /// A search must not end at the stuck server, which still accepts logins and is tried first.
     fn is_first_choice(&self, connection: &Connection) -> bool {
         let is_stuck = |current: Current| current.cannot_commit && current.server.is(&connection.server);
         !(self.is_search && self.current.is_some_and(is_stuck))
@@ -119,6 +125,7 @@ impl Connector {
     pub(super) async fn connect(&self, progress: Arc<Progress>, plan: Plan) -> Result<Connection> {
         let shared = self.0.clone();
         let settings = &self.0.settings;
+        // This reads files, which must not block the thread that renews leases.
         let tls = spawn_blocking(move || tls::configure(&shared.settings)).await.map_err(|_| thread_ended())??;
         let mut config = settings.login.clone();
         if let Some(password) = &self.0.password {
@@ -145,7 +152,7 @@ impl Connector {
         let hides_warnings = connection.hides_warnings && !was_hiding_warnings;
         let is_timeline_hidden = connection.server.lineage.is_none();
         let was_hiding_timeline = self.0.hides_timeline.swap(is_timeline_hidden, Ordering::Relaxed);
-        // A tool would print it for each command.
+        // An operator's tool opens only existing stores. It would print this warning for each command.
         let hides_timeline = is_timeline_hidden && !was_hiding_timeline && self.0.opening == Opening::Any;
         if error.is_none() && !hides_warnings && !hides_timeline {
             return;
@@ -309,6 +316,7 @@ impl Login {
                     }
                     Ok(connection)
                 }
+                // If both ways are rejected, the error of the preferred one says what to change.
                 Err(other) => Err(if depends_on_encryption(&other) { error } else { other }),
             },
             (result, _) => result,
@@ -353,6 +361,7 @@ fn set_options(socket: &TcpStream) {
     let _ = socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
 }
 
+/// Whether a login might succeed with TLS turned the other way. `pg_hba.conf` can have different rules for the two.
 fn depends_on_encryption(error: &StoreError) -> bool {
     match error {
         StoreError::Authentication(text) => text.contains("pg_hba.conf"),
@@ -360,7 +369,7 @@ fn depends_on_encryption(error: &StoreError) -> bool {
     }
 }
 
-/// The login's error adds the name of the host.
+/// The reason need not name the host, because the login's error adds that.
 fn unreachable(reason: impl std::fmt::Display) -> StoreError {
     StoreError::Unreachable(reason.to_string().into())
 }

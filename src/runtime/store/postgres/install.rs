@@ -1,16 +1,21 @@
 //! Creates or checks the schema and its additions when a store connects.
+//!
+//! Many nodes may start at once, a service may lack the right to create anything, and the schema may be in the middle of a restore or hold
+//! the application's own tables. So this module reads the catalog first, and runs the SQL that installs only if something is missing. If
+//! that SQL fails, it looks again, because another node may have been first. A store opens without the additions that it can't create.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row};
 
+use super::additions::{Addition, UsableAdditions};
 use super::connect::ON_PRIMARY;
 use super::errors::classify;
 use super::move_cursors::MoveCursors;
 use super::restores::{Catalog, TableId};
-use super::statement::{get, malformed};
+use super::results::{first, get};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
@@ -27,33 +32,8 @@ pub(super) struct Schema {
     pub(super) id: i64,
     /// The table `store` when the schema was last found to be complete, or [`UNCHECKED`].
     store_table: AtomicU32,
-    /// The number of the last addition that exists, and that this user may use.
-    usable: AtomicU32,
-    has_warned: AtomicBool,
-    has_warned_of_messages: AtomicBool,
-    has_warned_of_updates: AtomicBool,
-    has_warned_of_moves: AtomicBool,
+    pub(super) additions: UsableAdditions,
     pub(super) move_cursors: MoveCursors,
-}
-
-/// An addition to the schema, by its number. Each needs those before it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Addition {
-    Kinds = 1,
-    Messages = 2,
-    Cursors = 3,
-    Rows = 4,
-    Updates = 5,
-    Backlogs = 6,
-    Carrying = 7,
-}
-
-/// An addition without which a call can't work.
-#[derive(Clone, Copy)]
-pub(super) struct Requirement {
-    pub(super) addition: Addition,
-    /// The text of the error if it is missing, which says how to add it.
-    pub(super) refusal: &'static str,
 }
 
 impl Schema {
@@ -76,91 +56,17 @@ impl Schema {
             Ok(_) => Err(StoreError::Replaced),
             Err(error) => Err(error),
         };
+        // After a failure, the next request must check again before it uses the tables.
         let store_table = result.as_ref().map_or(UNCHECKED, |found| found.store_table);
         let former = self.store_table.swap(store_table, Ordering::Relaxed);
         let found = result?;
         if former != store_table {
             // An addition may have seemed to be missing while the tables were being dropped.
-            self.usable.store(schema::ADDITIONS, Ordering::Relaxed);
+            self.additions.assume_all();
             self.move_cursors.clear();
             found.catalog.report_open_send(&self.name);
         }
         Ok(store_table)
-    }
-
-    pub(super) fn has(&self, addition: Addition) -> bool {
-        self.usable.load(Ordering::Relaxed) >= addition as u32
-    }
-
-    /// Notes that a function of an addition has worked. An administrator may have added it while this process was running.
-    pub(super) fn note_usable(&self, addition: Addition) {
-        self.usable.fetch_max(addition as u32, Ordering::Relaxed);
-    }
-
-    /// Logs once that durable messages work without the third addition.
-    pub(super) fn report_older_messages(&self) {
-        if !self.has_warned_of_messages.swap(true, Ordering::Relaxed) {
-            line!(
-                NODE,
-                [schema = self.name.clone()],
-                warn!(
-                    %schema,
-                    "the store's newer functions for durable messages can't be used, so one kind's backlog delays others and a deploy may \
-                     reorder messages; run the SQL of Store::schema_sql, GRANT the rights on all functions again, and restart"
-                )
-            );
-        }
-    }
-
-    /// Logs once that updates of durable children are written without the fifth addition.
-    pub(super) fn report_older_updates(&self) {
-        if !self.has_warned_of_updates.swap(true, Ordering::Relaxed) {
-            line!(
-                NODE,
-                [schema = self.name.clone()],
-                warn!(
-                    %schema,
-                    "the store's newer function for updates of durable children can't be used, so concurrent updates can lose a \
-                     child; run the SQL of Store::schema_sql, GRANT the rights on all tables and functions again, and restart"
-                )
-            );
-        }
-    }
-
-    /// Logs once that messages from outside are moved without the sixth addition.
-    pub(super) fn report_older_moves(&self) {
-        if !self.has_warned_of_moves.swap(true, Ordering::Relaxed) {
-            line!(
-                NODE,
-                [schema = self.name.clone()],
-                warn!(
-                    %schema,
-                    "the store's newer functions for messages from outside can't be used, so one kind's backlog delays others and the \
-                     status does not show it; run the SQL of Store::schema_sql, GRANT the rights on all functions again, and restart"
-                )
-            );
-        }
-    }
-
-    /// Goes on without an addition. That is logged once for the kinds, which every scope uses.
-    pub(super) fn forgo(&self, addition: Addition, error: &StoreError) {
-        self.usable.fetch_min(addition as u32 - 1, Ordering::Relaxed);
-        if addition == Addition::Kinds && !self.has_warned.swap(true, Ordering::Relaxed) {
-            let reason = match error {
-                StoreError::Replaced => "a table or a function is missing".to_owned(),
-                error => error.to_string(),
-            };
-            line!(
-                NODE,
-                [schema = self.name.clone(), reason],
-                warn!(
-                    %schema,
-                    %reason,
-                    "the store's newer tables can't be used, so the kinds of saved states are unknown; run the SQL of \
-                     Store::schema_sql, GRANT the rights on all tables and functions again, and restart"
-                )
-            );
-        }
     }
 }
 
@@ -192,7 +98,7 @@ pub(super) async fn install(client: &Client, name: &str, opening: Opening) -> Re
     match open_additions(client, name, opening).await {
         Ok(()) => {}
         Err(error) if is_transient(&error) => return Err(error),
-        Err(error) => installed.forgo(Addition::Kinds, &error),
+        Err(error) => installed.additions.give_up(Addition::Kinds, &error),
     }
     check_encoding(client).await?;
     Ok(installed)
@@ -217,11 +123,7 @@ impl Complete {
             name: name.to_owned(),
             id: self.id,
             store_table: self.store_table.into(),
-            usable: schema::ADDITIONS.into(),
-            has_warned: AtomicBool::new(false),
-            has_warned_of_messages: AtomicBool::new(false),
-            has_warned_of_updates: AtomicBool::new(false),
-            has_warned_of_moves: AtomicBool::new(false),
+            additions: UsableAdditions::new(name),
             move_cursors: MoveCursors::default(),
         }
     }
@@ -274,8 +176,8 @@ async fn has_version(client: &Client, name: &str) -> Result<bool> {
 
 /// Warns of a database that can't hold every character. SQL_ASCII can, because it stores the bytes of UTF-8 without a conversion.
 async fn check_encoding(client: &Client) -> Result<()> {
-    let rows = select(client, "SELECT current_setting('server_encoding')", &[]).await.map_err(classify)?;
-    let encoding: String = get(rows.first().ok_or_else(malformed)?, 0)?;
+    let rows = select(client, "SELECT current_setting('server_encoding') AS encoding", &[]).await.map_err(classify)?;
+    let encoding: String = get(first(&rows)?, "encoding")?;
     if !matches!(encoding.as_str(), "UTF8" | "SQL_ASCII") {
         line!(
             NODE,
@@ -303,7 +205,8 @@ async fn open_additions(client: &Client, name: &str, opening: Opening) -> Result
         }
     } else if !has_addition(client, name, schema::ADDITIONS).await? {
         let added = client.batch_execute(&schema::postgres_sql(name)?).await.map_err(classify);
-        // As for the other tables, another node may have been first.
+        // Only a transient error is worth another login. After any other, the store opens with the additions that there are, which
+        // another node may have created meanwhile.
         if added.as_ref().is_err_and(is_transient) || !has_addition(client, name, Addition::Kinds as u32).await? {
             return Err(added.err().unwrap_or(StoreError::Replaced));
         }
@@ -311,12 +214,13 @@ async fn open_additions(client: &Client, name: &str, opening: Opening) -> Result
 
     let may_use = "SELECT (SELECT bool_and(has_table_privilege(format('%I.state_kinds', $1), r)) \
                    FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) r) AND bool_and(has_function_privilege(p.oid, 'EXECUTE')) \
+                   AS may_use \
                    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace \
                    WHERE n.nspname = $1 AND p.proname = ANY ($2)";
     let rows = select(client, may_use, &[(&name, Type::TEXT), (&&ADDED_FUNCTIONS[..], Type::TEXT_ARRAY)]).await;
     let rows = rows.map_err(classify)?;
     let row = rows.first().ok_or(StoreError::Replaced)?;
-    match get(row, 0)? {
+    match get(row, "may_use")? {
         Some(true) => Ok(()),
         Some(false) => Err(StoreError::Permission("for the table state_kinds or its functions".into())),
         None => Err(StoreError::Replaced),
@@ -333,7 +237,7 @@ async fn has_addition(client: &Client, name: &str, number: u32) -> Result<bool> 
     Ok(!rows.is_empty())
 }
 
-/// Asking before a table is read keeps errors out of the server's log.
+/// Whether the schema has a table. Asking before a table is read keeps errors out of the server's log.
 pub(super) async fn has_table(client: &Client, name: &str, table: &str) -> Result<bool> {
     let exists = "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
                   WHERE n.nspname = $1 AND c.relname = $2";
@@ -352,11 +256,13 @@ pub(super) async fn may_have_actor_data(client: &Client, name: &str) -> Result<b
 
 /// Returns the id and the version from the table `store`.
 async fn read_row(client: &Client, name: &str) -> Result<(i64, i64)> {
-    let rows = select(client, &format!("SELECT id, version::bigint FROM \"{name}\".store WHERE one"), &[]).await;
+    let rows =
+        select(client, &format!("SELECT id, version::bigint AS version FROM \"{name}\".store WHERE one"), &[]).await;
+    // A table `store` without these columns belongs to the application.
     let is_foreign = |error: &tokio_postgres::Error| error.code() == Some(&SqlState::UNDEFINED_COLUMN);
     let rows = rows.map_err(|error| if is_foreign(&error) { occupied() } else { classify(error) })?;
     let row = rows.first().ok_or(StoreError::Replaced)?;
-    Ok((get(row, 0)?, get(row, 1)?))
+    Ok((get(row, "id")?, get(row, "version")?))
 }
 
 /// Reads from the primary, because a standby may not have the tables yet that were just created.

@@ -1,18 +1,16 @@
-//! Deleting idempotency keys. Its SQL is in `sql/actors/key-deletes.sql`.
+//! Deletes idempotency keys before they expire. The SQL is in `sql/actors/key-deletes.sql`.
+//!
+//! An operator deletes the keys that it names. An actor deletes its keys in a commit, except for those that still guard against a retry,
+//! such as the keys of its pending messages. The commit may acknowledge a message whose key must stay too, so it passes a link to that key.
 
-use super::install::{Addition, Requirement};
-use super::statement::{Caller, get, malformed, numbered};
+use super::additions::NEEDS_KEY_DELETES;
+use super::results::count;
+use super::statement::{Caller, numbered};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::Answer;
 use crate::proto::store::messages::Commit;
 use crate::proto::store::request_keys::{KeyLink, RequestKey};
 use crate::proto::store::transactions::Result;
-
-/// The addition that deletes need, and the text of the refusal without it.
-pub(super) const NEEDED: Requirement = Requirement {
-    addition: Addition::Backlogs,
-    refusal: "to create the functions that delete idempotency keys, which are in schema addition 6",
-};
 
 /// The arguments of `delete_keys_of_commits` that `write_rows` does not have.
 pub(super) struct Deletions<'a> {
@@ -41,7 +39,7 @@ impl<'a> Deletions<'a> {
 
 pub(super) async fn delete(caller: &Caller<'_>, of: &ChildKey, keys: &[RequestKey]) -> Result<Answer> {
     let keys = Vec::from_iter(keys.iter().map(|key| &key.0[..]));
-    let row = caller.needing(NEEDED, caller.call_one("delete_keys", &[&of.id().as_bytes(), &keys])).await?;
-    let count = usize::try_from(get::<i64>(&row, 0)?).map_err(|_| malformed())?;
-    Ok(Answer::Edited(count))
+    let result = caller.call_one("delete_keys", &[&of.id().as_bytes(), &keys]).await;
+    let row = NEEDS_KEY_DELETES.check(caller, result).await?;
+    Ok(Answer::Edited(count(&row, "_count")?))
 }

@@ -1,13 +1,17 @@
 //! Polls, and what operators do to messages. Their SQL is in `sql/messages/`.
+//!
+//! A message may become due while its receiver runs nowhere, or its wake call may be lost. So the store keeps a wake time for each child
+//! that has messages, and nodes poll. A poll claims the children whose time has come by postponing that time, so that another poll finds
+//! them again if they do not fetch. The same statement reports the scope's backlog, and whether messages from outside wait to be moved.
 
 use std::sync::Arc;
 
 use tokio_postgres::Row;
 
-use super::install::{Addition, Requirement};
+use super::additions::{self, NEEDS_MESSAGES};
 use super::move_cursors::MoveCursor;
-use super::statement::{Caller, Parameter, array, get, ids, malformed};
-use crate::error::StoreError;
+use super::results::{Column, array, count, first, get, get_if_present, has};
+use super::statement::{Caller, Parameter, ids};
 use crate::proto::store::Answer;
 use crate::proto::store::messages::{
     AlarmQuery, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER,
@@ -15,43 +19,67 @@ use crate::proto::store::messages::{
 };
 use crate::proto::store::outside_messages::{OutsideStatus, Unmoved};
 use crate::proto::store::transactions::Result;
-use crate::runtime::store::columns::{self, RowDecoder, ordered};
-use crate::runtime::store::pending_messages::TABLES_MISSING;
+use crate::runtime::store::columns::{self, MessageColumns, RowDecoder, ordered};
 use crate::spec::{ChildId, Spec};
 
-/// The first column after those of a message.
-pub(super) const AFTER_MESSAGE: usize = 12;
+/// Selects a row of `durable_messages` under the names that the functions for commits and listings give its columns.
+pub(super) const MESSAGE_COLUMNS: &str = "id AS m_id, target AS m_target, alarm AS m_alarm, name AS m_name, body AS m_body, due AS m_due, \
+    next_at AS m_next_at, attempts AS m_attempts, error AS m_error, fetch_token AS m_fetch_token, fetch_number AS m_fetch_number";
 
-const NEEDED: Requirement = Requirement { addition: Addition::Messages, refusal: TABLES_MISSING };
-
-/// Calls a function for messages. If only those are missing, the error says how to add them.
-pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
-    caller.needing(NEEDED, caller.call(function, arguments)).await
+/// Decodes the messages in one result.
+pub(super) struct MessageReader {
+    id: Column,
+    target: Column,
+    alarm: Column,
+    name: Column,
+    body: Column,
+    due: Column,
+    next_at: Column,
+    attempts: Column,
+    error: Column,
+    fetch_token: Column,
+    fetch_number: Column,
 }
 
-/// Calls a function of the third addition, or else the older one, which takes the first `older_count` of the arguments.
-pub(super) async fn call_newest(
-    caller: &Caller<'_>,
-    newer: &str,
-    arguments: &[&dyn Parameter],
-    older: &str,
-    older_count: usize,
-) -> Result<Vec<Row>> {
-    // Without the tables, both may have failed before an administrator added all at once.
-    if !caller.schema.has(Addition::Messages)
-        && let Ok(rows) = caller.call(newer, arguments).await
-    {
-        caller.schema.note_usable(Addition::Cursors);
-        return Ok(rows);
+impl MessageReader {
+    pub(super) fn new(rows: &[Row]) -> Result<MessageReader> {
+        Ok(MessageReader {
+            id: Column::find(rows, "m_id")?,
+            target: Column::find(rows, "m_target")?,
+            alarm: Column::find(rows, "m_alarm")?,
+            name: Column::find(rows, "m_name")?,
+            body: Column::find(rows, "m_body")?,
+            due: Column::find(rows, "m_due")?,
+            next_at: Column::find(rows, "m_next_at")?,
+            attempts: Column::find(rows, "m_attempts")?,
+            error: Column::find(rows, "m_error")?,
+            fetch_token: Column::find(rows, "m_fetch_token")?,
+            fetch_number: Column::find(rows, "m_fetch_number")?,
+        })
     }
-    let with = caller.call(newer, arguments);
-    let without = call(caller, older, &arguments[..older_count]);
-    caller.by_addition(Addition::Cursors, with, without).await
-}
 
-/// Reads the message with which a row begins.
-pub(super) fn message(row: &Row) -> Result<MessageRow> {
-    columns::message(|at| get(row, at), |at| get(row, at))
+    /// Whether a row has a message. An empty listing has one row without, because it must still return the store's time.
+    fn has_message(&self, row: &Row) -> Result<bool> {
+        let id: Option<&[u8]> = self.id.get(row)?;
+        Ok(id.is_some())
+    }
+
+    pub(super) fn read(&self, row: &Row) -> Result<MessageRow> {
+        let columns = MessageColumns {
+            id: self.id.get(row)?,
+            target: self.target.get(row)?,
+            alarm: self.alarm.get(row)?,
+            name: self.name.get(row)?,
+            body: self.body.get(row)?,
+            due: self.due.get(row)?,
+            next_at: self.next_at.get(row)?,
+            attempts: self.attempts.get(row)?,
+            error: self.error.get(row)?,
+            fetch_token: self.fetch_token.get(row)?,
+            fetch_number: self.fetch_number.get(row)?,
+        };
+        columns.decode()
+    }
 }
 
 /// The columns for the names of the alarms, the names of the requests, and the requests.
@@ -79,7 +107,8 @@ pub(super) fn message_ids<'a>(all: impl IntoIterator<Item = &'a MessageId>) -> V
     all.into_iter().map(|id| &id.0[..]).collect()
 }
 
-/// Returns a group as `claim_wakes_from` compares it with a row.
+/// Encodes a group as `claim_wakes_from` derives it from a wake row: a byte for a repeated claim, and then the kind as a spec begins with
+/// it.
 fn group_column(WakeGroup { kind, is_repeat }: &WakeGroup) -> Option<Vec<u8>> {
     let first = vec![u8::from(*is_repeat)];
     match kind {
@@ -88,48 +117,32 @@ fn group_column(WakeGroup { kind, is_repeat }: &WakeGroup) -> Option<Vec<u8>> {
     }
 }
 
-fn scanned(caller: &Caller<'_>, row: &Row) -> Result<Scanned> {
-    if row.len() <= 8 {
-        caller.schema.report_older_messages();
+/// Reads how far a poll has come. `claim_wakes` does not say, because it takes no position.
+fn scanned(row: &Row) -> Result<Scanned> {
+    if !has(row, "_end_at") {
         return Ok(Scanned::Unsupported);
     }
-    let Some(at) = get::<Option<i64>>(row, 8)? else { return Ok(Scanned::All) };
-    Ok(Scanned::UpTo((columns::time(at), ChildId::new(get::<&[u8]>(row, 9)?).ok())))
+    let Some(at) = get(row, "_end_at")? else { return Ok(Scanned::All) };
+    let target: &[u8] = get(row, "_end_target")?;
+    Ok(Scanned::UpTo((columns::time(at), ChildId::new(target).ok())))
 }
 
-/// A row without these columns comes from a function that does not know messages from outside.
+/// Reads whether messages from outside wait to be moved. The two flags of the result are true or NULL.
 fn outside_status(row: &Row, cursor: &MoveCursor) -> Result<OutsideStatus> {
-    if row.len() <= 10 || get::<Option<bool>>(row, 10)?.is_none() {
+    let is_open = get_if_present::<bool>(row, "_is_open")?.is_some();
+    if !is_open {
         return Ok(OutsideStatus::Closed);
     }
-    let is_waiting = get::<Option<bool>>(row, 11)?.is_some() || cursor.has_any_behind();
+    // The poll has looked only above the cursor's head.
+    let is_waiting = get::<Option<bool>>(row, "_has_outside")?.is_some() || cursor.has_any_behind();
     Ok(if is_waiting { OutsideStatus::Waiting } else { OutsideStatus::Empty })
 }
 
-/// Returns the count of the messages that wait to be moved, with the lowest of their numbers, if the row has them.
-fn unmoved(row: &Row) -> Result<Option<(Unmoved, Option<i64>)>> {
-    if row.len() <= 12 {
-        return Ok(None);
-    }
-    let Some(count) = get::<Option<i64>>(row, 12)? else { return Ok(None) };
-    let oldest = get::<Option<i64>>(row, 13)?.map(columns::time);
-    Ok(Some((Unmoved { count: columns::counter(count, "a count")?, oldest }, get(row, 14)?)))
-}
-
-/// Polls without the sixth addition.
-async fn claim_without_cursor(
-    caller: &Caller<'_>,
-    arguments: &[&dyn Parameter],
-    reports_outside: bool,
-) -> Result<Vec<Row>> {
-    // Each poll tries, because nothing else would notice that an administrator has restored the tables or the rights.
-    if reports_outside {
-        match caller.call("claim_with_outside", arguments).await {
-            Err(StoreError::Replaced | StoreError::Permission(_)) => {}
-            result => return result,
-        }
-    }
-    call_newest(caller, "claim_wakes_from", arguments, "claim_wakes", 4).await
+/// Reads the count of the messages that wait to be moved, if the poll has counted them.
+fn unmoved(row: &Row) -> Result<Option<Unmoved>> {
+    let Some(count) = get_if_present(row, "_unmoved")? else { return Ok(None) };
+    let oldest: Option<i64> = get(row, "_oldest_unmoved")?;
+    Ok(Some(Unmoved { count: columns::counter(count, "a count")?, oldest: oldest.map(columns::time) }))
 }
 
 pub(super) async fn poll(
@@ -148,33 +161,30 @@ pub(super) async fn poll(
     let at = ordered(*from_time);
     let id = from_id.as_ref().map_or(&[][..], ChildId::as_bytes);
     let groups = Vec::from_iter(scan.groups.iter().map(group_column));
-    let arguments: [&dyn Parameter; 9] =
-        [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max];
-
     let cursor = caller.schema.move_cursors.get(caller.scope);
+    // Without a head, the function does not look for messages from outside.
     let head = reports_outside.then_some(cursor.head);
-    let without_cursor = claim_without_cursor(caller, &arguments, reports_outside);
-    let rows = if reports_outside || counts_overdue {
-        let with_head = [&arguments[..], &[&head]].concat();
-        caller.by_addition(Addition::Backlogs, caller.call("claim_with_cursor", &with_head), without_cursor).await?
-    } else {
-        without_cursor.await?
-    };
+    let arguments: [&dyn Parameter; 10] =
+        [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max, &head];
+    let choice = additions::poll(reports_outside, counts_overdue);
+    let rows = choice.send(caller, |function| caller.call(function.name, function.arguments(&arguments))).await?;
+    let row = first(&rows)?;
 
-    let row = rows.first().ok_or_else(malformed)?;
-    let (unmoved, lowest) = unmoved(row)?.unzip();
     let mut outside = outside_status(row, &cursor)?;
-    if outside != OutsideStatus::Closed && lowest.flatten().is_some_and(|number| cursor.has_passed(number)) {
+    // A restore or a failover can bring back a message that the cursor has passed. No move would ever find it, so the cursor starts again.
+    if outside != OutsideStatus::Closed
+        && let Some(lowest) = get_if_present(row, "_lowest_unmoved")?
+        && cursor.has_passed(lowest)
+    {
         caller.schema.move_cursors.set(caller.scope, MoveCursor::default());
         outside = OutsideStatus::Waiting;
     }
 
-    let targets = get::<Vec<&[u8]>>(row, 4)?;
+    let targets: Vec<&[u8]> = get(row, "_targets")?;
+    let times = array(row, "_times", targets.len())?;
+    let polls = array(row, "_claims", targets.len())?;
+    let specs = array::<Option<&[u8]>>(row, "_specs", targets.len())?;
     let mut decoder = RowDecoder::default();
-    let times = array(row, 5, targets.len())?;
-    let polls = array(row, 6, targets.len())?;
-    let now = columns::time(get(row, 0)?);
-    let specs = array::<Option<&[u8]>>(row, 7, targets.len())?;
     let mut wakes = Vec::new();
     for (n, spec) in specs.into_iter().enumerate() {
         let spec = spec.and_then(|spec| decoder.spec(spec));
@@ -182,14 +192,17 @@ pub(super) async fn poll(
         wakes.push((columns::key(targets[n])?, wake));
     }
 
+    let next: Option<i64> = get(row, "_next")?;
+    let overdue_count = columns::counter(get(row, "_overdue")?, "a count")?;
+    let oldest_due = columns::time(get(row, "_oldest")?);
     Ok(Answer::Polled(Polled {
-        now,
+        now: columns::time(get(row, "_now")?),
         wakes,
-        scanned: scanned(caller, row)?,
-        next: get::<Option<i64>>(row, 1)?.map(columns::time),
-        overdue: counts_overdue.then_some((columns::counter(get(row, 2)?, "a count")?, columns::time(get(row, 3)?))),
+        scanned: scanned(row)?,
+        next: next.map(columns::time),
+        overdue: counts_overdue.then_some((overdue_count, oldest_due)),
         outside: reports_outside.then_some(outside),
-        unmoved,
+        unmoved: unmoved(row)?,
     }))
 }
 
@@ -200,23 +213,24 @@ pub(super) async fn list(caller: &Caller<'_>, query: &MessageQuery) -> Result<An
     let count_max = query.count_max as i64;
     let bytes_target = query.bytes_target() as i64;
     let arguments: [&dyn Parameter; 5] = [&targets, &due, &id, &count_max, &bytes_target];
-    let call = caller.call_for_each("list_messages", &arguments);
-    let rows = caller.needing(NEEDED, call).await?;
+    let result = caller.call_for_each("list_messages", &arguments).await;
+    let rows = NEEDS_MESSAGES.check(caller, result).await?;
 
-    let now = columns::time(get(rows.first().ok_or_else(malformed)?, AFTER_MESSAGE)?);
+    let now = columns::time(get(first(&rows)?, "_now")?);
+    let reader = MessageReader::new(&rows)?;
+    let specs = Column::find(&rows, "_spec")?;
     let mut decoder = RowDecoder::default();
     let mut messages = Vec::new();
     for row in &rows {
-        let is_empty_page = get::<Option<i32>>(row, 0)?.is_none();
-        if !is_empty_page {
-            let spec = get::<Option<&[u8]>>(row, AFTER_MESSAGE + 1)?.and_then(|bytes| decoder.spec(bytes));
-            messages.push((message(row)?, spec));
+        if reader.has_message(row)? {
+            let spec = specs.get::<Option<&[u8]>>(row)?.and_then(|bytes| decoder.spec(bytes));
+            messages.push((reader.read(row)?, spec));
         }
     }
     Ok(Answer::Messages { now, messages })
 }
 
-/// It needs no function of its own, so that it works with the schema of any release that has messages.
+/// Lists the alarms in ranges of names. It needs no function of its own, so that it works with the schema of any release that has messages.
 pub(super) async fn list_alarms(caller: &Caller<'_>, query: &AlarmQuery) -> Result<Answer> {
     let schema = &caller.schema.name;
     let targets = ids(query.ranges.iter().map(|range| &range.of));
@@ -237,22 +251,21 @@ pub(super) async fn list_alarms(caller: &Caller<'_>, query: &AlarmQuery) -> Resu
            ) p WHERE bytes_before <= $9\
          ) a ON true"
     );
-    let columns = format!(
-        "scope, id, target, alarm, name, body, due, next_at, attempts, error, fetch_token, fetch_number, \
-         (SELECT \"{schema}\".clock_micros()) AS now, n"
-    );
+    let columns = format!("{MESSAGE_COLUMNS}, (SELECT \"{schema}\".clock_micros()) AS now, n AS range_number");
     let more: [&dyn Parameter; 5] = [&targets, &firsts, &lasts, &count_max, &bytes_target];
-    let rows = caller.needing(NEEDED, caller.select_in_scope(&columns, &joined, &more)).await?;
+    let result = caller.select_in_scope(&columns, &joined, &more).await;
+    let rows = NEEDS_MESSAGES.check(caller, result).await?;
 
-    let now = columns::time(get(rows.first().ok_or_else(malformed)?, AFTER_MESSAGE)?);
+    let now = columns::time(get(first(&rows)?, "now")?);
+    let reader = MessageReader::new(&rows)?;
+    let range_number = Column::find(&rows, "range_number")?;
     let mut numbered = Vec::new();
     for row in &rows {
-        // Without any alarm, there is one row that has only the time.
-        if let Some(range) = row.try_get::<_, Option<i64>>("n").map_err(columns::corrupt)? {
-            numbered.push((range, message(row)?));
+        if reader.has_message(row)? {
+            numbered.push((range_number.get::<i64>(row)?, reader.read(row)?));
         }
     }
-    // The rows come in this order in practice, and a sort in the database could spill their bodies to disk.
+    // The statement promises no order, because a sort in the database could spill the bodies to disk. In practice they are sorted already.
     numbered.sort_by(|(one_range, one), (other_range, other)| {
         (one_range, &one.content.alarm).cmp(&(other_range, &other.content.alarm))
     });
@@ -260,20 +273,26 @@ pub(super) async fn list_alarms(caller: &Caller<'_>, query: &AlarmQuery) -> Resu
 }
 
 pub(super) async fn edit(caller: &Caller<'_>, edit: &Edit) -> Result<Answer> {
-    let rows = match edit {
+    let edited = match edit {
         Edit::Retry(ids) => {
-            // Each conflict means that one of them has been acknowledged.
+            // The function raises a conflict if one of the messages is acknowledged meanwhile. That can happen once for each.
             let caller = Caller { repeats_max: caller.repeats_max + ids.len(), ..*caller };
-            call(&caller, "retry_messages", &[&message_ids(ids)]).await?
+            call_counting(&caller, "retry_messages", &[&message_ids(ids)]).await?
         }
-        Edit::Delete(ids) => call(caller, "delete_messages", &[&message_ids(ids)]).await?,
+        Edit::Delete(ids) => call_counting(caller, "delete_messages", &[&message_ids(ids)]).await?,
         Edit::Put(all) => put(caller, all).await?,
     };
-    let count: i64 = get(rows.first().ok_or_else(malformed)?, 0)?;
-    usize::try_from(count).map(Answer::Edited).map_err(|_| malformed())
+    Ok(Answer::Edited(edited))
 }
 
-async fn put(caller: &Caller<'_>, all: &[Listed]) -> Result<Vec<Row>> {
+/// Calls a function that edits messages, and returns how many it has changed.
+async fn call_counting(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<usize> {
+    let result = caller.call_as("edited", function, arguments).await;
+    let rows = NEEDS_MESSAGES.check(caller, result).await?;
+    count(first(&rows)?, "edited")
+}
+
+async fn put(caller: &Caller<'_>, all: &[Listed]) -> Result<usize> {
     let rows = || all.iter().map(|(row, _)| row);
     let specs = specs(all.iter().map(|(_, spec)| spec))?;
     let targets = ids(rows().map(|row| &row.to));
@@ -283,6 +302,7 @@ async fn put(caller: &Caller<'_>, all: &[Listed]) -> Result<Vec<Row>> {
     let times = Vec::from_iter(rows().map(|row| ordered(row.next_at)));
     let attempts = Vec::from_iter(rows().map(|row| i64::from(row.attempts)));
     let errors = Vec::from_iter(rows().map(|row| row.error.as_deref().map(str::as_bytes)));
-    call(caller, "put_messages", &[&ids, &targets, &alarms, &names, &bodies, &dues, &times, &attempts, &errors, &specs])
-        .await
+    let arguments: [&dyn Parameter; 10] =
+        [&ids, &targets, &alarms, &names, &bodies, &dues, &times, &attempts, &errors, &specs];
+    call_counting(caller, "put_messages", &arguments).await
 }

@@ -1,4 +1,8 @@
-//! Where this process looks for the messages from outside of each scope. `sql/actors/moves-by-kind.sql` explains and advances a cursor.
+//! Where this process looks for the messages from outside of each scope.
+//!
+//! A move shares its work between kinds, and should not pass the dead rows of earlier moves again. The table has no index for that. So the
+//! process keeps a cursor, which says where unmoved messages can still be, and passes it with each move and poll.
+//! `sql/actors/moves-by-kind.sql` advances it.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -32,7 +36,7 @@ impl MoveCursor {
     }
 }
 
-/// The cursors by cluster and scope. Any cursor that was once true stays true, so it does not matter which of two moves writes last.
+/// The cursors by cluster and scope. An outdated cursor only makes a move search more, so it does not matter which of two writes last.
 #[derive(Default)]
 pub(super) struct MoveCursors(Mutex<BTreeMap<[Box<str>; 2], MoveCursor>>);
 

@@ -1,4 +1,7 @@
 //! Passes each operation to the module that has its statements.
+//!
+//! A batch of saves or commits is one transaction, so one value that a user's index, constraint or trigger refuses would fail those of all
+//! other children in it. Such a batch is split and sent again in parts, until only the commits at fault fail (W8).
 
 use std::pin::Pin;
 
@@ -22,6 +25,7 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
     splitting.finish()
 }
 
+/// Whether a value in the batch may have caused an error. The text of a `Database` error begins with its SQLSTATE.
 fn is_for_data(error: &StoreError) -> bool {
     matches!(error, StoreError::Database(text) if DATA_ERRORS.iter().any(|class| text.starts_with(class)))
 }

@@ -1,25 +1,31 @@
 //! Messages from outside. Their SQL is in `sql/actors/outside-messages.sql` and `sql/actors/moves-by-kind.sql`.
+//!
+//! An application sends these in its own transactions, which may stay open for long and must not hold a lock that an actor needs. So a
+//! sender only appends to the table `outside_messages`. A node later moves the messages to the queues of their receivers, and drops those
+//! whose idempotency key is known.
 
 use bytes::Bytes;
 use tokio_postgres::Row;
-use tokio_postgres::types::FromSql;
 
-use super::install::Addition;
+use super::additions;
 use super::message_queries::specs;
 use super::move_cursors::MoveCursor;
+use super::results::{Column, array, array_or_empty, get, has, malformed};
 use super::row_queries::{call, call_listing, call_one};
-use super::statement::{Caller, Parameter, array, get, ids, malformed};
+use super::statement::{Caller, Parameter, ids};
 use crate::proto::store::Answer;
 use crate::proto::store::outside_messages::{
     AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, Sent,
 };
 use crate::proto::store::transactions::Result;
-use crate::runtime::store::columns::{self, RowDecoder, ordered};
+use crate::runtime::store::columns::{self, OutsideColumns, RowDecoder, ordered};
 
 /// The most new messages whose kinds one move looks at. That takes a few tenths of a second, so no backlog makes a move time out.
 const SURVEYED_MAX: i64 = 500_000;
 
+/// Records which requests senders may send to this scope, and the spec that starts each receiver.
 pub(super) async fn accept(caller: &Caller<'_>, accepted: &[AcceptedKind]) -> Result<Answer> {
+    // The first row has two empty names, and says that the scope itself has opted in.
     let mut kinds = vec![&[][..]];
     let mut requests = vec![&[][..]];
     let mut specs = vec![None];
@@ -50,71 +56,106 @@ pub(super) async fn send(caller: &Caller<'_>, rows: &[OutsideRow], admission: &A
         [&needs_opt_in, &kind, &targets, &specs, &names, &bodies, &dues, &keys, &digests, &deadlines, &sent];
 
     let row = call_one(caller, "append_outside", &arguments).await?;
-    let results = array(&row, 1, rows.len())?.into_iter().map(|verdict: i64| match verdict {
+    let verdicts: Vec<i64> = array(&row, "_verdicts", rows.len())?;
+    let results = verdicts.into_iter().map(|verdict| match verdict {
         1 => Ok(Sent::Done),
         -1 => Ok(Sent::Late),
         -2 => Ok(Sent::NotOptedIn),
         -3 => Ok(Sent::Unknown),
         _ => Err(malformed()),
     });
-    Ok(Answer::Sent { now: columns::time(get(&row, 0)?), results: results.collect::<Result<_>>()? })
+    Ok(Answer::Sent { now: columns::time(get(&row, "_now")?), results: results.collect::<Result<_>>()? })
 }
 
-/// Reads an array that is NULL if it is empty.
-fn items<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<std::vec::IntoIter<T>> {
-    Ok(get::<Option<Vec<T>>>(row, column)?.unwrap_or_default().into_iter())
-}
-
-/// Moves from this process's cursor, and advances that once the move is committed.
-async fn move_by_kind(caller: &Caller<'_>, limits: &[&dyn Parameter]) -> Result<Row> {
-    let MoveCursor { head, senders, sender_floors, kinds, floors, lasts } =
-        caller.schema.move_cursors.get(caller.scope);
-    let more: [&dyn Parameter; 7] = [&SURVEYED_MAX, &head, &senders, &sender_floors, &kinds, &floors, &lasts];
-    let row = caller.call_one("move_by_kind", &[limits, &more].concat()).await?;
-    let cursor = MoveCursor {
-        head: get(&row, 7)?,
-        senders: get(&row, 8)?,
-        sender_floors: get(&row, 9)?,
-        kinds: get(&row, 10)?,
-        floors: get(&row, 11)?,
-        lasts: get(&row, 12)?,
-    };
-    caller.schema.move_cursors.set(caller.scope, cursor);
-    Ok(row)
-}
-
+/// Moves the next messages to the queues of their receivers.
 pub(super) async fn move_all(caller: &Caller<'_>, retention: u64) -> Result<Answer> {
     let retention = ordered(retention);
-    let limits: [&dyn Parameter; 3] = [&retention, &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)];
-    let oldest_first = async {
-        let row = call_one(caller, "move_outside", &limits).await?;
-        caller.schema.report_older_moves();
-        Ok(row)
-    };
-    let row = caller.by_addition(Addition::Backlogs, move_by_kind(caller, &limits), oldest_first).await?;
+    let MoveCursor { head, senders, sender_floors, kinds, floors, lasts } =
+        caller.schema.move_cursors.get(caller.scope);
+    let limits: [&dyn Parameter; 4] = [&retention, &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64), &SURVEYED_MAX];
+    let cursor: [&dyn Parameter; 6] = [&head, &senders, &sender_floors, &kinds, &floors, &lasts];
+    let arguments = [&limits[..], &cursor].concat();
+    let choice = additions::move_outside();
+    let row = choice.send(caller, |function| caller.call_one(function.name, function.arguments(&arguments))).await?;
 
-    let repeats = get::<Option<i64>>(&row, 0)?;
+    // The cursor advances only now that the move is committed. After a rollback, it would have passed messages that are still there.
+    if has(&row, "_head") {
+        caller.schema.move_cursors.set(caller.scope, next_cursor(&row)?);
+    }
+    moved(&row).map(Answer::Moved)
+}
+
+fn next_cursor(row: &Row) -> Result<MoveCursor> {
+    Ok(MoveCursor {
+        head: get(row, "_head")?,
+        senders: get(row, "_senders")?,
+        sender_floors: get(row, "_sender_floors")?,
+        kinds: get(row, "_kinds")?,
+        floors: get(row, "_floors")?,
+        lasts: get(row, "_lasts")?,
+    })
+}
+
+fn moved(row: &Row) -> Result<Moved> {
+    let targets: Vec<&[u8]> = array_or_empty(row, "_targets")?;
+    let specs: Vec<Option<&[u8]>> = array_or_empty(row, "_specs")?;
+    let dues: Vec<i64> = array_or_empty(row, "_dues")?;
     let mut decoder = RowDecoder::default();
-    let messages = items(&row, 1)?.zip(items::<Option<&[u8]>>(&row, 2)?).zip(items(&row, 3)?);
-    let messages = messages.map(|((to, spec), due)| {
-        Ok((columns::key(to)?, spec.and_then(|bytes| decoder.spec(bytes)), columns::time(due)))
-    });
-    let conflicts =
-        items(&row, 4)?.zip(items(&row, 5)?).map(|(to, key)| Ok((columns::key(to)?, Bytes::copy_from_slice(key))));
-    Ok(Answer::Moved(Moved {
-        now: columns::time(get(&row, 6)?),
-        messages: messages.collect::<Result<_>>()?,
+    let mut messages = Vec::with_capacity(targets.len());
+    for ((to, spec), due) in targets.into_iter().zip(specs).zip(dues) {
+        let spec = spec.and_then(|bytes| decoder.spec(bytes));
+        messages.push((columns::key(to)?, spec, columns::time(due)));
+    }
+
+    // These were dropped for a key that was first used with another request or body.
+    let other_targets: Vec<&[u8]> = array_or_empty(row, "_other_targets")?;
+    let other_keys: Vec<&[u8]> = array_or_empty(row, "_other_keys")?;
+    let mut conflicts = Vec::new();
+    for (to, key) in other_targets.into_iter().zip(other_keys) {
+        conflicts.push((columns::key(to)?, Bytes::copy_from_slice(key)));
+    }
+
+    // It is NULL if another node is moving. Only one does at a time, so that messages keep their order.
+    let repeats: Option<i64> = get(row, "_repeats")?;
+    Ok(Moved {
+        now: columns::time(get(row, "_now")?),
+        messages,
         repeats: columns::tries(repeats.unwrap_or(0)) as usize,
-        conflicts: conflicts.collect::<Result<_>>()?,
+        conflicts,
         is_busy: repeats.is_none(),
-    }))
+    })
 }
 
 pub(super) async fn list(caller: &Caller<'_>, after: u64) -> Result<Answer> {
-    let rows =
-        call_listing(caller, "list_outside", &[&ordered(after), &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)])
-            .await?;
+    let arguments: [&dyn Parameter; 3] = [&ordered(after), &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64)];
+    let rows = call_listing(caller, "list_outside", &arguments).await?;
+    let number = Column::find(&rows, "number")?;
+    let target = Column::find(&rows, "target")?;
+    let spec = Column::find(&rows, "spec")?;
+    let name = Column::find(&rows, "name")?;
+    let body = Column::find(&rows, "body")?;
+    let due = Column::find(&rows, "due")?;
+    let key = Column::find(&rows, "key")?;
+    let digest = Column::find(&rows, "digest")?;
+    let deadline = Column::find(&rows, "deadline")?;
+    let sent = Column::find(&rows, "sent")?;
+
     let mut decoder = RowDecoder::default();
-    let listed = |row: &Row| decoder.outside(|at| get(row, at), |at| get(row, at));
-    rows.iter().map(listed).collect::<Result<_>>().map(Answer::Outside)
+    let mut messages = Vec::with_capacity(rows.len());
+    for row in &rows {
+        let columns = OutsideColumns {
+            number: number.get(row)?,
+            target: target.get(row)?,
+            spec: spec.get(row)?,
+            name: name.get(row)?,
+            body: body.get(row)?,
+            due: due.get(row)?,
+            key: key.get(row)?,
+            digest: digest.get(row)?,
+            deadline: deadline.get(row)?,
+            sent: sent.get(row)?,
+        };
+        messages.push(decoder.outside(&columns)?);
+    }
+    Ok(Answer::Outside(messages))
 }

@@ -1,18 +1,18 @@
 //! The pool: one task that owns the queues and the connections, and starts a task for each transaction.
 //!
 //! A lock, a wait for a standby and a dead link all look the same from here: the connection is silent. Closing it would not end a
-//! waiting backend, and a new login may be impossible. So a silent connection is kept, and later jobs go to a spare. When the spares run
-//! out, the pool asks the server which of the silent connections are dead.
+//! waiting backend, and a new login may be impossible. So a silent connection is kept, and later requests go to a spare. When the spares
+//! run out, the pool asks the server which of the silent connections are dead.
 //!
 //! | module | decides |
 //! |---|---|
-//! | [`queues`] | which jobs go next |
-//! | [`waiter`] | when a job reports progress or times out |
+//! | [`queues`] | which requests go next |
+//! | [`waiter`] | when a request reports progress or times out |
 //! | [`connections`] | whether there is room for them, and on which connection |
 //! | [`logins`] | when a login may begin |
 //! | [`stall`], [`failover`] | why nothing is committed, and when to move to another server |
 //! | [`inspection`] | which backends are waiting, unused or gone |
-//! | [`execution`] | when the tables are checked, and a job is sent again |
+//! | [`execution`] | when the tables are checked, and a request is sent again |
 //! | [`renewals`] | how several renewals share a statement |
 
 mod connections;
@@ -36,7 +36,7 @@ use super::install::Schema;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL};
-use crate::runtime::store::worker::Jobs;
+use crate::runtime::store::worker::Requests;
 use crate::runtime::store::{Queued, thread_ended};
 use connections::{Connections, Purpose, close_soon};
 use inspection::{Checked, Suspect};
@@ -62,12 +62,12 @@ pub(super) struct Pool {
 /// How a task of the pool has ended.
 enum Outcome {
     LoggedIn(Result<(Arc<Connection>, Arc<Schema>)>),
-    /// One answer for each job.
+    /// One answer for each request.
     Executed(Result<Vec<Answer>>),
     Checked(Result<Checked>),
 }
 
-/// What keeps the first jobs of a lane waiting.
+/// What keeps the first requests of a lane waiting.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Need {
     Nothing,
@@ -100,23 +100,24 @@ impl Pool {
         Ok(id)
     }
 
-    /// Returns when the queue is closed, and each job has its result.
-    pub(super) async fn serve(mut self, mut jobs: Jobs) {
-        // One timer serves all jobs, and is set again only when it fires. So a fast job costs no timer.
+    /// Returns when the queue is closed, and each request has its result.
+    pub(super) async fn serve(mut self, mut requests: Requests) {
+        // One timer serves all requests, and is set again only when it fires. So a fast request costs no timer.
         let mut timer = std::pin::pin!(sleep(Duration::ZERO));
         let mut is_open = true;
         let mut is_timing = false;
         let mut tick_at = Instant::now();
-        while is_open || self.has_jobs() {
+        while is_open || self.has_requests() {
             tokio::select! {
                 Some(ended) = self.tasks.join_next_with_id() => self.handle_end(ended),
-                job = jobs.recv(), if is_open => {
-                    match job {
-                        Some(job) => self.accept(job),
+                request = requests.recv(), if is_open => {
+                    match request {
+                        Some(request) => self.accept(request),
                         None => is_open = false,
                     }
-                    while let Ok(job) = jobs.try_recv() {
-                        self.accept(job);
+                    // Take all that have arrived before any is sent, so that renewals can share a statement.
+                    while let Ok(request) = requests.try_recv() {
+                        self.accept(request);
                     }
                 }
                 () = &mut timer, if is_timing => is_timing = false,
@@ -124,14 +125,18 @@ impl Pool {
 
             let now = Instant::now();
             if now >= tick_at {
-                self.watch_jobs(now);
+                self.watch_requests(now);
                 tick_at = now + PROGRESS_INTERVAL;
             }
             self.dispatch(now);
 
             let wake_at = self.queues.lingers_until(now).map_or(tick_at, |until| until.min(tick_at));
-            let sets_timer =
-                if is_timing { wake_at < timer.deadline() } else { self.has_jobs() || self.connections.has_suspects() };
+            // A running timer is changed only to fire earlier. An idle pool sets none, so that it costs no wake-ups.
+            let sets_timer = if is_timing {
+                wake_at < timer.deadline()
+            } else {
+                self.has_requests() || self.connections.has_suspects()
+            };
             if sets_timer {
                 timer.as_mut().reset(wake_at);
                 is_timing = true;
@@ -142,32 +147,33 @@ impl Pool {
         self.connections.close().await;
     }
 
-    fn has_jobs(&self) -> bool {
+    fn has_requests(&self) -> bool {
         !self.queues.is_empty() || self.connections.busy().iter().any(|busy| busy.is_awaited())
     }
 
-    fn accept(&mut self, job: Queued) {
-        let mut waiter = Waiter::new(job);
-        match (&self.schema, &waiter.request.operation) {
+    fn accept(&mut self, request: Queued) {
+        let mut waiter = Waiter::new(request);
+        match (&self.schema, &waiter.payload.operation) {
             (Some(schema), Operation::Identify) => waiter.finish(Ok(Answer::Identity(schema.id.cast_unsigned()))),
             _ => self.queues.push(waiter),
         }
     }
 
-    /// Reports progress, and ends the jobs that have timed out.
-    fn watch_jobs(&mut self, now: Instant) {
-        self.connections.watch_jobs(now);
+    /// Reports progress, and ends the requests that have timed out.
+    fn watch_requests(&mut self, now: Instant) {
+        self.connections.watch_requests(now);
         let progress = self.queue_progress(now);
         self.queues.retain(|waiter, class| waiter.watch(progress[class as usize], now));
+        // If the cause of the wait is known, requests fail with that just before their timeout, which would tell the user nothing.
         if self.stall.lacks_standby(now) {
-            self.connections.fail_due_jobs(&StoreError::NoStandby, now);
+            self.connections.fail_due_requests(&StoreError::NoStandby, now);
             self.queues.retain(|waiter, _| waiter.fail_if_due(&StoreError::NoStandby, now));
         } else if let Some(obstacle) = self.logins.obstacle(now) {
             self.queues.retain(|waiter, _| waiter.fail_if_due(&obstacle, now));
         }
     }
 
-    /// When the jobs that wait in each class last had progress ahead of them.
+    /// When the requests that wait in each class last had progress ahead of them.
     fn queue_progress(&self, now: Instant) -> [Instant; 3] {
         queues::CLASSES.map(|class| {
             let is_logging_in = self.logins.is_answered(self.login_lane(class.lane()));
@@ -180,6 +186,7 @@ impl Pool {
         if self.schema.is_some() { Some(lane) } else { None }
     }
 
+    /// Starts whatever can start now: checks, requests and logins.
     fn dispatch(&mut self, now: Instant) {
         self.connections.retire(now);
         self.connections.set_saving_room(self.stall.lacks_standby(now));
@@ -193,6 +200,8 @@ impl Pool {
             self.ping_in_stall(now);
         }
 
+        // Sessions get the idle connections first, because leases depend on them. An inspection comes before data, because it may be the
+        // only way to make room, and data would take the connection that it needs.
         let sessions = self.dispatch_lane(Lane::Sessions, now);
         let is_starved = sessions == Need::Room || self.next_need(Lane::Data, now) == Need::Room;
         let wants_inspector = self.inspect(is_starved, sessions == Need::Room, now);
@@ -203,6 +212,7 @@ impl Pool {
             }
         }
 
+        // A login for a search or an inspection is needed only if no other login or check is about to bring a connection.
         let may_log_in = self.logins.count() == 0 && self.logins.is_due(now) && !self.connections.expects_one(now);
         if may_log_in && is_stalled && self.wants_search(now) {
             self.search(now);
@@ -230,6 +240,7 @@ impl Pool {
         }
     }
 
+    /// Sends a lane's requests for as long as there are connections. Returns what keeps the rest waiting.
     fn dispatch_lane(&mut self, lane: Lane, now: Instant) -> Need {
         loop {
             let groups = self.queues.ready(lane, self.connections.busy(), now);
@@ -242,15 +253,16 @@ impl Pool {
 
             let progress = self.queue_progress(now)[group.class() as usize];
             let mut waiters = self.queues.take(group, self.connections.busy());
+            // Timeouts are checked only at intervals. A request that its node has given up on is not worth a connection.
             waiters.retain_mut(|waiter| waiter.is_in_time(progress, now));
             if waiters.is_empty() {
                 self.connections.put_back(connection);
                 continue;
             }
 
-            let requests = waiters.iter().map(|waiter| waiter.request.clone()).collect();
-            let task = self.tasks.spawn(execution::run(connection.clone(), schema, requests));
-            self.connections.note_busy(connection, task, Purpose::Jobs(group), waiters, now);
+            let payloads = waiters.iter().map(|waiter| waiter.payload.clone()).collect();
+            let task = self.tasks.spawn(execution::run(connection.clone(), schema, payloads));
+            self.connections.note_busy(connection, task, Purpose::Requests(group), waiters, now);
         }
     }
 
@@ -266,20 +278,21 @@ impl Pool {
             return;
         }
         match self.logins.pause(now) {
-            None => self.start_login(Reason::Jobs(lane), None, now),
-            // The cause is more useful than a timeout.
+            None => self.start_login(Reason::Requests(lane), None, now),
+            // Logins pause after a failure. Requests that would use up most of their time in that pause fail now, with its cause.
             Some((until, error)) => self.fail_queued(lane, &error, now, |waiter| !waiter.can_wait(until, now)),
         }
     }
 
-    /// Fails jobs that need a new connection, unless one of the lane's open ones may still serve them.
+    /// Fails requests that need a new connection, unless one of the lane's open ones may still serve them.
     fn fail_queued(&mut self, lane: Lane, error: &StoreError, now: Instant, is_due: impl Fn(&Waiter) -> bool) {
         if !self.connections.may_serve(lane, now) {
             self.queues.finish_where(&Err(error.clone()), |waiter, class| class.lane() == lane && is_due(waiter));
         }
     }
 
-    /// Asks the server about lost and silent connections. Returns whether that is urgent, and needs a login.
+    /// Asks the server about lost and silent connections. Returns true if that needs a login first, and requests wait for the room that
+    /// it may free.
     fn inspect(&mut self, is_starved: bool, is_for_sessions: bool, now: Instant) -> bool {
         if now < self.inspect_at || self.connections.is_inspecting(now) {
             return false;
@@ -289,6 +302,7 @@ impl Pool {
             return false;
         }
 
+        // On a slow link, an inspection on the last idle connection would delay a renewal, so that one is kept if a login is possible.
         let keeps_one = !is_for_sessions
             && self.sessions_need_one(now)
             && self.connections.is_far()
@@ -331,6 +345,7 @@ impl Pool {
     fn handle_check(&mut self, task: Id, result: Result<Checked>, now: Instant) {
         let Some(busy) = self.connections.note_end(task, result.as_ref().err(), now) else { return };
         let Ok(Checked { findings, lacks_standby }) = result else { return };
+        // A former server knows nothing of the backends of the current one, and would report them all as gone.
         if !self.is_on_current_server(&busy) {
             return;
         }
@@ -350,6 +365,7 @@ impl Pool {
                 if has_moved {
                     self.leave_server(&schema, &connection, now);
                 }
+                // This search has found no other server. Searches repeat every second, and their connections must not pile up.
                 if reason == Reason::Search && self.connections.has_idle() {
                     close_soon(connection);
                     return;
@@ -357,12 +373,13 @@ impl Pool {
                 self.connections.put_back(connection);
                 // A search repeats for as long as a stall lasts, so it must not count as progress.
                 match reason {
-                    Reason::Jobs(lane) if self.schema.is_some() => self.connections.note_login(Some(lane), now),
-                    Reason::Jobs(_) | Reason::Inspection => self.connections.note_login(None, now),
+                    Reason::Requests(lane) if self.schema.is_some() => self.connections.note_login(Some(lane), now),
+                    Reason::Requests(_) | Reason::Inspection => self.connections.note_login(None, now),
                     Reason::Search => {}
                 }
 
-                let asks_for_id = |waiter: &Waiter, _| matches!(waiter.request.operation, Operation::Identify);
+                // A store that connects lazily has queued these, because only a login tells it the id.
+                let asks_for_id = |waiter: &Waiter, _| matches!(waiter.payload.operation, Operation::Identify);
                 self.queues.finish_where(&Ok(Answer::Identity(schema.id.cast_unsigned())), asks_for_id);
                 self.schema = Some(schema);
             }
@@ -382,7 +399,8 @@ impl Pool {
             self.queues.linger_after(now - busy.began, now);
         }
 
-        // Other answers prove nothing: a read, or a save of a locked row, succeeds on a server that can't commit.
+        // Only a new session or a renewal ends a stall. Other answers prove nothing: a read, or a save of a locked row, succeeds on a
+        // server that can't commit.
         let is_commit = |answer: &Answer| matches!(answer, Answer::Opened { .. } | Answer::Renewed(_));
         if self.is_on_current_server(&busy) && result.iter().flatten().any(is_commit) {
             self.stall = Stall::new(now);
@@ -397,6 +415,7 @@ impl Pool {
                 }
             }
             Err(error) => {
+                // Backwards, so that those which go to the front of the queue keep their order.
                 for mut waiter in busy.waiters.into_iter().rev() {
                     // The server was demoted and has done nothing. Another host may be the primary now.
                     if matches!(error, StoreError::ReadOnly(_)) && waiter.take_retry() {

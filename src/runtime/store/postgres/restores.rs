@@ -9,7 +9,7 @@ use tokio_postgres::types::Type;
 
 use super::errors::classify;
 use super::install::select;
-use super::statement::get;
+use super::results::get;
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
@@ -68,20 +68,24 @@ struct Table {
 
 impl Catalog {
     pub(super) async fn read(client: &Client, schema: &str) -> Result<Catalog> {
-        let sql = "SELECT t.relname::text, t.oid, ARRAY( \
+        let sql = "SELECT t.relname::text AS name, t.oid AS id, ARRAY( \
                        SELECT i.relname::text FROM pg_catalog.pg_index x JOIN pg_catalog.pg_class i ON i.oid = x.indexrelid \
                        WHERE x.indrelid = t.oid \
-                   ), EXISTS ( \
+                   ) AS indexes, EXISTS ( \
                        SELECT FROM pg_catalog.pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'send' AND p.prosecdef \
                        AND has_function_privilege('public', p.oid, 'EXECUTE') \
-                   ) FROM pg_catalog.pg_class t JOIN pg_catalog.pg_namespace n ON n.oid = t.relnamespace \
+                   ) AS is_send_open FROM pg_catalog.pg_class t JOIN pg_catalog.pg_namespace n ON n.oid = t.relnamespace \
                    WHERE n.nspname = $1 AND t.relname = ANY ($2::name[])";
         let names = Vec::from_iter(all_tables().map(|(table, _)| *table));
         let rows = select(client, sql, &[(&schema, Type::TEXT), (&names, Type::TEXT_ARRAY)]).await;
         let mut catalog = Catalog { tables: Vec::new(), is_send_open: false };
         for row in rows.map_err(classify)? {
-            catalog.tables.push(Table { name: get(&row, 0)?, id: get(&row, 1)?, indexes: get(&row, 2)? });
-            catalog.is_send_open = get(&row, 3)?;
+            catalog.tables.push(Table {
+                name: get(&row, "name")?,
+                id: get(&row, "id")?,
+                indexes: get(&row, "indexes")?,
+            });
+            catalog.is_send_open = get(&row, "is_send_open")?;
         }
         Ok(catalog)
     }
@@ -100,10 +104,10 @@ impl Catalog {
         let installed = PARTS.into_iter().filter(|part| part.iter().all(|(name, _)| self.table(name).is_some()));
         for (name, expected) in installed.flatten() {
             let Some(table) = self.table(name) else { continue };
-            let missing = expected.iter().find(|index| table.indexes.iter().all(|found| found != *index));
-            if table.indexes.len() < expected.len()
-                && let Some(missing) = missing
-            {
+            if table.indexes.len() >= expected.len() {
+                continue;
+            }
+            if let Some(missing) = expected.iter().find(|index| table.indexes.iter().all(|found| found != *index)) {
                 return Err(StoreError::Incomplete((*missing).into()));
             }
         }

@@ -1,12 +1,18 @@
 //! The rows of actors and the keys of requests. Their SQL is in `sql/actors/rows.sql` and `sql/actors/operators.sql`.
+//!
+//! Rows and keys must be written in the transaction of their actor's commit, but the functions for commits do not know them, and released
+//! SQL never changes. So the statement selects further functions from the result of the commit function. Each gets the verdicts, and writes
+//! only for the commits that are new.
 
 use bytes::Bytes;
 use tokio_postgres::Row;
 
+use super::additions::{self, NEEDS_KEY_DELETES, NEEDS_ROWS};
 use super::carried::Carrying;
-use super::install::{Addition, Requirement, may_have_actor_data};
-use super::keys::{self, Deletions};
-use super::statement::{BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, get, ids, malformed, numbered};
+use super::install::may_have_actor_data;
+use super::keys::Deletions;
+use super::results::{Column, count, get, malformed};
+use super::statement::{BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, ids, numbered};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Commit, micros};
@@ -16,23 +22,23 @@ use crate::proto::store::rows::{
 };
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
-use crate::runtime::store::columns::{self, ordered};
-use crate::runtime::store::stored_rows::ROWS_MISSING;
+use crate::runtime::store::columns::{self, KeyColumns, ordered};
 
-const NEEDED: Requirement = Requirement { addition: Addition::Rows, refusal: ROWS_MISSING };
-
-/// Calls a function of the fourth addition.
+/// Calls a function for rows, keys or messages from outside. If only those are missing, the error says how to add them.
 pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
-    caller.needing(NEEDED, caller.call(function, arguments)).await
+    let result = caller.call(function, arguments).await;
+    NEEDS_ROWS.check(caller, result).await
 }
 
-/// Calls one that lists. A user without the right to it gets an error only if there may be something to list.
+/// Like [`call`], for a listing. A user without the right to it gets an error only if there may be something to list, so that a backup
+/// keeps working with the rights that it had before these tables were added.
 pub(super) async fn call_listing(
     caller: &Caller<'_>,
     function: &str,
     arguments: &[&dyn Parameter],
 ) -> Result<Vec<Row>> {
-    // In a snapshot this fails, because the refusal has aborted the transaction. A snapshot has asked at its start.
+    // In a snapshot this query fails, because the refusal has aborted the transaction. The refusal is right then: a snapshot has asked
+    // the same at its start, and gets here only if the tables are in use.
     let is_unused = async || may_have_actor_data(caller.client, &caller.schema.name).await == Ok(false);
     match call(caller, function, arguments).await {
         Err(StoreError::Permission(_)) if is_unused().await => Ok(Vec::new()),
@@ -40,11 +46,12 @@ pub(super) async fn call_listing(
     }
 }
 
-/// Calls one that returns one row.
+/// Like [`call`], for a function that returns one row.
 pub(super) async fn call_one(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Row> {
     call(caller, function, arguments).await?.pop().ok_or_else(malformed)
 }
 
+/// Whether any commit changes rows or keys.
 pub(super) fn has_any(commits: &[Commit]) -> bool {
     commits.iter().any(|commit| changes(commit).is_some())
 }
@@ -135,7 +142,7 @@ impl<'a> RowColumns<'a> {
     }
 }
 
-/// Calls a function for commits, and writes their rows in the same statement. With `carrying`, the last column is its result.
+/// Calls a function for commits, and writes their rows in the same statement. With `carrying`, it calls `carry_messages` too.
 pub(super) async fn commit_with(
     caller: &Caller<'_>,
     function: &str,
@@ -149,6 +156,7 @@ pub(super) async fn commit_with(
         return select.run().await;
     }
 
+    // The view `actor_rows` shows these names as text.
     let labels = Vec::from([&caller.scope.cluster, &caller.scope.scope].map(|name| columns::shown(name.as_bytes())));
     let rows = RowColumns::of(commits)?;
     let more: [&[&dyn Parameter]; 3] = [
@@ -156,15 +164,16 @@ pub(super) async fn commit_with(
         &[&rows.row_tables, &rows.keys, &rows.json_keys, &rows.values],
         &[&rows.call_of, &rows.call_keys, &rows.digests, &rows.replies, &rows.retentions],
     ];
+    // $3 and $4 are the cluster and the scope. $5 to $7 are the ids, tokens and numbers, with which every function for commits begins.
     select.add("write_rows", "_now,_verdicts,$3,$4,$5,$6,$7", &more.concat());
 
     let deletions = Deletions::of(commits);
-    let mut needed = NEEDED;
+    let mut requirement = NEEDS_ROWS;
     if !deletions.of.is_empty() {
         let of_keys: [&dyn Parameter; 5] =
             [&deletions.of, &deletions.tags, &deletions.requests, &rows.call_of, &rows.call_keys];
         select.add("delete_keys_of_commits", "_verdicts,$3,$4,$5", &of_keys);
-        needed = keys::NEEDED;
+        requirement = NEEDS_KEY_DELETES;
     }
 
     let (erasing, _) = numbered(commits, |commit| commit.erases().then_some(()));
@@ -173,12 +182,14 @@ pub(super) async fn commit_with(
     }
 
     select.add_carrying(carrying);
-    caller.needing(needed, select.run()).await
+    let result = select.run().await;
+    requirement.check(caller, result).await
 }
 
 /// A statement that calls a function for commits, and then others with its result.
 ///
-/// Only the first row of that result has verdicts, and the other functions are strict, so each runs once.
+/// Each must run once, although the result has a row for each fetched message. Only the first row has verdicts, and the other functions
+/// are STRICT, so PostgreSQL skips them for the rows in which those are NULL.
 struct Select<'a> {
     caller: &'a Caller<'a>,
     function: &'a str,
@@ -192,7 +203,7 @@ impl<'a> Select<'a> {
         Select { caller, function, arguments, columns: "*".into(), more: Vec::new() }
     }
 
-    /// Adds a function, whose arguments are those in the SQL `leading` and then `more`.
+    /// Adds a function, whose arguments are those in the SQL `leading` and then `more`. Its column has the name of the function.
     fn add(&mut self, function: &str, leading: &str, more: &[&'a dyn Parameter]) {
         self.columns += &format!(", \"{}\".{function}({leading}", self.caller.schema.name);
         for parameter in more {
@@ -202,7 +213,9 @@ impl<'a> Select<'a> {
         self.columns.push(')');
     }
 
-    /// Deletes the messages that these commits' actors have sent to themselves (O11). No function of the schema finds those.
+    /// Deletes the messages that these commits' actors have sent to themselves, which would bring an erased actor back (O11).
+    ///
+    /// No function of the schema finds those. They have a bit set in their id, whose first four bytes are the scope.
     fn add_erasing(&mut self, positions: &'a dyn Parameter) {
         self.more.push(positions);
         let positions = COMMON_ARGUMENTS + self.arguments.len() + self.more.len();
@@ -231,6 +244,7 @@ impl<'a> Select<'a> {
 pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answer> {
     let (tokens, confirmed): (Vec<_>, Vec<_>) =
         reads.iter().map(|read| (ordered(read.token), ordered(read.confirmed))).unzip();
+    // A read without a table asks for a recorded call, whose key takes the place of the start of the range.
     let queries = reads.iter().map(|read| match &read.query {
         Query::Call(key) => (None, &key.0[..], &[][..], false, 0),
         Query::Rows { table, range, count_max } => {
@@ -248,31 +262,56 @@ pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answe
     if rows.len() != reads.len() {
         return Err(malformed());
     }
-    reads.iter().zip(&rows).map(|(read, row)| found(&read.query, row)).collect::<Result<_>>().map(Answer::Found)
+    let reader = FoundReader::new(&rows)?;
+    let mut found = Vec::with_capacity(reads.len());
+    for (read, row) in reads.iter().zip(&rows) {
+        found.push(reader.read(&read.query, row)?);
+    }
+    Ok(Answer::Found(found))
 }
 
-fn found(query: &Query, row: &Row) -> Result<Option<Found>> {
-    let found = match (get(row, 0)?, query) {
-        (SUPERSEDED, _) => return Ok(None),
-        (BUSY, _) => Found::Rows { rows: Vec::new(), has_more: true },
-        (_, Query::Call(_)) => {
-            let digest = get::<Option<i64>>(row, 3)?;
-            let reply = get::<Option<&[u8]>>(row, 4)?;
-            match (digest, reply) {
+/// Decodes the result of `read_rows`, which has a row for each read.
+struct FoundReader {
+    verdict: Column,
+    keys: Column,
+    values: Column,
+    digest: Column,
+    reply: Column,
+}
+
+impl FoundReader {
+    fn new(rows: &[Row]) -> Result<FoundReader> {
+        Ok(FoundReader {
+            verdict: Column::find(rows, "_verdict")?,
+            keys: Column::find(rows, "_keys")?,
+            values: Column::find(rows, "_values")?,
+            digest: Column::find(rows, "_digest")?,
+            reply: Column::find(rows, "_reply")?,
+        })
+    }
+
+    /// Returns `None` if the run is superseded.
+    fn read(&self, query: &Query, row: &Row) -> Result<Option<Found>> {
+        let found = match (self.verdict.get(row)?, query) {
+            (SUPERSEDED, _) => return Ok(None),
+            // The answer had no room for this read. An empty page with more to come makes the run ask again.
+            (BUSY, _) => Found::Rows { rows: Vec::new(), has_more: true },
+            (_, Query::Call(_)) => match (self.digest.get(row)?, self.reply.get(row)?) {
                 (Some(digest), Some(reply)) => Found::Call(Some(recorded(digest, reply))),
                 _ => Found::Call(None),
+            },
+            (_, Query::Rows { count_max, .. }) => {
+                let keys = self.keys.get::<Option<Vec<&[u8]>>>(row)?.unwrap_or_default();
+                let values = self.values.get::<Option<Vec<&str>>>(row)?.unwrap_or_default();
+                let mut rows = Vec::with_capacity(keys.len());
+                for (key, value) in keys.into_iter().zip(values) {
+                    rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value.as_bytes())));
+                }
+                Found::page(rows, *count_max)
             }
-        }
-        (_, Query::Rows { count_max, .. }) => {
-            let keys = get::<Option<Vec<&[u8]>>>(row, 1)?;
-            let values = get::<Option<Vec<&str>>>(row, 2)?;
-            let rows = keys.into_iter().flatten().zip(values.into_iter().flatten());
-            let copied =
-                rows.map(|(key, value)| (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value.as_bytes())));
-            Found::page(copied.collect(), *count_max)
-        }
-    };
-    Ok(Some(found))
+        };
+        Ok(Some(found))
+    }
 }
 
 fn recorded(digest: i64, reply: &[u8]) -> RecordedCall {
@@ -282,14 +321,19 @@ fn recorded(digest: i64, reply: &[u8]) -> RecordedCall {
 pub(super) async fn sweep(caller: &Caller<'_>, scans: bool) -> Result<Answer> {
     let margin = ordered(micros(EXPIRY_MARGIN));
     let arguments: [&dyn Parameter; 3] = [&scans, &(SWEPT_MAX as i64), &margin];
-    let newer = caller.call_one("sweep_sparing_repeats", &arguments);
-    let row = caller.by_addition(Addition::Backlogs, newer, call_one(caller, "sweep", &arguments)).await?;
-    Ok(Answer::Swept(Swept { has_more: get(&row, 0)?, is_needed: get(&row, 1)? }))
+    let row = additions::sweep().send(caller, |function| caller.call_one(function, &arguments)).await?;
+    Ok(Answer::Swept(Swept { has_more: get(&row, "_has_more")?, is_needed: get(&row, "_is_needed")? }))
 }
 
 pub(super) async fn list_ids(caller: &Caller<'_>, after: &[u8], before: &[u8]) -> Result<Answer> {
-    let rows = call(caller, "list_ids", &[&after, &before, &(LISTED_MAX as i64)]).await?;
-    rows.iter().map(|row| columns::key(get(row, 0)?)).collect::<Result<_>>().map(Answer::Ids)
+    let result = caller.call_as("id", "list_ids", &[&after, &before, &(LISTED_MAX as i64)]).await;
+    let rows = NEEDS_ROWS.check(caller, result).await?;
+    let id = Column::find(&rows, "id")?;
+    let mut keys = Vec::with_capacity(rows.len());
+    for row in &rows {
+        keys.push(columns::key(id.get(row)?)?);
+    }
+    Ok(Answer::Ids(keys))
 }
 
 pub(super) async fn list(
@@ -298,26 +342,56 @@ pub(super) async fn list(
     after: Option<&RowPosition>,
     count_max: usize,
 ) -> Result<Answer> {
+    // To the function, an empty id means all actors.
     let of = of.map_or(&[][..], |of| of.id().as_bytes());
     let (id, table, key) =
         after.map_or((of, "", &[][..]), |after| (after.of.id().as_bytes(), &after.table, &after.key));
     let arguments: [&dyn Parameter; 6] = [&of, &id, &table, &key, &(count_max as i64), &(ANSWER_BYTES_TARGET as i64)];
-    let listed = |row: &Row| {
-        let of = columns::key(get(row, 0)?)?;
-        let key = Bytes::copy_from_slice(get(row, 3)?);
-        let position = RowPosition { of, table: get::<&str>(row, 2)?.into(), key };
-        Ok(ListedRow { position, kind: get::<&str>(row, 1)?.into(), value: get::<String>(row, 4)?.into() })
-    };
     let rows = call_listing(caller, "list_rows", &arguments).await?;
-    rows.iter().map(listed).collect::<Result<_>>().map(Answer::Rows)
+    let owner = Column::find(&rows, "_owner")?;
+    let kind = Column::find(&rows, "_kind")?;
+    let table = Column::find(&rows, "_table")?;
+    let key = Column::find(&rows, "_key")?;
+    let value = Column::find(&rows, "_value")?;
+
+    let mut listed = Vec::with_capacity(rows.len());
+    for row in &rows {
+        let position = RowPosition {
+            of: columns::key(owner.get(row)?)?,
+            table: table.get::<&str>(row)?.into(),
+            key: Bytes::copy_from_slice(key.get(row)?),
+        };
+        listed.push(ListedRow {
+            position,
+            kind: kind.get::<&str>(row)?.into(),
+            value: value.get::<String>(row)?.into(),
+        });
+    }
+    Ok(Answer::Rows(listed))
 }
 
 pub(super) async fn list_keys(caller: &Caller<'_>, after: Option<&(ChildKey, RequestKey)>) -> Result<Answer> {
     let (id, key) = after.map_or((&[][..], &[][..]), |(to, key)| (to.id().as_bytes(), &key.0));
     let rows =
         call_listing(caller, "list_keys", &[&id, &key, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)]).await?;
-    let listed = |row: &Row| columns::request_key(|at| get(row, at), |at| get(row, at));
-    rows.iter().map(listed).collect::<Result<_>>().map(Answer::Keys)
+    let target = Column::find(&rows, "target")?;
+    let key = Column::find(&rows, "key")?;
+    let digest = Column::find(&rows, "digest")?;
+    let reply = Column::find(&rows, "reply")?;
+    let expires = Column::find(&rows, "expires")?;
+
+    let mut keys = Vec::with_capacity(rows.len());
+    for row in &rows {
+        let columns = KeyColumns {
+            target: target.get(row)?,
+            key: key.get(row)?,
+            digest: digest.get(row)?,
+            reply: reply.get(row)?,
+            expires: expires.get(row)?,
+        };
+        keys.push(columns.decode()?);
+    }
+    Ok(Answer::Keys(keys))
 }
 
 pub(super) async fn put_keys(caller: &Caller<'_>, rows: &[KeyRow]) -> Result<Answer> {
@@ -327,5 +401,5 @@ pub(super) async fn put_keys(caller: &Caller<'_>, rows: &[KeyRow]) -> Result<Ans
     let replies = Vec::from_iter(rows.iter().map(|row| &row.call.reply[..]));
     let expires = Vec::from_iter(rows.iter().map(|row| ordered(row.expires)));
     let row = call_one(caller, "put_keys", &[&targets, &keys, &digests, &replies, &expires]).await?;
-    usize::try_from(get::<i64>(&row, 0)?).map(Answer::Edited).map_err(|_| malformed())
+    Ok(Answer::Edited(count(&row, "_count")?))
 }

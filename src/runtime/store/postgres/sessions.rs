@@ -1,9 +1,14 @@
 //! The operations on sessions and locks. Their SQL is in `sql/sessions/`.
+//!
+//! A node has one session for each scope, and its locks last as long as that does. One renewal extends the lease, expires the sessions of
+//! dead nodes, and releases and acquires locks. Its answer lists all sessions of the scope, so that the node sees which of them are
+//! renewed.
 
 use tokio_postgres::Row;
 
-use super::install::Addition;
-use super::statement::{BUSY, Caller, LOCKED, OVER, Parameter, array, dots, get, ids, malformed, server_start};
+use super::additions;
+use super::results::{array, first, get};
+use super::statement::{BUSY, Caller, LOCKED, OVER, Parameter, dots, ids, server_start};
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Grant, Renewal, Renewed, Session};
 use crate::runtime::store::columns::{self, SessionColumns, ordered};
@@ -17,7 +22,7 @@ pub(super) async fn open(caller: &Caller<'_>, session: &Session, floor: u64) -> 
     let addr = session.addr.to_string();
     let arguments: [&dyn Parameter; 6] = [&ordered(floor), &lease, &instance, &name, &addr, &session.is_settled];
     let result = caller.call_one("open_session", &arguments).await?;
-    Ok(Answer::Opened { id: columns::token(get(&result, 3)?)?, sessions: sessions(&result)? })
+    Ok(Answer::Opened { id: columns::token(get(&result, "_id")?)?, sessions: sessions(&result)? })
 }
 
 pub(super) async fn close(caller: &Caller<'_>, id: u64) -> Result<Answer> {
@@ -29,14 +34,9 @@ pub(super) async fn renew(caller: &Caller<'_>, renewal: &Renewal) -> Result<Answ
     let arguments = renewal_arguments(renewal);
     let arguments = Vec::from_iter(arguments.iter().map(|argument| &**argument as &dyn Parameter));
     let columns = renewal_columns();
-    let plain = caller.select(&columns, "renew_session", &arguments, &[]);
-    let rows = if renewal.acquire.is_empty() {
-        plain.await?
-    } else {
-        let acquiring = caller.select(&columns, "renew_and_acquire", &arguments, &[]);
-        caller.by_addition(Addition::Kinds, acquiring, plain).await?
-    };
-    renewed(caller, rows.first().ok_or_else(malformed)?, renewal)
+    let choice = additions::renew(!renewal.acquire.is_empty());
+    let rows = choice.send(caller, |function| caller.select(&columns, function.name, &arguments, &[])).await?;
+    renewed(caller, first(&rows)?, renewal)
 }
 
 /// Returns what to select from the function of a renewal.
@@ -64,20 +64,28 @@ pub(super) fn renewal_arguments(renewal: &Renewal) -> Arguments<'_> {
     ]
 }
 
+/// Reads the answer to a renewal.
 pub(super) fn renewed(caller: &Caller<'_>, row: &Row, renewal: &Renewal) -> Result<Answer> {
     let Renewal { number, release, acquire, .. } = renewal;
-    let Some(previous) = get(row, 3)? else { return Ok(Answer::SessionGone) };
+    let Some(previous) = get(row, "_previous")? else { return Ok(Answer::SessionGone) };
+    // This renewal is late or repeated, so the function has changed nothing. It could otherwise release a lock that was granted since (L2).
     if previous >= ordered(*number) {
         return Ok(Answer::Ignored);
     }
-    let grants = array(row, 6, acquire.len())?.into_iter().zip(array(row, 7, acquire.len())?);
+
+    let verdicts = array(row, "_verdicts", acquire.len())?;
+    let holders = array(row, "_holders", acquire.len())?;
+    let mut grants = Vec::with_capacity(acquire.len());
+    for (verdict, holder) in verdicts.into_iter().zip(holders) {
+        grants.push(grant(verdict, holder)?);
+    }
     Ok(Answer::Renewed(Renewed {
         previous: columns::counter(previous, "the number of a session")?,
-        generation: caller.generation(row, 8)?,
-        checksum: get::<i64>(row, 4)?.cast_unsigned(),
+        generation: caller.generation(row)?,
+        checksum: get::<i64>(row, "_checksum")?.cast_unsigned(),
         sessions: sessions(row)?,
-        released: array(row, 5, release.len())?,
-        grants: grants.map(|(verdict, holder)| grant(verdict, holder)).collect::<Result<_>>()?,
+        released: array(row, "_released", release.len())?,
+        grants,
     }))
 }
 
@@ -90,11 +98,11 @@ fn grant(verdict: i64, holder: i64) -> Result<Grant> {
     }
 }
 
-/// Reads the first three columns, which come from `list_sessions`.
+/// Reads the columns that come from `list_sessions`. `_numbers` has five numbers for each session.
 fn sessions(result: &Row) -> Result<Vec<Session>> {
-    let names: Vec<&[u8]> = get(result, 1)?;
-    let numbers = array::<i64>(result, 0, names.len() * 5)?;
-    let addrs = array::<&str>(result, 2, names.len())?;
+    let names: Vec<&[u8]> = get(result, "_names")?;
+    let numbers = array::<i64>(result, "_numbers", names.len() * 5)?;
+    let addrs = array::<&str>(result, "_addrs", names.len())?;
     let (numbers, _) = numbers.as_chunks();
 
     let mut sessions = Vec::new();

@@ -1,6 +1,9 @@
 //! The meaning of the connection parameters and of the `PG*` variables, after libpq.
 //!
-//! No error quotes a value or an unknown name, and nothing here implements `Debug`, so that a password cannot leak.
+//! Users paste the URL that their other drivers or their provider use, and it must connect to the same server with the same checks. So a
+//! parameter is read, or ignored because it is known not to matter, or refused.
+//!
+//! No error quotes a value or an unknown name, and [`Settings`] does not implement `Debug`, so that a password cannot leak.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -146,6 +149,7 @@ impl Values {
         }
 
         let (implied, named) = url::parse(text)?;
+        // An error names a parameter by its position, because an unknown name may be a piece of the password. Implied ones are all known.
         let implied = implied.into_iter().map(|parameter| (0, parameter));
         for (position, (name, value)) in implied.chain((1..).zip(named)) {
             let (name, value) = match (&*name, &*value) {
@@ -222,8 +226,11 @@ impl Values {
             let addr = addrs.get(at).copied().filter(|addr| !addr.is_empty());
             let port = ports.get(at).or(ports.first()).filter(|port| !port.is_empty());
 
-            let port = port.map_or(Some(5432), |port| port.parse().ok().filter(|port| *port > 0));
-            let port = port.ok_or_else(|| invalid("port must be a number from 1 to 65535"))?;
+            let port = match port.map(|port| port.parse::<u16>()) {
+                None => 5432,
+                Some(Ok(port @ 1..)) => port,
+                Some(_) => return Err(invalid("port must be a number from 1 to 65535")),
+            };
             let name = name.or(addr).unwrap_or_else(|| default_host(port)).to_owned();
             let addr = addr.map(str::parse).transpose().map_err(|_| invalid("hostaddr must be an IP address"))?;
             Ok(Host { name, addr, port })
@@ -231,6 +238,7 @@ impl Values {
         (0..count).map(host).collect()
     }
 
+    /// As in libpq, a file of roots is used in every mode that may encrypt, and `~/.postgresql/root.crt` is the default if it exists.
     fn verification(&self, home: Option<String>) -> Result<(SslMode, Roots)> {
         use SslMode::{Allow, Disable, Prefer, Require, VerifyCa, VerifyFull};
         let modes = [

@@ -1,4 +1,7 @@
-//! Reads from one snapshot: a connection of its own that stays in one transaction, so PgBouncer keeps it on one backend.
+//! Serves a store that reads from one snapshot.
+//!
+//! An export reads many pages from several tables while nodes keep writing, and they must fit together. So it has a connection of its own,
+//! which stays in one REPEATABLE READ transaction. That also makes PgBouncer keep it on one backend.
 
 use std::sync::Arc;
 
@@ -19,18 +22,18 @@ use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::saved_states::TIMEOUT;
 use crate::runtime::store::snapshot::{IDLE_MAX, serve, serve_empty};
 use crate::runtime::store::stored_rows::ROWS_MISSING;
-use crate::runtime::store::worker::{Jobs, Opened};
+use crate::runtime::store::worker::{Opened, Requests};
 
 struct Transaction {
     connection: Connection,
     schema: Schema,
     /// Whether the tables for messages exist. Trying them would abort the transaction before the cause is known.
     has_messages: bool,
-    /// Whether those of the fourth addition exist and were ever used. If not, an export needs no rights on it.
+    /// Whether the tables for rows, keys and messages from outside exist and were ever used. If not, an export needs no rights on them.
     has_rows: bool,
 }
 
-pub(super) async fn open_and_serve(connector: Connector, opened: Opened, jobs: Jobs) {
+pub(super) async fn open_and_serve(connector: Connector, opened: Opened, requests: Requests) {
     let connection = match connector.connect(Arc::default(), Plan::default()).await {
         Ok(connection) => connection,
         Err(error) => {
@@ -43,10 +46,10 @@ pub(super) async fn open_and_serve(connector: Connector, opened: Opened, jobs: J
         Ok(None) if connector.opening() == Opening::Existing => {
             let _ = opened.send(Err(no_store(connector.schema())));
         }
-        Ok(None) => serve_empty(opened, jobs).await,
+        Ok(None) => serve_empty(opened, requests).await,
         Ok(Some(transaction)) => {
             let _ = opened.send(Ok(transaction.schema.id.cast_unsigned()));
-            serve(jobs, async move |scope, operation| transaction.read(scope, operation).await).await;
+            serve(requests, async move |scope, operation| transaction.read(scope, operation).await).await;
         }
         Err(error) => {
             let _ = opened.send(Err(error));
@@ -96,7 +99,8 @@ impl Transaction {
             Operation::Snapshot { unless } => children::read_all(&caller, *unless).await.map(|(answer, _)| answer),
             _ => execute(&caller, operation).await,
         };
-        // This keeps the snapshot through an error, and releases the locks on tables. It fails if the transaction has ended.
+        // An error aborts the transaction, and a read keeps its locks on tables. Going back to the savepoint undoes both, and keeps the
+        // snapshot. It fails if the transaction has ended, and then the answer may come from outside the snapshot.
         let restored = caller.client.batch_execute("ROLLBACK TO reading").await.map_err(classify);
         let answer = result?;
         restored?;

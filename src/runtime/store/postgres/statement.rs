@@ -1,21 +1,25 @@
-//! Calls a function of the schema in one round trip, and reads its result.
+//! Calls a function of the schema in one round trip.
+//!
+//! A transaction of several round trips would hold its locks while the client is slow or gone, and a pooler would lose a prepared
+//! statement. So an operation is one unnamed statement that calls a function, with a whole batch in parallel arrays. Every function begins
+//! with the same arguments, by which it checks that the store is still the one that was opened, and finds its scope.
 
 use std::fmt::Write;
 
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::{FromSql, ToSql, Type};
+use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
 use super::connect::{ON_PRIMARY, micros};
 use super::errors::classify;
-use super::install::{Addition, Requirement, Schema};
+use super::install::Schema;
 use super::restores::TableId;
-use crate::error::StoreError;
+use super::results::{get, malformed};
 use crate::proto::Dot;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::Commit;
 use crate::proto::store::transactions::Result;
-use crate::runtime::store::columns::{corrupt, dot_columns};
+use crate::runtime::store::columns::dot_columns;
 use crate::runtime::store::{ScopeName, schema};
 
 // The verdicts that are not tokens. See `sql/sessions/` and `sql/states/`.
@@ -86,17 +90,30 @@ impl Caller<'_> {
         format!("CASE WHEN '\"{name}\".store'::regclass::oid = '{oid}' THEN {id} ELSE 0 END")
     }
 
-    /// Returns the [generation](crate::proto::store::Renewed::generation) from a column that has [`server_start`].
-    pub(super) fn generation(&self, row: &Row, column: usize) -> Result<u64> {
-        Ok(self.generation_of(get(row, column)?))
+    /// Returns the [generation](crate::proto::store::Renewed::generation) from a row that has the column [`server_start`].
+    pub(super) fn generation(&self, row: &Row) -> Result<u64> {
+        Ok(self.generation_of(get(row, "server_start")?))
     }
 
+    /// Commits can be lost in a restart or a failover, which change the server's start time, and in a restore, which changes the table.
     pub(super) fn generation_of(&self, server_started_at: i64) -> u64 {
         server_started_at.cast_unsigned() ^ u64::from(self.store_table).rotate_right(32)
     }
 
     pub(super) async fn call(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
         self.select("*", function, arguments, &[]).await
+    }
+
+    /// Calls a function that returns one row.
+    pub(super) async fn call_one(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Row> {
+        self.call(function, arguments).await?.pop().ok_or_else(malformed)
+    }
+
+    /// Calls a function that returns one column, and names that `column`. PostgreSQL would name a plain return value after the function.
+    pub(super) async fn call_as(&self, column: &str, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
+        let call = self.call_sql(function, arguments.len());
+        let sql = format!("{ON_PRIMARY} SELECT * FROM {call} f ({column})");
+        self.query(&sql, arguments, &[]).await
     }
 
     /// Selects `columns` from the result of a function. They may refer to its arguments from `$1` on, and to `more` after those.
@@ -107,13 +124,20 @@ impl Caller<'_> {
         arguments: &[&dyn Parameter],
         more: &[&dyn Parameter],
     ) -> Result<Vec<Row>> {
+        let call = self.call_sql(function, arguments.len());
+        let sql = format!("{ON_PRIMARY} SELECT {columns} FROM {call}");
+        self.query(&sql, arguments, more).await
+    }
+
+    /// Returns the SQL that calls a function with the common arguments, and this many more.
+    fn call_sql(&self, function: &str, argument_count: usize) -> String {
         let store = self.store_argument("$1");
-        let mut sql = format!("{ON_PRIMARY} SELECT {columns} FROM \"{}\".{function}({store}", self.schema.name);
-        for n in 2..=COMMON_ARGUMENTS + arguments.len() {
+        let mut sql = format!("\"{}\".{function}({store}", self.schema.name);
+        for n in 2..=COMMON_ARGUMENTS + argument_count {
             _ = write!(sql, ",${n}");
         }
         sql.push(')');
-        self.query(&sql, arguments, more).await
+        sql
     }
 
     /// Selects `columns` from tables that `joined` joins to the number of the scope, which is `enter`. `more` are `$5` and on.
@@ -156,51 +180,10 @@ impl Caller<'_> {
         self.read_committed(|| self.client.query_typed(sql, &all)).await
     }
 
-    /// Awaits a call that needs an addition. If only that is missing, the error is the requirement's refusal.
-    pub(super) async fn needing<T>(&self, needed: Requirement, call: impl Future<Output = Result<T>>) -> Result<T> {
-        match call.await {
-            Ok(value) => {
-                self.schema.note_usable(needed.addition);
-                Ok(value)
-            }
-            Err(StoreError::Replaced) => {
-                self.call("enter", &[]).await?;
-                Err(StoreError::Permission(needed.refusal.into()))
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Calls a function that returns one row.
-    pub(super) async fn call_one(&self, function: &str, arguments: &[&dyn Parameter]) -> Result<Row> {
-        self.call(function, arguments).await?.pop().ok_or_else(malformed)
-    }
-
-    /// Awaits `with` if the schema has an addition, and otherwise `without`.
-    ///
-    /// It can also disappear, when an older backup is restored or a right is revoked. That is the cause if only `with` fails.
-    pub(super) async fn by_addition<T>(
-        &self,
-        addition: Addition,
-        with: impl Future<Output = Result<T>>,
-        without: impl Future<Output = Result<T>>,
-    ) -> Result<T> {
-        if !self.schema.has(addition) {
-            return without.await;
-        }
-        match with.await {
-            Err(error @ (StoreError::Replaced | StoreError::Permission(_))) => {
-                let value = without.await?;
-                self.schema.forgo(addition, &error);
-                Ok(value)
-            }
-            result => result,
-        }
-    }
-
     /// Runs the body of a function that the schema lacks, in one round trip, and returns its `_verdicts`.
     ///
-    /// A block takes no parameters, so `variables` declares the arguments that follow the common ones.
+    /// A block takes no parameters, so `variables` declares the arguments that follow the common ones. It returns nothing either, so it
+    /// leaves the verdicts in a setting that lasts until the end of the transaction, and a second statement selects that.
     pub(super) async fn run_block(&self, block: &str, variables: &str) -> Result<Vec<i64>> {
         let cluster = literal(self.scope.cluster.as_bytes());
         let scope = literal(self.scope.scope.as_bytes());
@@ -209,22 +192,22 @@ impl Caller<'_> {
             "DO $block$ DECLARE _store bigint := {}; _version integer := {}; _cluster bytea := {cluster}; _name bytea := {scope}; \
              _verdicts bigint[] := '{{}}'; {variables} BEGIN {settings}\n{}\
              PERFORM set_config('haulout.verdicts', array_to_string(_verdicts, ' '), true); END $block$; \
-             SELECT current_setting('haulout.verdicts')",
+             SELECT current_setting('haulout.verdicts') AS verdicts",
             self.store_argument(&format!("'{}'::bigint", self.schema.id)),
             schema::VERSION,
             block.replace("{schema}", &format!("\"{}\"", self.schema.name)),
         );
 
         let messages = self.read_committed(|| self.client.simple_query(&sql)).await?;
-        let verdicts = messages.iter().find_map(|message| match message {
-            SimpleQueryMessage::Row(row) => row.try_get(0).ok()?,
+        let text = messages.iter().find_map(|message| match message {
+            SimpleQueryMessage::Row(row) => row.try_get("verdicts").ok()?,
             _ => None,
         });
-        verdicts
-            .ok_or_else(malformed)?
-            .split_whitespace()
-            .map(|verdict| verdict.parse().map_err(|_| malformed()))
-            .collect()
+        let mut verdicts = Vec::new();
+        for verdict in text.ok_or_else(malformed)?.split_whitespace() {
+            verdicts.push(verdict.parse().map_err(|_| malformed())?);
+        }
+        Ok(verdicts)
     }
 
     /// Sends a statement so that it runs at READ COMMITTED. Above that, a large commit can lose every conflict with small ones.
@@ -242,7 +225,10 @@ impl Caller<'_> {
                 let begin = self.client.batch_execute(BEGIN);
                 let commit = self.client.batch_execute("COMMIT");
                 let (begun, result, committed) = tokio::join!(begin, send(), commit);
-                begun.and(result).and_then(|value| committed.map(|()| value))
+                match (begun, result, committed) {
+                    (Ok(()), Ok(value), Ok(())) => Ok(value),
+                    (Err(error), _, _) | (_, Err(error), _) | (_, _, Err(error)) => Err(error),
+                }
             } else {
                 send().await
             };
@@ -256,9 +242,9 @@ impl Caller<'_> {
     }
 }
 
-/// Returns an expression for the time at which the server has started. It is part of a statement, because a pooler may change servers.
+/// Returns the column `server_start`. It is part of each statement that needs it, because a pooler may change servers between two.
 pub(super) fn server_start() -> String {
-    micros("pg_postmaster_start_time()")
+    format!("{} AS server_start", micros("pg_postmaster_start_time()"))
 }
 
 /// Returns an expression for these bytes. Hexadecimal digits need no escaping.
@@ -270,20 +256,6 @@ pub(super) fn literal(bytes: &[u8]) -> String {
     sql + "', 'hex')"
 }
 
-pub(super) fn get<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<T> {
-    row.try_get(column).map_err(corrupt)
-}
-
-/// Reads an array that must have this length.
-pub(super) fn array<'a, T: FromSql<'a>>(row: &'a Row, column: usize, len: usize) -> Result<Vec<T>> {
-    let array: Vec<T> = get(row, column)?;
-    if array.len() == len { Ok(array) } else { Err(malformed()) }
-}
-
-pub(super) fn malformed() -> StoreError {
-    corrupt("a function of the schema returned a malformed result")
-}
-
 pub(super) fn ids<'a>(keys: impl Iterator<Item = &'a ChildKey>) -> Vec<&'a [u8]> {
     keys.map(|key| key.id().as_bytes()).collect()
 }
@@ -293,7 +265,9 @@ pub(super) fn dots(dots: impl Iterator<Item = Option<Dot>>) -> (Vec<Option<i64>>
     dots.map(dot_columns).unzip()
 }
 
-/// Returns the items of all commits, each with the position of its commit from 1.
+/// Returns the items of all commits, each with the position of its commit from 1, as SQL counts.
+///
+/// PostgreSQL has no array of arrays with different lengths, so a function takes such lists as these two arrays.
 pub(super) fn numbered<'a, I: IntoIterator>(
     commits: &'a [Commit],
     items: impl Fn(&'a Commit) -> I,

@@ -1,13 +1,16 @@
 //! The operations on saved state. Their SQL is in `sql/states/`.
+//!
+//! Two runs of a child may overlap, and only the later one may save. So each child has a slot with its state and a token. A run's first
+//! load takes a new token, and a save applies only while the slot still has that token. The functions skip a slot that another transaction
+//! has locked, and report it as busy, so that one child does not hold up the batch of all others.
 
 use bytes::Bytes;
 use tokio_postgres::Row;
 
-use super::install::Addition;
-use super::keys;
+use super::additions::{self, Routine};
+use super::results::{self, Column, array, first, malformed};
 use super::statement::{
-    self, BUSY, Caller, LOCKED, OTHER_KIND, OVER, Parameter, SUPERSEDED, array, dots, ids, literal, malformed,
-    server_start,
+    BUSY, Caller, LOCKED, OTHER_KIND, OVER, Parameter, SUPERSEDED, dots, ids, literal, server_start,
 };
 use crate::proto::InstanceId;
 use crate::proto::crdt::ChildKey;
@@ -18,17 +21,14 @@ use crate::proto::store::{
     ANSWER_BYTES_TARGET, Answer, Basis, Erased, LISTED_MAX, Load, Loaded, Save, Saved, SlotPosition,
 };
 use crate::runtime::store::columns::{self, ordered};
-use crate::runtime::store::schema;
 use crate::spec::Kind;
-
-/// Erases children with their keys, around the function `erase_with_keys`.
-const ERASE_WITH_KEYS_BLOCK: &str = include_str!("sql/actors/erase-with-keys-block.sql");
 
 pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Answer> {
     let result = take_tokens(caller, instance, floor, loads).await?;
-    let verdicts = array(&result, 0, loads.len())?;
-    let sizes = array::<Option<i32>>(&result, 1, loads.len())?;
-    let states: Option<Vec<Option<&[u8]>>> = statement::get(&result, 2)?;
+    let verdicts = array(&result, "_verdicts", loads.len())?;
+    let sizes = array::<Option<i32>>(&result, "_sizes", loads.len())?;
+    // The states are left out unless they are small together. A large result would keep the slots locked until the client has read it.
+    let states: Option<Vec<Option<&[u8]>>> = results::get(&result, "_states")?;
 
     let mut loaded = Vec::with_capacity(loads.len());
     let mut unread = Vec::new();
@@ -40,6 +40,7 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
             SUPERSEDED => Loaded::Superseded,
             LOCKED => Loaded::Locked,
             OTHER_KIND => Loaded::OtherKind,
+            // The node asks again for a busy one, so that also serves to limit the size of this answer.
             _ if verdict == BUSY || total > ANSWER_BYTES_TARGET => Loaded::Busy,
             _ if loads[at].leaves_out(bytes, total) => Loaded::Large(bytes),
             token => {
@@ -54,6 +55,7 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
         loaded.push(outcome);
     }
 
+    // This read takes no lock, so a later run may have taken the token meanwhile. The state would then be that of the other run.
     if !unread.is_empty() {
         let slots = read(caller, &Vec::from_iter(unread.iter().map(|at| &loads[*at].key))).await?;
         for (at, (current, state)) in unread.into_iter().zip(slots) {
@@ -66,22 +68,27 @@ pub(super) async fn load(caller: &Caller<'_>, instance: InstanceId, floor: u64, 
     Ok(Answer::Loaded(loaded))
 }
 
-/// The columns of a load that commits without waiting for the disk if it has waited a millisecond for the counter. Its last one says so.
+/// Selects the result of a load. If the load has waited a millisecond for the counter, this also turns `synchronous_commit` off for its
+/// transaction, and sets the column `is_released_early`.
 ///
-/// A new token is at least the time at which the counter was locked, in microseconds since 2020.
+/// The tokens show the wait: a new one is at least the time at which the counter was locked, in microseconds since 2020.
 const RELEASING_EARLY: &str = "*, CASE WHEN (SELECT max(v) - count(*) FROM unnest(_verdicts) v) \
     > 1000 + extract(epoch FROM statement_timestamp() - '2020-01-01 00:00+00') * 1000000 \
-    THEN set_config('synchronous_commit', 'off', true) END IS NOT NULL";
+    THEN set_config('synchronous_commit', 'off', true) END IS NOT NULL AS is_released_early";
 
-/// While loads queue for the counter, none holds it until its commit is durable (S8). Its answer then comes from a repetition, which needs
-/// no counter. That commits as usual and later, so it makes both durable, and it is refused if the first was lost.
+/// Calls the function for loads, and returns a result that is durable.
+///
+/// A first load locks the store's only counter until it commits, so all first loads would take turns at waiting for the disk and the
+/// standby. One that had to queue therefore commits without that wait. A crash could lose that commit, so the load is then repeated with
+/// its new token, which needs no counter. The repetition commits as usual, which makes both durable, and it is refused if the first commit
+/// was lost (S8).
 async fn take_tokens(caller: &Caller<'_>, instance: InstanceId, floor: u64, loads: &[Load]) -> Result<Row> {
     let mut bases = Vec::from_iter(loads.iter().map(|load| load.basis));
     let first = call_load(caller, RELEASING_EARLY, instance, floor, loads, &bases).await?;
-    if !statement::get::<bool>(&first, 3)? {
+    if !results::get::<bool>(&first, "is_released_early")? {
         return Ok(first);
     }
-    for (basis, verdict) in bases.iter_mut().zip(array::<i64>(&first, 0, loads.len())?) {
+    for (basis, verdict) in bases.iter_mut().zip(array::<i64>(&first, "_verdicts", loads.len())?) {
         if matches!(basis, Basis::First { .. }) && verdict > 0 {
             *basis = Basis::Token { token: columns::token(verdict)?, number: 0 };
         }
@@ -110,12 +117,13 @@ async fn call_load(
 
     let arguments: [&dyn Parameter; 11] =
         [&instance, &floor, &ids, &tokens, &numbers, &runs, &writers, &serials, &lists, &other_lists, &other_kinds];
-    let with_kinds = caller.select(selected, "load_states_with_kinds", &arguments, &[]);
-    let without = caller.select(selected, "load_states", &arguments[..8], &[]);
-    caller.by_addition(Addition::Kinds, with_kinds, without).await?.pop().ok_or_else(malformed)
+    let send =
+        |function: additions::Function| caller.select(selected, function.name, function.arguments(&arguments), &[]);
+    let mut rows = additions::load().send(caller, send).await?;
+    rows.pop().ok_or_else(malformed)
 }
 
-/// The lists of other kinds in a batch of loads. Loads of one kind share theirs.
+/// For a batch of loads, the kinds whose states each load must not take (S6). Loads of one kind share a list, which is sent once.
 struct KindLists<'a> {
     /// For each load, the number of its list.
     of_loads: Vec<Option<i64>>,
@@ -133,8 +141,15 @@ fn other_kinds(loads: &[Load]) -> KindLists<'_> {
         }
         of_loads.push(lists.iter().position(|list| *list == kinds).map(|at| at as i64));
     }
-    let pairs = (0..).zip(lists).flat_map(|(at, list)| list.iter().map(move |kind| (at, kind.as_str().as_bytes())));
-    let (numbers, kinds) = pairs.unzip();
+
+    let mut numbers = Vec::new();
+    let mut kinds = Vec::new();
+    for (number, list) in (0..).zip(lists) {
+        for kind in list {
+            numbers.push(number);
+            kinds.push(kind.as_str().as_bytes());
+        }
+    }
     KindLists { of_loads, numbers, kinds }
 }
 
@@ -144,10 +159,12 @@ async fn read(caller: &Caller<'_>, keys: &[&ChildKey]) -> Result<Vec<(Option<u64
     if rows.len() != keys.len() {
         return Err(malformed());
     }
+    let tokens = Column::find(&rows, "token")?;
+    let states = Column::find(&rows, "state")?;
     let mut slots = Vec::new();
     for (key, row) in keys.iter().zip(&rows) {
-        let token = statement::get::<Option<i64>>(row, 0)?.map(i64::cast_unsigned);
-        let state = state_of(key, statement::get(row, 1)?)?;
+        let token = tokens.get::<Option<i64>>(row)?.map(i64::cast_unsigned);
+        let state = state_of(key, states.get(row)?)?;
         slots.push((token, state));
     }
     Ok(slots)
@@ -170,25 +187,17 @@ pub(super) async fn save(caller: &Caller<'_>, saves: &[Save]) -> Result<Answer> 
         saves.iter().map(|save| (ordered(save.token), ordered(save.number))).unzip();
     let states: Vec<Option<&[u8]>> = saves.iter().map(|save| save.state.as_deref()).collect();
     let ids = ids(saves.iter().map(|save| &save.key));
+    let kinds = Vec::from_iter(saves.iter().map(kind_column));
+    let arguments: [&dyn Parameter; 5] = [&ids, &tokens, &numbers, &states, &kinds];
 
-    let arguments: [&dyn Parameter; 4] = [&ids, &tokens, &numbers, &states];
-    let plain = caller.call_one("save_states", &arguments);
-    let result = if saves.iter().all(|save| save.state.is_some() && save.kind.is_none()) {
-        plain.await?
-    } else {
-        let kinds = Vec::from_iter(saves.iter().map(kind_column));
-        let arguments = [&arguments[..], &[&kinds]].concat();
-        let with_kinds =
-            caller.by_addition(Addition::Kinds, caller.call_one("save_states_with_kinds", &arguments), plain);
-        let with_alarms = caller.call_one("save_states_with_alarms", &arguments);
-        if states.contains(&None) {
-            caller.by_addition(Addition::Messages, with_alarms, with_kinds).await?
-        } else {
-            with_kinds.await?
-        }
-    };
+    let has_kinds = saves.iter().any(|save| save.kind.is_some());
+    let has_deletes = states.contains(&None);
+    let send =
+        |function: additions::Function| caller.call_as("verdicts", function.name, function.arguments(&arguments));
+    let rows = additions::save(has_kinds, has_deletes).send(caller, send).await?;
 
-    let saved = array(&result, 0, saves.len())?.into_iter().map(|verdict: i64| match verdict {
+    let verdicts: Vec<i64> = array(first(&rows)?, "verdicts", saves.len())?;
+    let saved = verdicts.into_iter().map(|verdict| match verdict {
         1 => Ok(Saved::Done),
         BUSY => Ok(Saved::Busy),
         SUPERSEDED => Ok(Saved::Superseded),
@@ -203,6 +212,8 @@ pub(super) async fn forget(caller: &Caller<'_>, slots: &[(ChildKey, u64)]) -> Re
     Ok(Answer::Done)
 }
 
+/// Returns the token and the number of each slot, by which a node finds out whether commits were lost (V1).
+///
 /// It needs no function of its own, so that it works with the schema of any release, and after the restore of an old backup.
 pub(super) async fn read_slots(caller: &Caller<'_>, keys: &[ChildKey]) -> Result<Answer> {
     let schema = &caller.schema.name;
@@ -212,12 +223,12 @@ pub(super) async fn read_slots(caller: &Caller<'_>, keys: &[ChildKey]) -> Result
              FROM unnest($5) WITH ORDINALITY u (id, n) ORDER BY u.n)"
         )
     };
-    let selected = format!("{}, {}, {}", of_slots("token"), of_slots("number"), server_start());
+    let selected = format!("{} AS tokens, {} AS numbers, {}", of_slots("token"), of_slots("number"), server_start());
     let rows = caller.select(&selected, "enter", &[], &[&ids(keys.iter())]).await?;
 
-    let row = rows.first().ok_or_else(malformed)?;
-    let tokens = array::<Option<i64>>(row, 0, keys.len())?;
-    let numbers = array::<Option<i64>>(row, 1, keys.len())?;
+    let row = first(&rows)?;
+    let tokens = array::<Option<i64>>(row, "tokens", keys.len())?;
+    let numbers = array::<Option<i64>>(row, "numbers", keys.len())?;
     let mut slots = Vec::new();
     for (token, number) in tokens.into_iter().zip(numbers) {
         let (Some(token), Some(number)) = (token, number) else {
@@ -228,13 +239,22 @@ pub(super) async fn read_slots(caller: &Caller<'_>, keys: &[ChildKey]) -> Result
         let number = columns::counter(number, "the number of a slot")?;
         slots.push(Some(SlotPosition { token, number }));
     }
-    Ok(Answer::Slots { generation: caller.generation(row, 2)?, slots })
+    Ok(Answer::Slots { generation: caller.generation(row)?, slots })
 }
 
 pub(super) async fn probe(caller: &Caller<'_>) -> Result<Answer> {
-    let function = async { caller.call("probe", &[]).await.map(|_| Answer::Done) };
-    let block = async { caller.run_block(schema::PROBE_BLOCK, "").await.map(|_| Answer::Done) };
-    caller.by_addition(Addition::Kinds, function, block).await
+    let send = |routine| async move {
+        match routine {
+            Routine::Function(name) => {
+                caller.call(name, &[]).await?;
+            }
+            Routine::Block(block) => {
+                caller.run_block(block, "").await?;
+            }
+        }
+        Ok(Answer::Done)
+    };
+    additions::probe().send(caller, send).await
 }
 
 pub(super) async fn erase(
@@ -243,29 +263,13 @@ pub(super) async fn erase(
     slots: &[(ChildKey, u64)],
     with_keys: bool,
 ) -> Result<Answer> {
-    let floor = ordered(floor);
-    let ids = ids(slots.iter().map(|(key, _)| key));
-    let tokens: Vec<i64> = slots.iter().map(|(_, token)| ordered(*token)).collect();
-
-    let arguments: &[&dyn Parameter] = &[&floor, &ids, &tokens];
-    let function = |name| async move { statement::get(&caller.call_one(name, arguments).await?, 0) };
-    let variables = || {
-        let ids = Vec::from_iter(ids.iter().map(|id| literal(id))).join(", ");
-        format!(
-            "_floor bigint := {floor}; _ids bytea[] := ARRAY[{ids}]::bytea[]; _tokens bigint[] := ARRAY{tokens:?}::bigint[];"
-        )
+    let erasure = Erasure {
+        floor: ordered(floor),
+        ids: ids(slots.iter().map(|(key, _)| key)),
+        tokens: slots.iter().map(|(_, token)| ordered(*token)).collect(),
+        with_keys,
     };
-    let block = async { caller.run_block(schema::ERASE_BLOCK, &variables()).await };
-    let without_alarms = caller.by_addition(Addition::Kinds, function("erase_states"), block);
-    let waiting = caller.by_addition(Addition::Messages, function("erase_states_with_alarms"), without_alarms);
-    let verdicts = if with_keys {
-        let mark = literal(&RequestKey::erasure_mark().0);
-        let variables =
-            format!("{} _mark bytea := {mark}; _retention bigint := {};", variables(), micros(ERASURE_RETENTION));
-        caller.needing(keys::NEEDED, caller.run_block(ERASE_WITH_KEYS_BLOCK, &variables)).await?
-    } else {
-        caller.by_addition(Addition::Cursors, function("erase_unless_busy"), waiting).await?
-    };
+    let verdicts = additions::erase(with_keys).send(caller, |routine| erasure.send(caller, routine)).await?;
 
     if verdicts.len() != slots.len() {
         return Err(malformed());
@@ -278,18 +282,59 @@ pub(super) async fn erase(
     erased.collect::<Result<_>>().map(Answer::Erased)
 }
 
+/// The arguments of the functions and blocks that erase states.
+struct Erasure<'a> {
+    floor: i64,
+    ids: Vec<&'a [u8]>,
+    tokens: Vec<i64>,
+    with_keys: bool,
+}
+
+impl Erasure<'_> {
+    /// Returns a verdict for each child.
+    async fn send(&self, caller: &Caller<'_>, routine: Routine) -> Result<Vec<i64>> {
+        match routine {
+            Routine::Function(name) => {
+                let row = caller.call_one(name, &[&self.floor, &self.ids, &self.tokens]).await?;
+                results::get(&row, "_verdicts")
+            }
+            Routine::Block(block) => caller.run_block(block, &self.variables()).await,
+        }
+    }
+
+    /// Returns the arguments as declarations, because a block takes no parameters.
+    fn variables(&self) -> String {
+        let Erasure { floor, ids, tokens, with_keys } = self;
+        let ids = Vec::from_iter(ids.iter().map(|id| literal(id))).join(", ");
+        let variables = format!(
+            "_floor bigint := {floor}; _ids bytea[] := ARRAY[{ids}]::bytea[]; _tokens bigint[] := ARRAY{tokens:?}::bigint[];"
+        );
+        if !with_keys {
+            return variables;
+        }
+        let mark = literal(&RequestKey::erasure_mark().0);
+        format!("{variables} _mark bytea := {mark}; _retention bigint := {};", micros(ERASURE_RETENTION))
+    }
+}
+
 pub(super) async fn get(caller: &Caller<'_>, key: &ChildKey) -> Result<Answer> {
-    let state = read(caller, &[key]).await?.pop().and_then(|(_, state)| state);
-    Ok(Answer::States(Vec::from_iter(state.map(|state| (key.clone(), state)))))
+    let mut states = Vec::new();
+    if let Some((_, Some(state))) = read(caller, &[key]).await?.pop() {
+        states.push((key.clone(), state));
+    }
+    Ok(Answer::States(states))
 }
 
 pub(super) async fn list(caller: &Caller<'_>, after: Option<&ChildKey>) -> Result<Answer> {
     let after = after.map_or(&[][..], |key| key.id().as_bytes());
     let arguments: [&dyn Parameter; 3] = [&after, &(LISTED_MAX as i64), &(ANSWER_BYTES_TARGET as i64)];
+    let rows = caller.call("list_states", &arguments).await?;
+    let id = Column::find(&rows, "id")?;
+    let stored = Column::find(&rows, "state")?;
     let mut states = Vec::new();
-    for row in &caller.call("list_states", &arguments).await? {
-        let key = columns::key(statement::get(row, 0)?)?;
-        let state = columns::state(&key, statement::get(row, 1)?)?;
+    for row in &rows {
+        let key = columns::key(id.get(row)?)?;
+        let state = columns::state(&key, stored.get(row)?)?;
         states.push((key, state));
     }
     Ok(Answer::States(states))

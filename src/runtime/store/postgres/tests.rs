@@ -26,7 +26,7 @@ use super::settings::Settings;
 use crate::error::StoreError;
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::store::tests::support::*;
-use crate::runtime::store::{Job, Store, variable};
+use crate::runtime::store::{Request, Store, variable};
 use proxy::Proxy;
 
 pub(crate) const PRIMARY: &str = "HAULOUT_TEST_POSTGRES";
@@ -152,16 +152,16 @@ impl Watched {
     /// Opens three connections for data.
     async fn warm_up(&self) {
         let blocker = self.hold("LOCK @.slots").await;
-        let jobs = [(); 3].map(|()| submit(&self.scope, Operation::List(None), PATIENCE));
+        let requests = [(); 3].map(|()| submit(&self.scope, Operation::List(None), PATIENCE));
         self.await_backends("wait_event_type = 'Lock'", 3).await;
         drop(blocker);
-        for job in jobs {
-            job.result().await.unwrap();
+        for request in requests {
+            request.result().await.unwrap();
         }
     }
 }
 
-/// A job that has been submitted.
+/// A request that has been submitted.
 struct Submitted {
     answer: oneshot::Receiver<Result<Answer, StoreError>>,
     reports: Arc<AtomicUsize>,
@@ -172,9 +172,9 @@ impl Submitted {
         self.outcome().await.0
     }
 
-    /// Also returns how often the job has reported progress.
+    /// Also returns how often the request has reported progress.
     async fn outcome(self) -> (Result<Answer, StoreError>, usize) {
-        let result = tokio::time::timeout(PATIENCE * 2, self.answer).await.expect("the job has no result");
+        let result = tokio::time::timeout(PATIENCE * 2, self.answer).await.expect("the request has no result");
         (result.unwrap(), self.reports.load(Relaxed))
     }
 }
@@ -185,7 +185,7 @@ fn submit(scope: &Scope, operation: Operation, timeout: Duration) -> Submitted {
     let counter = reports.clone();
     let progress = Box::new(move || _ = counter.fetch_add(1, Relaxed));
     let done = Box::new(|result| _ = sender.send(result));
-    scope.store.submit(Job { scope: scope.name.clone(), operation, timeout, progress, done });
+    scope.store.submit(Request { scope: scope.name.clone(), operation, timeout, progress, done });
     Submitted { answer, reports }
 }
 

@@ -1,4 +1,8 @@
 //! TLS with libpq's meaning of `sslmode` and `sslrootcert`, and the adapter between rustls and tokio-postgres.
+//!
+//! A URL that works with `psql` should work here. But rustls always checks both the chain and the name, which libpq does only for
+//! `verify-full`, and it rejects self-signed authorities and version 1 certificates as a server's own. So this module has its own verifier,
+//! which makes the checks that the mode asks for.
 
 use std::io;
 use std::path::Path;

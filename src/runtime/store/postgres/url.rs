@@ -19,7 +19,7 @@ pub(super) fn parse(text: &str) -> Result<(Parameters, Parameters)> {
 }
 
 fn parse_url(url: &str) -> Result<(Parameters, Parameters)> {
-    // As in libpq, a password may contain a question mark.
+    // As in libpq, a password may contain a question mark. So an @ ends the login unless it follows what looks like `?name=`.
     let before_path = url.split('/').next().unwrap_or_default();
     let is_query = |at: &usize| url[..*at].split_once('?').is_some_and(|(_, query)| query.contains('='));
     let user_ends = before_path.rfind('@').filter(|at| !is_query(at));

@@ -1,4 +1,4 @@
-//! The jobs that wait for the connection: their order, their progress and their timeouts. It reads no clock.
+//! The requests that wait for the connection: their order, their progress and their timeouts. It reads no clock.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -7,7 +7,7 @@ use super::database::is_read;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, PROGRESS_INTERVAL};
-use crate::runtime::store::{Job, Queued};
+use crate::runtime::store::{Queued, Request};
 
 #[derive(Default)]
 pub(super) struct Queue {
@@ -21,13 +21,13 @@ pub(super) struct Queue {
 }
 
 struct Waiting {
-    job: Job,
+    request: Request,
     deadline: Instant,
-    /// When the job was submitted, or its progress was last reported.
+    /// When the request was submitted, or its progress was last reported.
     reported: Instant,
 }
 
-/// Which of the waiting jobs have come closer to their turn.
+/// Which of the waiting requests have come closer to their turn.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Progress {
     #[default]
@@ -42,8 +42,8 @@ impl Queue {
     }
 
     pub(super) fn push(&mut self, queued: Queued) {
-        let (job, submitted) = queued;
-        self.waiting.push_back(Waiting { deadline: submitted + job.timeout, job, reported: submitted });
+        let (request, submitted) = queued;
+        self.waiting.push_back(Waiting { deadline: submitted + request.timeout, request, reported: submitted });
     }
 
     /// Notes that another process has committed, so that the write lock is not stuck.
@@ -51,15 +51,15 @@ impl Queue {
         self.progress = Progress::All;
     }
 
-    /// Restarts the timeouts of the jobs that have made progress, and fails those whose time is up.
+    /// Restarts the timeouts of the requests that have made progress, and fails those whose time is up.
     pub(super) fn advance(&mut self, now: Instant) {
         let progress = std::mem::take(&mut self.progress);
-        for Waiting { job, deadline, reported } in &mut self.waiting {
-            if progress == Progress::All || (progress == Progress::Reads && is_read(&job.operation)) {
-                *deadline = now + job.timeout;
+        for Waiting { request, deadline, reported } in &mut self.waiting {
+            if progress == Progress::All || (progress == Progress::Reads && is_read(&request.operation)) {
+                *deadline = now + request.timeout;
                 if now >= *reported + PROGRESS_INTERVAL {
                     *reported = now;
-                    (job.progress)();
+                    (request.progress)();
                 }
             }
         }
@@ -68,39 +68,39 @@ impl Queue {
             let (expired, in_time) = self.waiting.drain(..).partition(|waiting| waiting.deadline <= now);
             self.waiting = in_time;
             for waiting in expired {
-                (waiting.job.done)(Err(StoreError::Timeout));
+                (waiting.request.done)(Err(StoreError::Timeout));
             }
-            self.is_blocked &= self.waiting.iter().any(|waiting| !is_read(&waiting.job.operation));
+            self.is_blocked &= self.waiting.iter().any(|waiting| !is_read(&waiting.request.operation));
         }
     }
 
-    /// Returns the next job with its position: the oldest of a session, or else the oldest. Reads overtake a blocked write.
-    pub(super) fn choose(&self) -> Option<(usize, &Job)> {
-        let jobs = || self.waiting.iter().map(|waiting| &waiting.job).enumerate();
+    /// Returns the next request with its position: the oldest of a session, or else the oldest. Reads overtake a blocked write.
+    pub(super) fn choose(&self) -> Option<(usize, &Request)> {
+        let requests = || self.waiting.iter().map(|waiting| &waiting.request).enumerate();
         if self.is_turn_of_reads
-            && let Some(read) = jobs().find(|(_, job)| is_read(&job.operation))
+            && let Some(read) = requests().find(|(_, request)| is_read(&request.operation))
         {
             return Some(read);
         }
-        if let Some(of_session) = jobs().find(|(_, job)| job.operation.is_for_session()) {
+        if let Some(of_session) = requests().find(|(_, request)| request.operation.is_for_session()) {
             return Some(of_session);
         }
-        jobs().find(|(_, job)| !self.is_blocked || !is_read(&job.operation))
+        requests().find(|(_, request)| !self.is_blocked || !is_read(&request.operation))
     }
 
-    /// Notes that the job at this position has found a lock taken. It keeps its place.
+    /// Notes that the request at this position has found a lock taken. It keeps its place.
     pub(super) fn block(&mut self, at: usize) {
-        self.is_turn_of_reads = self.waiting.get(at).is_some_and(|waiting| !is_read(&waiting.job.operation));
+        self.is_turn_of_reads = self.waiting.get(at).is_some_and(|waiting| !is_read(&waiting.request.operation));
         self.is_blocked |= self.is_turn_of_reads;
     }
 
-    /// Answers the job at this position. A read brings no blocked write closer to its turn.
+    /// Answers the request at this position. A read brings no blocked write closer to its turn.
     pub(super) fn complete(&mut self, at: usize, result: Result<Answer>) {
-        let Some(Waiting { job, .. }) = self.waiting.remove(at) else { return };
+        let Some(Waiting { request, .. }) = self.waiting.remove(at) else { return };
         self.is_turn_of_reads = false;
-        self.is_blocked &= is_read(&job.operation);
+        self.is_blocked &= is_read(&request.operation);
         self.progress = self.progress.max(if self.is_blocked { Progress::Reads } else { Progress::All });
-        (job.done)(result);
+        (request.done)(result);
     }
 }
 
@@ -114,7 +114,7 @@ mod tests {
     use crate::runtime::store::tests::support::renewal;
     use crate::runtime::store::{export, now};
 
-    /// A queue in virtual time. Its jobs have a timeout of 300 ms, and log what happens to them.
+    /// A queue in virtual time. Its requests have a timeout of 300 ms, and log what happens to them.
     struct Fixture {
         queue: Queue,
         now: Instant,
@@ -132,14 +132,14 @@ mod tests {
             let timeout = Duration::from_millis(300);
             let progress = Box::new(move || log.lock().unwrap().push(format!("{name} progress")));
             let done = Box::new(move |result| same.lock().unwrap().push(format!("{name} {result:?}")));
-            let job = Job { scope: export::name("shop", "bank"), operation, timeout, progress, done };
-            self.queue.push((job, self.now));
+            let request = Request { scope: export::name("shop", "bank"), operation, timeout, progress, done };
+            self.queue.push((request, self.now));
         }
 
-        /// Spends 50 ms on the next job.
+        /// Spends 50 ms on the next request.
         fn step(&mut self, is_locked: bool) {
             match self.queue.choose() {
-                Some((at, job)) if is_locked && !is_read(&job.operation) => self.queue.block(at),
+                Some((at, request)) if is_locked && !is_read(&request.operation) => self.queue.block(at),
                 Some((at, _)) => self.queue.complete(at, Ok(Answer::Done)),
                 None => assert!(self.queue.is_empty()),
             }
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_behind_others_that_complete_reports_progress_and_never_times_out() {
+    fn a_request_behind_others_that_complete_reports_progress_and_never_times_out() {
         for operation in [Operation::Probe, Operation::Scopes] {
             let mut fixture = Fixture::new();
             for _ in 0..40 {
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blocked_job_lives_as_long_as_another_process_commits() {
+    fn a_blocked_request_lives_as_long_as_another_process_commits() {
         let mut fixture = Fixture::new();
         fixture.push("write", Operation::Probe);
         for _ in 0..20 {
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn renewals_overtake_other_jobs_and_keep_their_own_order() {
+    fn renewals_overtake_other_requests_and_keep_their_own_order() {
         let mut fixture = Fixture::new();
         fixture.push("probe", Operation::Probe);
         fixture.push("first", Operation::Renew(renewal(1, 1)));

@@ -7,7 +7,7 @@ use super::*;
 use crate::proto::store::{Answer, Operation, Saved, transactions};
 use crate::runtime::store::tests::logs::output_of_connecting;
 use crate::runtime::store::tests::support::*;
-use crate::runtime::store::{Job, ScopeName, Store, variable};
+use crate::runtime::store::{Request, ScopeName, Store, variable};
 
 fn path(place: &Place) -> String {
     place.url().replace("sqlite:", "")
@@ -57,9 +57,9 @@ async fn a_full_or_read_only_database_says_so_and_keeps_its_state() {
     assert_eq!(scope.load("a", 2).await.1.unwrap(), &b"kept"[..]);
 }
 
-/// Goal: while another connection has the write lock, reads go ahead, a write times out, and afterwards a session's job is first.
+/// Goal: while another connection has the write lock, reads go ahead, a write times out, and afterwards a session's request is first.
 #[tokio::test]
-async fn jobs_wait_for_the_write_lock_in_order_of_urgency() {
+async fn requests_wait_for_the_write_lock_in_order_of_urgency() {
     let place = Place::sqlite();
     let scope = place.connect().await;
     let other = rusqlite::Connection::open(path(&place)).unwrap();
@@ -93,9 +93,9 @@ async fn only_commits_of_other_connections_are_seen_and_a_probe_is_one() {
     assert_eq!((database.has_new_commits(), database.has_new_commits()), (true, false));
 }
 
-/// Method: 300 saves are queued together. Each answer takes 2 ms, so the last job waits three times as long as its timeout.
+/// Method: 300 saves are queued together. Each answer takes 2 ms, so the last request waits three times as long as its timeout.
 #[tokio::test]
-async fn a_long_queue_times_no_job_out() {
+async fn a_long_queue_times_no_request_out() {
     let place = Place::sqlite();
     let (sender, mut answers) = tokio::sync::mpsc::unbounded_channel();
     let scope = place.connect().await;
@@ -104,7 +104,7 @@ async fn a_long_queue_times_no_job_out() {
     for number in 0..300 {
         let sender = sender.clone();
         let reports = reports.clone();
-        scope.store.submit(Job {
+        scope.store.submit(Request {
             scope: scope.name.clone(),
             operation: save("a", token, number, b""),
             timeout: if number == 299 { Duration::from_millis(200) } else { PATIENCE },

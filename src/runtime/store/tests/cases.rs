@@ -29,8 +29,8 @@ super::for_each_back_end!(
     dropped_or_replaced_tables_fail_every_operation,
     invalid_rows_are_reported,
     the_checksum_recovers_from_a_deleted_row,
-    a_job_that_has_timed_out_is_not_sent,
-    queued_jobs_finish_after_the_last_clone_is_dropped,
+    a_request_that_has_timed_out_is_not_sent,
+    queued_requests_finish_after_the_last_clone_is_dropped,
 );
 
 async fn the_largest_state_is_saved_and_fills_an_answer(place: Place) {
@@ -283,14 +283,14 @@ async fn the_checksum_recovers_from_a_deleted_row(place: Place) {
     assert_eq!(scope.renew(renewal(session, 2)).await.checksum, checksum);
 }
 
-async fn a_job_that_has_timed_out_is_not_sent(place: Place) {
+async fn a_request_that_has_timed_out_is_not_sent(place: Place) {
     let scope = place.connect().await;
     let result = scope.store.run(&scope.name, write(vec![start("a", dot(1, 1))]), Duration::ZERO).await;
     assert_eq!(result.unwrap_err(), StoreError::Timeout);
     assert_eq!(scope.snapshot().await.rows, Some(Vec::new()));
 }
 
-async fn queued_jobs_finish_after_the_last_clone_is_dropped(place: Place) {
+async fn queued_requests_finish_after_the_last_clone_is_dropped(place: Place) {
     let scope = place.connect().await;
     let (sender, answer) = tokio::sync::oneshot::channel();
     let (exit_sender, exited) = tokio::sync::oneshot::channel::<()>();

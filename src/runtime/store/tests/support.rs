@@ -13,7 +13,7 @@ use crate::proto::store::{
 use crate::proto::{Dot, InstanceId, RunId};
 #[cfg(feature = "postgres")]
 use crate::runtime::store::postgres::tests::admin;
-use crate::runtime::store::{Job, ScopeName, Store, export};
+use crate::runtime::store::{Request, ScopeName, Store, export};
 use crate::spec::{ChildId, Kind, Restart, Shutdown, Spec};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -187,7 +187,7 @@ impl Scope {
     /// Queues an operation without waiting for it.
     pub(crate) fn queue(&self, operation: Operation, done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>) {
         let progress = Box::new(|| {});
-        self.store.submit(Job { scope: self.name.clone(), operation, timeout: PATIENCE, progress, done });
+        self.store.submit(Request { scope: self.name.clone(), operation, timeout: PATIENCE, progress, done });
     }
 
     pub(crate) async fn open(&self) -> u64 {

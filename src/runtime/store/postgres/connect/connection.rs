@@ -1,4 +1,8 @@
 //! An open connection, and what is checked right after its login.
+//!
+//! A successful login may have reached a standby, a pooler, or a server that the store must not use. One query finds that out before any
+//! request is sent. The connection also watches for the warning that a commit has stopped waiting for its standby: PostgreSQL reports such
+//! a commit as a success, although a failover could lose it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +20,7 @@ use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::invalid;
 use crate::runtime::store::postgres::errors::classify;
-use crate::runtime::store::postgres::statement::{get, malformed};
+use crate::runtime::store::postgres::results::{get, malformed};
 
 /// Begins a query that Pgpool must not send to a standby.
 pub(crate) const ON_PRIMARY: &str = "/*NO LOAD BALANCE*/";
@@ -101,33 +105,36 @@ impl Connection {
     }
 
     async fn check(&mut self, current: Option<Current>) -> Result<()> {
-        // A pooler announces a process id of its own. A setting would then stay behind for the backend's other clients.
+        // The connection needs warnings, and READ COMMITTED. It sets both for its session, but only if the backend is its own: behind a
+        // pooler, they would stay behind for other clients. A pooler shows by announcing a process id that is not the backend's.
         let pid = self.traffic.end_login().unwrap_or(0);
         let sql = format!(
-            "{ON_PRIMARY} SELECT current_setting('server_version_num')::integer, current_setting('transaction_read_only') = 'off', \
-             pg_backend_pid() = {pid}, {}, {}, CASE WHEN pg_backend_pid() = {pid} \
-             THEN set_config('client_min_messages', 'warning', false) ELSE current_setting('client_min_messages') END = 'error', \
+            "{ON_PRIMARY} SELECT current_setting('server_version_num')::integer AS version, \
+             current_setting('transaction_read_only') = 'off' AS is_writable, \
+             pg_backend_pid() = {pid} AS is_direct, {} AS server_started_at, {} AS now, \
+             CASE WHEN pg_backend_pid() = {pid} THEN set_config('client_min_messages', 'warning', false) \
+             ELSE current_setting('client_min_messages') END = 'error' AS hides_warnings, \
              CASE WHEN pg_backend_pid() = {pid} THEN set_config('default_transaction_isolation', 'read committed', false) \
-             ELSE current_setting('default_transaction_isolation') END <> 'read committed'",
+             ELSE current_setting('default_transaction_isolation') END <> 'read committed' AS has_other_isolation",
             micros("pg_postmaster_start_time()"),
             micros("clock_timestamp()"),
         );
 
         let rows = self.client.query_typed(&sql, &[]).await;
         let row = rows.map_err(classify)?.pop().ok_or_else(malformed)?;
-        check_version(get(&row, 0)?)?;
-        if !get::<bool>(&row, 1)? {
+        check_version(get(&row, "version")?)?;
+        if !get::<bool>(&row, "is_writable")? {
             return Err(StoreError::ReadOnly("it is a standby, or read-only".into()));
         }
 
-        // It is a statement of its own, because it may be forbidden. It must not share a round trip with the first: a pooler may give
-        // its backend away at the end of one transaction, and drop the answer to the other.
+        // The lineage has a statement of its own, because reading it may be forbidden. It must not share a round trip with the first: a
+        // pooler may give its backend away at the end of one transaction, and drop the answer to the other.
         let lineage = Lineage::read(&self.client).await?;
 
-        let backend = Backend { pid, server_started_at: get(&row, 3)?, seen_at: get(&row, 4)? };
-        self.backend = get::<bool>(&row, 2)?.then_some(backend);
-        self.hides_warnings = get(&row, 5)?;
-        self.has_other_isolation = get(&row, 6)?;
+        let backend = Backend { pid, server_started_at: get(&row, "server_started_at")?, seen_at: get(&row, "now")? };
+        self.backend = get::<bool>(&row, "is_direct")?.then_some(backend);
+        self.hides_warnings = get(&row, "hides_warnings")?;
+        self.has_other_isolation = get(&row, "has_other_isolation")?;
         let uptime = u64::try_from(backend.seen_at.saturating_sub(backend.server_started_at)).unwrap_or(0);
         self.server = Server { started_at: backend.server_started_at, uptime: Duration::from_micros(uptime), lineage };
         match current {
@@ -160,6 +167,8 @@ impl Connection {
     }
 }
 
+/// Whether a notice says that a commit has stopped waiting for its standby.
+///
 /// The warning has no code of its own, and its text is translated. The name of the function that raises it is not.
 fn is_cancelled_wait(notice: &DbError) -> bool {
     notice.parsed_severity() == Some(Severity::Warning)

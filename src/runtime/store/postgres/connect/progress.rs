@@ -1,4 +1,8 @@
-//! What a login has found so far at each host and address. Its error names them all.
+//! What a login has found so far at each host and address.
+//!
+//! A login makes many attempts at once, and the error of any one of them would mislead: it may come from a standby, while the primary has
+//! refused the password. So each attempt is recorded here, and the login's error names them all. The pool also reads this record, to tell a
+//! slow login from a silent one, and to explain the timeout of a request before the login has ended.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, Weak};
@@ -20,7 +24,7 @@ pub(super) struct Target {
     pub(super) addr: Option<SocketAddr>,
 }
 
-/// See the module.
+/// The attempts of one login, in the order of the hosts in the URL. The attempts write it, and the pool reads it while they run.
 #[derive(Default)]
 pub(crate) struct Progress(Mutex<Vec<Entry>>);
 
@@ -28,16 +32,15 @@ struct Entry {
     target: Target,
     name: String,
     sockets: Vec<Weak<Traffic>>,
-    /// That of the last attempt.
+    /// The error of the last attempt that has failed.
     error: Option<StoreError>,
 }
 
 impl Progress {
     /// Whether a server that has not refused this login has sent anything on a socket that is still open.
     pub(crate) fn is_answered(&self) -> bool {
-        let entries = lock(&self.0);
-        let sockets = entries.iter().filter(|entry| entry.error.is_none()).flat_map(|entry| &entry.sockets);
-        sockets.filter_map(Weak::upgrade).any(|traffic| traffic.heard_at().is_some())
+        let is_heard = |socket: &Weak<Traffic>| socket.upgrade().is_some_and(|traffic| traffic.heard_at().is_some());
+        lock(&self.0).iter().any(|entry| entry.error.is_none() && entry.sockets.iter().any(is_heard))
     }
 
     /// Notes that an attempt begins. One at an address takes the place of the lookup of its host.

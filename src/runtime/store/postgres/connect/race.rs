@@ -1,4 +1,7 @@
 //! Runs several attempts to connect at once, so that one which hangs does not hold up a login.
+//!
+//! [`first_success`] gives each host or address a head start, and then tries the next beside it. While one hangs, it tries again those that
+//! were down or standbys, because a failover may complete meanwhile. [`repeat_while_silent`] makes further attempts at one address.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -140,6 +143,7 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
                     Err(error) if may_retry || failure.is_none() => failure = Some(error),
                     Err(_) => {}
                 }
+                // The attempt has ended, so the next candidate need not wait for the rest of its head start.
                 next_at = Instant::now();
             }
             Some(found) = lookup.join_next() => candidates.add(&race, found.unwrap_or_default()),
@@ -196,7 +200,7 @@ where
             Some(ended) = tasks.join_next_with_id() => {
                 let (id, result) = ended.unwrap_or_else(|error| (error.id(), Err(thread_ended())));
                 attempts.0.retain(|attempt| attempt.task.id() != id);
-                // A refusal other than this one would meet the other attempts too.
+                // After these two errors another attempt may still succeed. Any other refusal would meet the other attempts too.
                 let may_pass = matches!(
                     result,
                     Err(StoreError::Unreachable(_) | StoreError::TooManyConnections(_))
@@ -225,6 +229,7 @@ struct Attempts(Vec<Attempt>);
 
 impl Attempts {
     fn add(&mut self, attempt: Attempt) {
+        // The oldest attempt stays, so that one attempt gets the whole `connect_timeout`.
         if self.0.len() == ATTEMPTS_MAX {
             let second_oldest = self.0.remove(1);
             second_oldest.task.abort();

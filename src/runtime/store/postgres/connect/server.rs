@@ -57,7 +57,7 @@ impl Lineage {
     /// Returns `None` if the server does not tell, and fails only if the connection does.
     pub(super) async fn read(client: &Client) -> Result<Option<Lineage>> {
         let sql = format!(
-            "{ON_PRIMARY} SELECT system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8) \
+            "{ON_PRIMARY} SELECT system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8) AS timeline \
              FROM pg_catalog.pg_control_system() WHERE NOT pg_is_in_recovery()"
         );
         match client.query_typed(&sql, &[]).await.map_err(classify) {
@@ -68,8 +68,8 @@ impl Lineage {
     }
 
     fn of_row(row: &Row) -> Option<Lineage> {
-        let system = row.try_get(0).ok()?;
-        let timeline = u32::from_str_radix(row.try_get(1).ok()?, 16).ok()?;
+        let system = row.try_get("system_identifier").ok()?;
+        let timeline = u32::from_str_radix(row.try_get("timeline").ok()?, 16).ok()?;
         Some(Lineage { system, timeline })
     }
 }
@@ -108,7 +108,8 @@ impl Current {
             }
             _ => {}
         }
-        // A store without a node is silent whenever it is idle, so its requests must hang too.
+        // Silence alone does not show that the server is gone: a store without a node is silent whenever it is idle. Its requests must
+        // hang too.
         let is_gone =
             self.cannot_commit && self.heard_at.is_some_and(|heard_at| heard_at.elapsed() >= HIDDEN_SILENCE_MAX);
         if is_gone && (self.server.lineage.is_none() || other.lineage.is_none()) {

@@ -1,4 +1,7 @@
 //! Watches the bytes of a socket, to tell a slow transfer from a silent connection.
+//!
+//! tokio-postgres shows nothing between a request and its answer, and a large state may take longer than any fixed timeout. So the socket
+//! is wrapped, and records when bytes last moved. The same wrapper finds the process id in the login, and feeds the [`ErrorGate`].
 
 use std::io;
 use std::pin::Pin;
@@ -88,6 +91,7 @@ impl Traffic {
     pub(super) fn end_login(&self) -> Option<i32> {
         let mut state = lock(&self.state);
         let greeting = state.greeting.take()?;
+        // The gate counts bytes from header to header, so it can only begin at the end of a message.
         if greeting.ends_with(READY_FOR_QUERY) {
             state.gate = Some(ErrorGate::default());
         }
@@ -137,6 +141,7 @@ pub(super) struct Metered<S> {
 
 impl<S> Metered<S> {
     pub(super) fn new(socket: S, traffic: Arc<Traffic>) -> Metered<S> {
+        // An attempt opens a second socket if it changes to or from TLS. The server still counts as having answered.
         let heard_at = traffic.heard_at();
         *lock(&traffic.state) = State { heard_at, greeting: Some(Vec::new()), ..State::default() };
         Metered { socket, traffic }

@@ -1,5 +1,8 @@
 //! The connections of a store, and the budget of backends that they share.
 //!
+//! If every request that hangs were replaced by a new connection, a lock or a missing standby would use up the server's backends. So a
+//! store has a budget, of which sessions and data each have a part that the other can't take.
+//!
 //! A connection is idle, busy or lost. A lost one is closed, but its backend may still exist, and so it counts until the server shows
 //! that the backend is gone. After a failover, the connections to the former server are closed and do not count.
 
@@ -15,7 +18,7 @@ use super::waiter::Waiter;
 use crate::error::StoreError;
 use crate::runtime::store::postgres::connect::{Backend, Connection, Server};
 
-/// The most backends of one store. Jobs leave the last one free, so that it can ask the server about the others.
+/// The most backends of one store. Requests leave the last one free, so that it can ask the server about the others.
 const BACKENDS_MAX: usize = 8;
 
 /// The most backends of one lane. So each lane has three that the other can't take.
@@ -35,7 +38,7 @@ const SPARE_IDLE_MAX: Duration = Duration::from_secs(30);
 const SILENCE_MIN: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(6);
 
-/// A connection that has been silent for this long is inspected even if no job needs its place, because its backend may hold locks.
+/// A connection that has been silent for this long is inspected even if no request needs its place, because its backend may hold locks.
 const SUSPECT_AFTER: Duration = Duration::from_secs(15);
 
 /// A ping or an inspection usually ends within this time, which is not worth a login.
@@ -48,12 +51,12 @@ const STOPPED: &str = "a connection has stopped carrying data";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    Jobs(Group),
+    Requests(Group),
     Ping,
     Inspection,
 }
 
-/// A connection that waits for an answer. It stays busy after its jobs have timed out.
+/// A connection that waits for an answer. It stays busy after its requests have timed out.
 pub(super) struct Busy {
     serial: u64,
     connection: Arc<Connection>,
@@ -66,7 +69,7 @@ pub(super) struct Busy {
 impl Busy {
     pub(super) fn group(&self) -> Option<Group> {
         match self.purpose {
-            Purpose::Jobs(group) => Some(group),
+            Purpose::Requests(group) => Some(group),
             Purpose::Ping | Purpose::Inspection => None,
         }
     }
@@ -88,7 +91,7 @@ impl Busy {
     }
 
     pub(super) fn renews(&self, session: u64) -> bool {
-        self.waiters.iter().any(|waiter| waiter.request.renewal().is_some_and(|renewal| renewal.session == session))
+        self.waiters.iter().any(|waiter| waiter.payload.renewal().is_some_and(|renewal| renewal.session == session))
     }
 
     fn moved_at(&self) -> Instant {
@@ -109,15 +112,17 @@ impl Busy {
     }
 }
 
+/// A connection that is closed, and whose backend may still exist.
 struct Lost {
     serial: u64,
     backend: Option<Backend>,
-    /// That of the jobs which it carried.
+    /// The group of the requests that it carried, or `None` if it was idle or ran a check.
     group: Option<Group>,
     began: Instant,
     moved_at: Instant,
     /// Whether the server has shown that the backend only waits for this client.
     is_unused: bool,
+    /// Whether an inspection has already told the server to end the backend.
     was_terminated: bool,
 }
 
@@ -128,14 +133,14 @@ pub(super) struct Connections {
     idle: Vec<Arc<Connection>>,
     busy: Vec<Busy>,
     lost: Vec<Lost>,
-    /// How many backends jobs leave free.
+    /// How many backends requests leave free.
     free_min: usize,
     serial: u64,
     /// When a connection last broke.
     broke_at: Option<Instant>,
     /// When each class last had an answer or a new connection.
     served_at: [Instant; 3],
-    /// The time of the last check, or of a faster job since.
+    /// The time of the last check, or of a faster request since.
     round_trip: Duration,
 }
 
@@ -175,7 +180,8 @@ impl Connections {
         }
     }
 
-    /// Sets whether jobs leave two backends free: one to ask the server, and one to search for another. More commits would only wait too.
+    /// Sets whether requests leave two backends free: one to ask the server, and one to search for another. More commits would only wait
+    /// too.
     pub(super) fn set_saving_room(&mut self, is_saving_room: bool) {
         self.free_min = if is_saving_room { 2 } else { 1 };
     }
@@ -186,14 +192,17 @@ impl Connections {
 
     /// When the server last sent anything on a connection that is open. Those to a pooler do not count: it may lead elsewhere by now.
     pub(super) fn heard_at(&self) -> Option<Instant> {
-        let open = self.idle.iter().chain(self.busy.iter().map(|busy| &busy.connection));
-        let direct = open.filter(|connection| connection.backend.is_some() && !connection.client.is_closed());
-        let current = direct.filter(|connection| !self.is_former(connection));
-        current.filter_map(|connection| connection.traffic.heard_at()).max()
+        let mut last = None;
+        for connection in self.idle.iter().chain(self.busy.iter().map(|busy| &busy.connection)) {
+            if connection.backend.is_some() && !connection.client.is_closed() && !self.is_former(connection) {
+                last = last.max(connection.traffic.heard_at());
+            }
+        }
+        last
     }
 
-    /// Whether a job has gone silent, or may still wait on the server although its connection is lost.
-    pub(super) fn has_stuck_job(&self, now: Instant) -> bool {
+    /// Whether a request has gone silent, or may still wait on the server although its connection is lost.
+    pub(super) fn has_stuck_request(&self, now: Instant) -> bool {
         self.busy.iter().any(|busy| busy.group().is_some() && self.is_silent(busy, now))
             || self.lost.iter().any(|lost| lost.group.is_some())
     }
@@ -217,16 +226,36 @@ impl Connections {
 
     /// Whether a transaction of this group may begin.
     pub(super) fn has_room(&self, group: Group, now: Instant) -> bool {
-        let groups = || self.busy.iter().map(Busy::group).chain(self.lost.iter().map(|lost| lost.group)).flatten();
-        let in_lane = || groups().filter(|other| other.class().lane() == group.class().lane());
-        let is_active = |busy: &&Busy| busy.is_in(Lane::Data) && !self.is_silent(busy, now);
-        let has_own = match group.class() {
-            _ if group.is_routine() => true,
-            Class::Data => self.busy.iter().filter(is_active).count() < DATA_ACTIVE_MAX,
-            Class::Counter if groups().filter(|other| other.class() == Class::Counter).count() >= COUNTER_MAX => false,
-            Class::Plain | Class::Counter => in_lane().filter(|other| !other.is_routine()).count() < LANE_MAX - 1,
-        };
-        has_own && in_lane().count() < LANE_MAX && self.busy.len() + self.lost.len() < BACKENDS_MAX - self.free_min
+        if self.busy.len() + self.lost.len() >= BACKENDS_MAX - self.free_min {
+            return false;
+        }
+        let lane = group.class().lane();
+        let is_in_lane = |other: Group| other.class().lane() == lane;
+        if self.count_backends(is_in_lane) >= LANE_MAX {
+            return false;
+        }
+        if group.is_routine() {
+            return true;
+        }
+
+        match group.class() {
+            Class::Data => {
+                let is_active = |busy: &&Busy| busy.is_in(Lane::Data) && !self.is_silent(busy, now);
+                self.busy.iter().filter(is_active).count() < DATA_ACTIVE_MAX
+            }
+            Class::Counter if self.count_backends(|other| other.class() == Class::Counter) >= COUNTER_MAX => false,
+            // These may wait for a lock. They leave one backend of the lane to the routine renewals, or all leases would wait with them.
+            Class::Plain | Class::Counter => {
+                self.count_backends(|other| is_in_lane(other) && !other.is_routine()) < LANE_MAX - 1
+            }
+        }
+    }
+
+    /// Counts the busy and the lost connections whose requests belong to certain groups.
+    fn count_backends(&self, counts: impl Fn(Group) -> bool) -> usize {
+        let busy = self.busy.iter().filter(|busy| busy.group().is_some_and(&counts));
+        let lost = self.lost.iter().filter(|lost| lost.group.is_some_and(&counts));
+        busy.count() + lost.count()
     }
 
     pub(super) fn may_log_in(&self, logins: usize) -> bool {
@@ -244,13 +273,13 @@ impl Connections {
         self.expects_one(now) || self.busy.iter().any(may_return)
     }
 
-    /// When the jobs of a class last had an answer, or moved a byte.
+    /// When the requests of a class last had an answer, or moved a byte.
     pub(super) fn moved_at(&self, class: Class) -> Instant {
         let own = self.busy.iter().filter(|busy| busy.class() == Some(class));
         own.map(Busy::moved_at).fold(self.served_at[class as usize], Instant::max)
     }
 
-    pub(super) fn watch_jobs(&mut self, now: Instant) {
+    pub(super) fn watch_requests(&mut self, now: Instant) {
         for busy in &mut self.busy {
             let moved_at = busy.moved_at();
             for waiter in &mut busy.waiters {
@@ -259,8 +288,8 @@ impl Connections {
         }
     }
 
-    /// Fails the jobs in flight that are about to time out, with the reason why they wait.
-    pub(super) fn fail_due_jobs(&mut self, cause: &StoreError, now: Instant) {
+    /// Fails the requests in flight that are about to time out, with the reason why they wait.
+    pub(super) fn fail_due_requests(&mut self, cause: &StoreError, now: Instant) {
         for waiter in self.busy.iter_mut().flat_map(|busy| &mut busy.waiters) {
             waiter.fail_if_due(cause, now);
         }
@@ -276,10 +305,15 @@ impl Connections {
     }
 
     /// Removes the idle connections that have not been heard since another one broke or fell silent. The same cause may have killed
-    /// them, and to find that out one job at a time would outlast a lease.
+    /// them, and to find that out one request at a time would outlast a lease.
     pub(super) fn take_unproven(&mut self, now: Instant) -> Vec<Arc<Connection>> {
-        let silences = self.busy.iter().filter(|busy| self.is_silent(busy, now)).map(Busy::moved_at);
-        let Some(since) = silences.chain(self.broke_at).max() else { return Vec::new() };
+        let mut trouble_at = self.broke_at;
+        for busy in &self.busy {
+            if self.is_silent(busy, now) {
+                trouble_at = trouble_at.max(Some(busy.moved_at()));
+            }
+        }
+        let Some(since) = trouble_at else { return Vec::new() };
         self.idle.extract_if(.., |connection| connection.traffic.heard_at() < Some(since)).collect()
     }
 
@@ -327,7 +361,7 @@ impl Connections {
     }
 
     fn remember(&mut self, lost: Lost) {
-        // Behind a pooler, only a job can have left a backend behind.
+        // Behind a pooler, only a request can have left a backend behind.
         if (lost.backend.is_some() && self.lost.len() < LOST_MAX) || lost.group.is_some() {
             self.lost.push(lost);
         }
@@ -367,7 +401,7 @@ impl Connections {
 
         match error {
             Some(StoreError::Unreachable(_)) => self.broke_at = Some(now),
-            // The idle connections lead to the same server.
+            // The server was demoted. The idle connections lead to it too, and only a new login can find the primary.
             Some(StoreError::ReadOnly(_)) => {
                 while !self.idle.is_empty() {
                     self.close_idle(0, now);
@@ -376,6 +410,7 @@ impl Connections {
             _ if busy.connection.client.is_closed() => self.broke_at = Some(now),
             _ => {
                 let duration = now - busy.began;
+                // A request may have waited for a lock or a commit, so it only shows that the link is no slower than this.
                 self.round_trip = if busy.group().is_some() { self.round_trip.min(duration) } else { duration };
                 if let Some(class) = busy.class() {
                     self.served_at[class as usize] = now;
@@ -397,23 +432,29 @@ impl Connections {
         self.busy.iter().any(|busy| busy.purpose == Purpose::Inspection && !self.is_silent(busy, now))
     }
 
-    /// Returns the connections to ask the server about. A silent one may yet recover, so it is left alone until jobs need its place.
+    /// Returns the connections to ask the server about. A silent one may yet recover, so it is left alone until requests need its place.
     pub(super) fn suspects(&self, is_starved: bool, now: Instant) -> Vec<Suspect> {
         let suspect = |lost: &Lost| Suspect {
             serial: lost.serial,
             backend: lost.backend,
-            has_jobs: lost.group.is_some(),
+            has_requests: lost.group.is_some(),
             age: now - lost.began,
             silence: now - lost.moved_at,
             ends: lost.is_unused,
         };
-        // A data job that still waits may be a large one in a proxy's buffer. A renewal is small, and has been sent again.
-        let silent = self.busy.iter().filter(|busy| {
-            self.is_silent(busy, now)
-                && (is_starved || now >= busy.moved_at() + SUSPECT_AFTER)
-                && !(busy.is_in(Lane::Data) && busy.is_awaited())
-        });
-        silent.map(|busy| suspect(&busy.to_lost(false))).chain(self.lost.iter().map(suspect)).collect()
+
+        let mut suspects = Vec::new();
+        for busy in &self.busy {
+            // A data request that still waits may be a large one in a proxy's buffer. A renewal is small, and has been sent again.
+            if busy.is_in(Lane::Data) && busy.is_awaited() {
+                continue;
+            }
+            if self.is_silent(busy, now) && (is_starved || now >= busy.moved_at() + SUSPECT_AFTER) {
+                suspects.push(suspect(&busy.to_lost(false)));
+            }
+        }
+        suspects.extend(self.lost.iter().map(suspect));
+        suspects
     }
 
     /// Returns whether a login for an inspection may begin. If the budget is used up, it takes the place of a check that is silent or lost.
@@ -444,6 +485,7 @@ impl Connections {
     pub(super) fn apply(&mut self, findings: &[Finding], began: Instant) -> bool {
         let mut is_ending = false;
         for &Finding { serial, verdict } in findings.iter().filter(|finding| finding.verdict != Verdict::Waiting) {
+            // A connection that has moved a byte since the inspection began has recovered, so the verdict is out of date.
             if let Some(at) = self.busy.iter().position(|busy| busy.serial == serial && busy.moved_at() < began) {
                 let busy = self.abort(at, STOPPED);
                 if verdict == Verdict::Unused {
@@ -453,6 +495,8 @@ impl Connections {
             } else if verdict == Verdict::Gone {
                 self.lost.retain(|lost| lost.serial != serial);
             } else if let Some(lost) = self.lost.iter_mut().find(|lost| lost.serial == serial) {
+                // One inspection finds the backend unused, and the next terminates it. If it is still there after that, inspections go back
+                // to their usual interval.
                 is_ending |= !lost.was_terminated;
                 lost.was_terminated = lost.is_unused;
                 lost.is_unused = true;

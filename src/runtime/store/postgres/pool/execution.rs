@@ -1,8 +1,11 @@
-//! Carries out jobs on a connection, and only on tables that are not being restored.
+//! Carries out requests on a connection, and only on tables that are not being restored.
+//!
+//! Checking the catalog before each request would cost a round trip. Instead, each statement fails by itself if the table `store` is not
+//! the one that was last checked. Only then is the catalog read again.
 
 use std::sync::Arc;
 
-use super::waiter::Request;
+use super::waiter::Payload;
 use super::{Outcome, renewals};
 use crate::error::StoreError;
 use crate::proto::store::Answer;
@@ -13,37 +16,37 @@ use crate::runtime::store::postgres::operations::execute;
 use crate::runtime::store::postgres::restores::TableId;
 use crate::runtime::store::postgres::statement::{Caller, REPEATS_MAX};
 
-/// Carries out one job, or several renewals.
-pub(super) async fn run(connection: Arc<Connection>, schema: Arc<Schema>, requests: Vec<Arc<Request>>) -> Outcome {
-    let result = run_on_whole_store(&connection, &schema, &requests).await;
+/// Carries out one request, or several renewals.
+pub(super) async fn run(connection: Arc<Connection>, schema: Arc<Schema>, payloads: Vec<Arc<Payload>>) -> Outcome {
+    let result = run_on_whole_store(&connection, &schema, &payloads).await;
     Outcome::Executed(connection.confirm(result))
 }
 
-/// Every statement fails on tables that were restored since they were checked. If the restore is complete, the jobs are sent again.
+/// Every statement fails on tables that were restored since they were checked. If the restore is complete, the requests are sent again.
 async fn run_on_whole_store(
     connection: &Connection,
     schema: &Schema,
-    requests: &[Arc<Request>],
+    payloads: &[Arc<Payload>],
 ) -> Result<Vec<Answer>> {
     let checked = match schema.store_table() {
         Some(store_table) => store_table,
         None => schema.check_again(&connection.client).await?,
     };
-    let result = run_once(connection, schema, checked, requests).await;
+    let result = run_once(connection, schema, checked, payloads).await;
     if !matches!(result, Err(StoreError::Replaced)) {
         return result;
     }
     let restored = schema.check_again(&connection.client).await?;
-    if restored == checked { result } else { run_once(connection, schema, restored, requests).await }
+    if restored == checked { result } else { run_once(connection, schema, restored, payloads).await }
 }
 
 async fn run_once(
     connection: &Connection,
     schema: &Schema,
     store_table: TableId,
-    requests: &[Arc<Request>],
+    payloads: &[Arc<Payload>],
 ) -> Result<Vec<Answer>> {
-    let first = &requests[0];
+    let first = &payloads[0];
     let caller = Caller {
         client: &connection.client,
         schema,
@@ -52,10 +55,11 @@ async fn run_once(
         sets_isolation: connection.has_other_isolation,
         repeats_max: REPEATS_MAX,
     };
-    let answers = match requests.len() {
+    let answers = match payloads.len() {
         1 => vec![execute(&caller, &first.operation).await?],
-        _ => renewals::renew_all(&caller, requests).await?,
+        _ => renewals::renew_all(&caller, payloads).await?,
     };
+    // A pooler can change servers without closing this connection. The generation in a renewal shows which server has answered.
     if let Some(Answer::Renewed(renewed)) = answers.first()
         && renewed.generation != caller.generation_of(connection.server.started_at)
     {

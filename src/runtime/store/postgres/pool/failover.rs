@@ -1,4 +1,7 @@
-//! Follows a failover: notices that nothing is committed, searches for a promoted standby, and moves the pool there.
+//! Follows a failover.
+//!
+//! The connections to a former primary may stay open and even answer, so no error leads the store away from it. This part of the pool
+//! notices that nothing is committed, logs in repeatedly to search for a promoted standby, and moves the pool there.
 
 use std::sync::Arc;
 
@@ -15,14 +18,14 @@ use crate::runtime::store::postgres::connect::{Connection, Current};
 use crate::runtime::store::postgres::install::Schema;
 
 impl Pool {
-    /// Whether jobs hang or fail, and nothing is committed. A primary whose standby has been promoted may stay like that for ever.
+    /// Whether requests hang or fail, and nothing is committed. A primary whose standby has been promoted may stay like that for ever.
     pub(super) fn is_stalled(&self, now: Instant) -> bool {
-        self.stall.has_lasted(now) && self.has_trouble(now) && self.has_jobs()
+        self.stall.has_lasted(now) && self.has_trouble(now) && self.has_requests()
     }
 
     /// A store without a node commits no renewals, so the time since the last one alone says nothing.
     fn has_trouble(&self, now: Instant) -> bool {
-        self.stall.has_failed() || self.connections.has_stuck_job(now)
+        self.stall.has_failed() || self.connections.has_stuck_request(now)
     }
 
     /// Whether to look for another server in a stall. One that works is not left.
@@ -40,7 +43,7 @@ impl Pool {
         }
     }
 
-    /// Begins a login that looks for a promoted standby. If the budget is used up, it takes the place of a connection that has no job.
+    /// Begins a login that looks for a promoted standby. If the budget is used up, it takes the place of a connection that has no request.
     pub(super) fn search(&mut self, now: Instant) {
         let mut replaces = None;
         if !self.connections.may_log_in(0) {
@@ -56,6 +59,7 @@ impl Pool {
         self.start_login(Reason::Search, replaces, now);
     }
 
+    /// Describes the server in use, so that a login can judge whether another may replace it.
     pub(super) fn current(&self, now: Instant) -> Option<Current> {
         let server = self.connections.server()?;
         let heard_at = self.connections.heard_at().and_then(|heard_at| self.stall.last_answer(heard_at, now));
@@ -81,9 +85,10 @@ impl Pool {
     /// Forgets what was known of the server that the store has left.
     pub(super) fn leave_server(&mut self, schema: &Schema, connection: &Connection, now: Instant) {
         self.stall = Stall::new(now);
+        // The new server may lack the last commits, so the schema is checked again, and the cursors of moves start anew.
         schema.forget_store_table();
         let timeline = connection.server.lineage.map(|lineage| lineage.timeline);
-        // The subscriber may block.
+        // The user's log subscriber may block, and this thread renews the leases.
         spawn_blocking(move || {
             line!(NODE, [], info!(timeline, "the database has restarted or failed over, and the store follows it"));
         });

@@ -1,5 +1,7 @@
 //! Asks the server what has become of the backends of silent and lost connections, and ends those that nobody uses.
 //!
+//! From the client, a backend that waits for a lock looks like one whose link is dead. `pg_stat_activity` tells them apart.
+//!
 //! Every role may see and terminate its own backends. A backend that waits for a lock or a standby is left alone: ending it would
 //! release locks on rows that no standby has yet.
 
@@ -12,7 +14,7 @@ use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::postgres::connect::{Backend, ON_PRIMARY, micros};
 use crate::runtime::store::postgres::errors::classify;
-use crate::runtime::store::postgres::statement::get;
+use crate::runtime::store::postgres::results::get;
 
 /// If the server hides its backends, a connection is taken for dead after this long. Otherwise it would keep its place for ever.
 const HIDDEN_SILENCE_MAX: Duration = Duration::from_secs(60);
@@ -23,7 +25,7 @@ const AGE_SLACK: Duration = Duration::from_secs(5);
 pub(super) struct Suspect {
     pub(super) serial: u64,
     pub(super) backend: Option<Backend>,
-    pub(super) has_jobs: bool,
+    pub(super) has_requests: bool,
     /// The time since its last request began, and since its last byte moved.
     pub(super) age: Duration,
     pub(super) silence: Duration,
@@ -95,7 +97,9 @@ async fn inspect(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<
     }
 
     let activities = unless_refused(read_activities(client, schema, suspects).await)?;
-    let finding = |suspect: &Suspect| {
+    let mut findings = Vec::new();
+    for suspect in suspects {
+        // A backend that may not be terminated would be found unused for ever, so it is treated like a hidden one.
         let verdict = match (&activities, suspect.backend) {
             _ if survivors.contains(&suspect.serial) => None,
             (None, _) => None,
@@ -103,9 +107,9 @@ async fn inspect(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<
             (Some(activities), None) => Some(judge_pooled(suspect, activities)),
         };
         let unknown = if suspect.silence < HIDDEN_SILENCE_MAX { Verdict::Waiting } else { Verdict::Gone };
-        Finding { serial: suspect.serial, verdict: verdict.unwrap_or(unknown) }
-    };
-    Ok(suspects.iter().map(finding).collect())
+        findings.push(Finding { serial: suspect.serial, verdict: verdict.unwrap_or(unknown) });
+    }
+    Ok(findings)
 }
 
 /// Returns `None` if the server has rejected the statement, for example because a right was revoked.
@@ -116,10 +120,12 @@ fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
+/// Returns `None` if the server hides when the backend has started.
 fn judge_direct(backend: Backend, activities: &[Activity]) -> Option<Verdict> {
     let is_same =
         |activity: &&Activity| activity.pid == backend.pid && activity.server_started_at == backend.server_started_at;
     let Some(activity) = activities.iter().find(is_same) else { return Some(Verdict::Gone) };
+    // A backend that has started later has only reused the process id.
     if activity.started_at? > backend.seen_at {
         Some(Verdict::Gone)
     } else if activity.is_unused {
@@ -134,7 +140,7 @@ fn judge_pooled(suspect: &Suspect, activities: &[Activity]) -> Verdict {
     let ages = suspect.silence / 2..=suspect.age + AGE_SLACK;
     let may_run_it =
         |activity: &Activity| activity.waits_for_standby || activity.running.is_some_and(|age| ages.contains(&age));
-    if suspect.has_jobs && activities.iter().any(may_run_it) { Verdict::Waiting } else { Verdict::Gone }
+    if suspect.has_requests && activities.iter().any(may_run_it) { Verdict::Waiting } else { Verdict::Gone }
 }
 
 /// Pgpool recognises this call only with a literal process id in a simple query. It would otherwise take the backend's end for a crash.
@@ -151,10 +157,11 @@ async fn terminate(client: &Client, Backend { pid, server_started_at, seen_at }:
 async fn read_activities(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Vec<Activity>> {
     // The answer of a backend that has only just become idle may still be on its way.
     let sql = format!(
-        "{ON_PRIMARY} SELECT pid, {}, {}, \
-         (wait_event_type = 'Client' AND (state_change > clock_timestamp() - interval '0.5s') IS NOT TRUE) IS TRUE, \
-         (wait_event = 'SyncRep') IS TRUE, \
+        "{ON_PRIMARY} SELECT pid, {} AS server_started_at, {} AS started_at, \
+         (wait_event_type = 'Client' AND (state_change > clock_timestamp() - interval '0.5s') IS NOT TRUE) IS TRUE AS is_unused, \
+         (wait_event = 'SyncRep') IS TRUE AS waits_for_standby, \
          CASE WHEN (state = 'active' OR state_change > clock_timestamp() - interval '0.5s') AND strpos(query, $2) > 0 THEN {} END \
+         AS running_micros \
          FROM pg_catalog.pg_stat_activity WHERE usename = session_user AND datname = current_database() \
          AND pid <> pg_backend_pid() AND (pid = ANY ($1) OR wait_event = 'SyncRep' OR strpos(query, $2) > 0)",
         micros("pg_postmaster_start_time()"),
@@ -168,12 +175,13 @@ async fn read_activities(client: &Client, schema: &str, suspects: &[Suspect]) ->
 }
 
 fn activity(row: &Row) -> Result<Activity> {
+    let running: Option<i64> = get(row, "running_micros")?;
     Ok(Activity {
-        pid: get(row, 0)?,
-        server_started_at: get(row, 1)?,
-        started_at: get(row, 2)?,
-        is_unused: get(row, 3)?,
-        waits_for_standby: get(row, 4)?,
-        running: get::<Option<i64>>(row, 5)?.map(|micros| Duration::from_micros(micros.try_into().unwrap_or(0))),
+        pid: get(row, "pid")?,
+        server_started_at: get(row, "server_started_at")?,
+        started_at: get(row, "started_at")?,
+        is_unused: get(row, "is_unused")?,
+        waits_for_standby: get(row, "waits_for_standby")?,
+        running: running.map(|micros| Duration::from_micros(micros.try_into().unwrap_or(0))),
     })
 }

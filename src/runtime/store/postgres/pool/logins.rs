@@ -1,4 +1,8 @@
 //! The logins that are under way, and the pause after one has failed.
+//!
+//! Without a pause, every waiting request would start another login at a server that refuses them. With a long one, a lease would end
+//! although the server is back. So the pause doubles, up to a limit that depends on what the refusal costs the server. The error is kept,
+//! so that requests can fail with the cause instead of a timeout.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +46,7 @@ pub(super) struct Logins {
 /// What a login is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
-    Jobs(Lane),
+    Requests(Lane),
     Inspection,
     /// Nothing is committed, and another server may have been promoted.
     Search,
@@ -70,6 +74,7 @@ impl Logins {
         Logins { connector, under_way: Vec::new(), failure: None, next_at: now }
     }
 
+    /// Logs in and installs the schema, with one attempt at each address.
     pub(super) fn once(&self) -> impl Future<Output = Result<(Arc<Connection>, Arc<Schema>)>> + use<> {
         log_in(self.connector.clone(), Arc::default(), Plan::default(), None)
     }
@@ -116,6 +121,7 @@ impl Logins {
 
     /// Returns what each host has said to a login that hangs, or why the one before it has failed.
     pub(super) fn obstacle(&self, now: Instant) -> Option<StoreError> {
+        // No request waits for a search, so one explains nothing unless logins are failing.
         let mut waiting =
             self.under_way.iter().filter(|login| login.reason != Reason::Search || self.failure.is_some());
         let oldest = waiting.clone().min_by_key(|login| login.began)?;
@@ -153,7 +159,7 @@ impl Logins {
     }
 
     fn of(&self, lane: Option<Lane>) -> impl Iterator<Item = &UnderWay> {
-        self.under_way.iter().filter(move |login| lane.is_none_or(|lane| login.reason == Reason::Jobs(lane)))
+        self.under_way.iter().filter(move |login| lane.is_none_or(|lane| login.reason == Reason::Requests(lane)))
     }
 }
 

@@ -1,4 +1,8 @@
-//! The jobs that wait for a connection, and which of them go together.
+//! The requests that wait for a connection, and which of them go together.
+//!
+//! A renewal that waits behind a large save, or for a lock, can cost a lease. So requests for sessions have a [`Lane`] of their own, and
+//! are grouped by the locks that they may wait for. The renewals of one [`Group`] share a transaction, so that many scopes need only one
+//! commit.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,7 +15,7 @@ use super::waiter::Waiter;
 use crate::proto::store::Answer;
 use crate::proto::store::transactions::Result;
 
-/// Session jobs wait this long behind a transaction of their group, and then take another connection.
+/// Session requests wait this long behind a transaction of their group, and then take another connection.
 const GATHER_TIME: Duration = Duration::from_millis(200);
 
 /// After a session transaction that took this long, its scopes renew again at once.
@@ -29,12 +33,12 @@ pub(super) enum Lane {
     Data,
 }
 
-/// Jobs that the same things can hold up.
+/// Requests that the same things can hold up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Class {
     /// Renewals that wait only for the row of their session.
     Plain,
-    /// The other session jobs, which may wait for the counter.
+    /// The other session requests, which may wait for the counter.
     Counter,
     Data,
 }
@@ -47,7 +51,7 @@ impl Class {
     }
 }
 
-/// Jobs that wait in line, in the order of priority.
+/// Requests that wait in line, in the order of priority.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Group {
     /// These share a transaction. A repeat may wait for the row lock of its session's earlier renewal, so it must not join the others.
@@ -73,8 +77,8 @@ impl Group {
         self == Group::Renewals { class: Class::Plain, is_repeat: false }
     }
 
-    fn of_session_job(waiter: &Waiter, busy: &[Busy]) -> Group {
-        let Some(renewal) = waiter.request.renewal() else { return Group::OpenOrClose };
+    fn of_session_request(waiter: &Waiter, busy: &[Busy]) -> Group {
+        let Some(renewal) = waiter.payload.renewal() else { return Group::OpenOrClose };
         let class = if renewal.acquire.is_empty() { Class::Plain } else { Class::Counter };
         Group::Renewals { class, is_repeat: busy.iter().any(|busy| busy.renews(renewal.session)) }
     }
@@ -96,7 +100,7 @@ impl Queues {
     }
 
     fn queue_of(&mut self, waiter: &Waiter) -> &mut VecDeque<Waiter> {
-        if waiter.request.operation.is_for_session() { &mut self.sessions } else { &mut self.data }
+        if waiter.payload.operation.is_for_session() { &mut self.sessions } else { &mut self.data }
     }
 
     pub(super) fn push(&mut self, waiter: Waiter) {
@@ -109,13 +113,13 @@ impl Queues {
 
     pub(super) fn retain(&mut self, mut keep: impl FnMut(&mut Waiter, Class) -> bool) {
         self.sessions.retain_mut(|waiter| {
-            let class = Group::of_session_job(waiter, &[]).class();
+            let class = Group::of_session_request(waiter, &[]).class();
             keep(waiter, class)
         });
         self.data.retain_mut(|waiter| keep(waiter, Class::Data));
     }
 
-    /// Ends the jobs for which `is_due` holds with this result.
+    /// Ends the requests for which `is_due` holds with this result.
     pub(super) fn finish_where(&mut self, result: &Result<Answer>, is_due: impl Fn(&Waiter, Class) -> bool) {
         self.retain(|waiter, class| {
             let ends = is_due(waiter, class);
@@ -145,7 +149,8 @@ impl Queues {
                 groups.push(Group::Data);
             }
         } else if self.lingers_until(now).is_none() {
-            for group in self.sessions.iter().map(|waiter| Group::of_session_job(waiter, busy)) {
+            for group in self.sessions.iter().map(|waiter| Group::of_session_request(waiter, busy)) {
+                // While a transaction of this group is under way, further requests gather for the next one.
                 let gathers = busy.iter().any(|busy| busy.group() == Some(group) && now < busy.began + GATHER_TIME);
                 if !gathers && !groups.contains(&group) {
                     groups.push(group);
@@ -156,7 +161,7 @@ impl Queues {
         groups
     }
 
-    /// Removes the jobs of a group's next transaction.
+    /// Removes the requests of a group's next transaction.
     pub(super) fn take(&mut self, group: Group, busy: &[Busy]) -> Vec<Waiter> {
         let count_max = match group {
             Group::Data => return Vec::from_iter(self.data.pop_front()),
@@ -166,14 +171,14 @@ impl Queues {
 
         let mut taken = Vec::new();
         for waiter in std::mem::take(&mut self.sessions) {
-            if taken.len() < count_max && Group::of_session_job(&waiter, busy) == group {
+            if taken.len() < count_max && Group::of_session_request(&waiter, busy) == group {
                 taken.push(waiter);
             } else {
                 self.sessions.push_back(waiter);
             }
         }
         // All transactions lock sessions in this order, so they can't deadlock.
-        taken.sort_by_key(|waiter| waiter.request.renewal().map(|renewal| (renewal.session, renewal.number)));
+        taken.sort_by_key(|waiter| waiter.payload.renewal().map(|renewal| (renewal.session, renewal.number)));
         taken
     }
 }

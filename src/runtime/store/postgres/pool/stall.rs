@@ -22,7 +22,7 @@ const STANDBY_KNOWN_FOR: Duration = Duration::from_secs(5);
 /// A server whose connections are open is taken for dead after this much silence.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// It begins anew with each commit.
+/// The time since a session was last opened or renewed, and what the pool has tried and learnt in it.
 pub(super) struct Stall {
     began: Instant,
     /// Whether a request of a session has failed.
@@ -76,7 +76,7 @@ impl Stall {
 
     /// Notes that the server has answered a ping or an inspection.
     pub(super) fn note_check(&mut self, lacks_standby: bool, now: Instant) {
-        // The last search has settled for this server, which was not yet known to be stuck.
+        // The last search may have ended at this server, because it was not yet known to be stuck. So search again at once.
         if lacks_standby && !self.lacks_standby(now) {
             self.search_at = now;
         }

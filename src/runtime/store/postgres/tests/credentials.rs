@@ -45,9 +45,9 @@ async fn each_login_asks_for_the_password() {
     assert!(matches!(scope.run(Operation::Scopes).await, Err(StoreError::Authentication(_))));
     for (state, reason) in [(Vault::Fails, "sealed"), (Vault::Panics, "panicked"), (Vault::Hangs, "did not return")] {
         *vault.lock().unwrap() = state;
-        let job = submit(&scope, Operation::Scopes, PATIENCE);
+        let request = submit(&scope, Operation::Scopes, PATIENCE);
         scope.renew(renewal(session, numbers.next().unwrap())).await;
-        let result = job.result().await;
+        let result = request.result().await;
         assert!(matches!(&result, Err(StoreError::Password(text)) if text.contains(reason)), "{result:?}");
     }
     *vault.lock().unwrap() = Vault::Has("next-password");

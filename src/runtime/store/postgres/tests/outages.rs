@@ -10,8 +10,8 @@ async fn check_dead_connections_are_replaced(store: Watched, proxy: &Proxy, is_d
         store.warm_up().await;
         proxy.end_outage();
         let doomed = [(); 3].map(|()| submit(&store.scope, Operation::Scopes, Duration::from_millis(300)));
-        for job in doomed {
-            assert!(job.result().await.is_err());
+        for request in doomed {
+            assert!(request.result().await.is_err());
         }
         until_it_works(&store.scope, || Operation::Renew(renewal(session, numbers.next().unwrap()))).await;
         until_it_works(&store.scope, || Operation::Scopes).await;
@@ -68,8 +68,8 @@ async fn connections_outlast_a_lock_when_no_login_is_possible() {
     let blocker = store.hold("LOCK @.slots, @.sessions").await;
     for number in 1..=2 {
         let operations = [Operation::Renew(renewal(session, number)), Operation::List(None), Operation::List(None)];
-        for job in operations.map(|operation| submit(&store.scope, operation, Duration::from_millis(1_200))) {
-            job.result().await.unwrap_err();
+        for request in operations.map(|operation| submit(&store.scope, operation, Duration::from_millis(1_200))) {
+            request.result().await.unwrap_err();
         }
     }
     drop(blocker);
@@ -81,7 +81,7 @@ async fn connections_outlast_a_lock_when_no_login_is_possible() {
 
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
-async fn failed_logins_are_spaced_out_and_jobs_get_their_error() {
+async fn failed_logins_are_spaced_out_and_requests_get_their_error() {
     let proxy = Proxy::to(PRIMARY);
     let store = Watched::with_role(&format!("port={}", proxy.port)).await;
     store.sql("ALTER ROLE @ PASSWORD 'changed'").await;

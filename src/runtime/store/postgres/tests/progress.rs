@@ -1,4 +1,4 @@
-//! A job's timeout counts only time without progress.
+//! A request's timeout counts only time without progress.
 
 use super::*;
 
@@ -7,7 +7,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Method: 3 MB take 4 s in each direction. They would fit into the kernel's default send buffer at once.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
-async fn slow_transfers_and_the_jobs_behind_them_do_not_time_out() {
+async fn slow_transfers_and_the_requests_behind_them_do_not_time_out() {
     let proxy = Proxy::to(PRIMARY);
     let store = Watched::new(&format!("port={}", proxy.port)).await;
     let (token, _) = store.scope.load("a", 1).await;
@@ -18,16 +18,16 @@ async fn slow_transfers_and_the_jobs_behind_them_do_not_time_out() {
 
     let reads = [(); 3].map(|()| submit(&store.scope, Operation::Get(key("a")), TIMEOUT));
     let queued = submit(&store.scope, Operation::Scopes, TIMEOUT);
-    for job in reads.into_iter().chain([queued]) {
-        let (result, reports) = job.outcome().await;
+    for request in reads.into_iter().chain([queued]) {
+        let (result, reports) = request.outcome().await;
         assert!(result.is_ok() && reports > 2, "{:?} after {reports} reports", result.err());
     }
 }
 
-/// Goal: blocked jobs take four connections and no more, do not delay a renewal, and keep their connections when they time out.
+/// Goal: blocked requests take four connections and no more, do not delay a renewal, and keep their connections when they time out.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
-async fn blocked_jobs_time_out_and_leave_renewals_alone() {
+async fn blocked_requests_time_out_and_leave_renewals_alone() {
     let store = Watched::new("").await;
     let session = store.scope.open().await;
     assert_eq!(store.backends().await, 1);
@@ -37,8 +37,8 @@ async fn blocked_jobs_time_out_and_leave_renewals_alone() {
     store.sql(&format!("{gate}; CREATE TRIGGER gate BEFORE UPDATE ON @.slots EXECUTE FUNCTION @.gate()")).await;
     let blocker = store.hold("SELECT pg_advisory_xact_lock(hashtext('@'))").await;
     let saves = [(); 6].map(|()| submit(&store.scope, save("a", 1, 1, b""), TIMEOUT));
-    for job in saves {
-        assert_eq!(job.result().await.unwrap_err(), StoreError::Timeout);
+    for request in saves {
+        assert_eq!(request.result().await.unwrap_err(), StoreError::Timeout);
     }
     let spare = submit(&store.scope, save("a", 1, 1, b""), TIMEOUT);
     assert_eq!(spare.result().await.unwrap_err(), StoreError::Timeout);
@@ -67,7 +67,7 @@ async fn a_login_that_the_server_has_answered_is_progress() {
 
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
-async fn a_login_outlasts_its_job() {
+async fn a_login_outlasts_its_request() {
     let proxy = Proxy::to(PRIMARY);
     let store = Watched::new(&format!("port={}", proxy.port)).await;
     proxy.accept_ms.store(2_500, Relaxed);

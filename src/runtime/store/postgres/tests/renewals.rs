@@ -24,10 +24,10 @@ async fn check_renewals_share_a_commit(store: Watched) {
         let blocker = store.hold("LOCK @.sessions").await;
         let renew =
             |(scope, session): &(Scope, u64)| submit(scope, Operation::Renew(renewal(*session, number)), PATIENCE);
-        let jobs = Vec::from_iter(scopes.iter().rev().map(renew));
+        let requests = Vec::from_iter(scopes.iter().rev().map(renew));
         drop(blocker);
-        for (job, (_, session)) in jobs.into_iter().zip(scopes.iter().rev()) {
-            match job.result().await.unwrap() {
+        for (request, (_, session)) in requests.into_iter().zip(scopes.iter().rev()) {
+            match request.result().await.unwrap() {
                 Answer::Renewed(renewed) => {
                     assert_eq!((renewed.previous, renewed.sessions[0].id), (number - 1, *session));
                     assert!(matches!((number, &renewed.grants[..]), (1, []) | (2, [Grant::Token(_)])), "{renewed:?}");
@@ -58,9 +58,10 @@ async fn a_failed_commit_acknowledges_no_renewal() {
     let function = "CREATE FUNCTION @.fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full; END $$";
     let trigger = "CREATE CONSTRAINT TRIGGER fail AFTER UPDATE ON @.sessions INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION @.fail()";
     store.sql(&format!("{function}; {trigger}")).await;
-    let jobs = scopes.iter().map(|(scope, session)| submit(scope, Operation::Renew(renewal(*session, 1)), PATIENCE));
-    for job in Vec::from_iter(jobs) {
-        assert!(matches!(job.result().await, Err(StoreError::DiskFull(_))));
+    let requests =
+        scopes.iter().map(|(scope, session)| submit(scope, Operation::Renew(renewal(*session, 1)), PATIENCE));
+    for request in Vec::from_iter(requests) {
+        assert!(matches!(request.result().await, Err(StoreError::DiskFull(_))));
     }
 }
 
@@ -84,7 +85,7 @@ async fn a_locked_counter_does_not_hold_up_plain_renewals() {
         assert!(matches!(renew(2, renewal, number).result().await, Ok(Answer::Renewed(_))));
     }
     drop(blocker);
-    for job in blocked {
-        job.result().await.unwrap();
+    for request in blocked {
+        request.result().await.unwrap();
     }
 }

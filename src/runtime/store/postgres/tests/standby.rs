@@ -32,12 +32,12 @@ async fn a_cancelled_wait_is_not_an_acknowledgement() {
         let session = store.scope.open().await;
         let (token, _) = store.scope.load("a", 1).await;
         set_waiting(&store, true).await;
-        let jobs = [save("a", token, 1, b""), Operation::Renew(renewal(session, 1))];
-        let jobs = jobs.map(|operation| submit(&store.scope, operation, PATIENCE));
+        let requests = [save("a", token, 1, b""), Operation::Renew(renewal(session, 1))];
+        let requests = requests.map(|operation| submit(&store.scope, operation, PATIENCE));
         store.await_backends(WAITING, 2).await;
         cancel_waits(&store).await;
-        for job in jobs {
-            assert_eq!(job.result().await.unwrap_err(), StoreError::NotReplicated);
+        for request in requests {
+            assert_eq!(request.result().await.unwrap_err(), StoreError::NotReplicated);
         }
         set_waiting(&store, false).await;
         store.scope.save("a", token, 1, b"").await;
@@ -57,8 +57,8 @@ async fn check_waiting_backends_are_limited(server: &str, parameters: &str) {
     }
     set_waiting(&store, true).await;
     for (n, operations) in requests.into_iter().enumerate() {
-        for job in operations.map(|operation| submit(&store.scope, operation, Duration::from_millis(200))) {
-            job.result().await.unwrap_err();
+        for request in operations.map(|operation| submit(&store.scope, operation, Duration::from_millis(200))) {
+            request.result().await.unwrap_err();
         }
         if n % 6 == 2 {
             proxy.close_all();
@@ -90,8 +90,8 @@ async fn await_error(
 ) {
     let mut last = None;
     for number in numbers.take(200) {
-        let job = submit(&store.scope, Operation::Renew(renewal(session, number)), Duration::from_millis(700));
-        let error = job.result().await.unwrap_err();
+        let request = submit(&store.scope, Operation::Renew(renewal(session, number)), Duration::from_millis(700));
+        let error = request.result().await.unwrap_err();
         if is_expected(&error) {
             return;
         }

@@ -19,10 +19,10 @@ async fn a_lazy_store_connects_when_the_database_is_back() {
     assert!(matches!(scope.run(Operation::Scopes).await, Err(StoreError::Permission(_))));
     admin().await.batch_execute(&format!("CREATE SCHEMA AUTHORIZATION {name}")).await.unwrap();
 
-    let jobs = [Operation::Scopes, Operation::Close(1)].map(|operation| submit(&scope, operation, PATIENCE));
+    let requests = [Operation::Scopes, Operation::Close(1)].map(|operation| submit(&scope, operation, PATIENCE));
     let Ok(Answer::Identity(id)) = scope.run(Operation::Identify).await else { panic!("no id") };
-    for job in jobs {
-        job.result().await.unwrap();
+    for request in requests {
+        request.result().await.unwrap();
     }
     assert_eq!(id, Store::connect(url).await.unwrap().setup().id);
 }

@@ -13,7 +13,7 @@ use crate::proto::store::outside_messages::{OutsideRow, Unmoved};
 use crate::proto::store::request_keys::{KeyRow, RequestKey};
 use crate::proto::store::rows::{Range, successor};
 use crate::proto::store::transactions::{KeyTables, OutsideTables, Result, RowTables, TableHead, TableId, Visit};
-use crate::runtime::store::columns::{self, RowDecoder, ordered};
+use crate::runtime::store::columns::{self, KeyColumns, OutsideColumns, RowDecoder, ordered};
 use crate::spec::Spec;
 
 fn table_id(row: &Row<'_>) -> Result<TableId> {
@@ -21,7 +21,29 @@ fn table_id(row: &Row<'_>) -> Result<TableId> {
 }
 
 fn request_key(row: &Row<'_>) -> Result<KeyRow> {
-    columns::request_key(|at| bytes(row, at), |at| get(row, at))
+    let columns = KeyColumns {
+        target: bytes(row, 1)?,
+        key: bytes(row, 2)?,
+        digest: get(row, 3)?,
+        reply: bytes(row, 4)?,
+        expires: get(row, 5)?,
+    };
+    columns.decode()
+}
+
+fn outside_columns<'a>(row: &'a Row<'_>) -> Result<OutsideColumns<'a>> {
+    Ok(OutsideColumns {
+        number: get(row, 1)?,
+        target: bytes(row, 2)?,
+        spec: optional(row, 3)?,
+        name: bytes(row, 4)?,
+        body: bytes(row, 5)?,
+        due: get(row, 6)?,
+        key: optional(row, 7)?,
+        digest: get(row, 8)?,
+        deadline: get(row, 9)?,
+        sent: get(row, 10)?,
+    })
 }
 
 impl ScopeTables<'_> {
@@ -33,7 +55,7 @@ impl ScopeTables<'_> {
     ) -> Result<()> {
         let mut decoder = RowDecoder::default();
         let each = |row: &Row<'_>| {
-            let message = decoder.outside(|at| optional(row, at), |at| get(row, at))?;
+            let message = decoder.outside(&outside_columns(row)?)?;
             Ok(visit(message))
         };
         self.visit_rows(sql, params, each)

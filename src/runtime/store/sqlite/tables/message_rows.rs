@@ -8,14 +8,27 @@ use crate::proto::store::messages::{
     AlarmRange, Content, MessageId, MessageQuery, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition,
 };
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
-use crate::runtime::store::columns::{self, RowDecoder, ordered};
+use crate::runtime::store::columns::{self, MessageColumns, RowDecoder, ordered};
 
 pub(super) fn optional<'a>(row: &'a Row<'_>, column: usize) -> Result<Option<&'a [u8]>> {
     row.get_ref(column).map_err(classify)?.as_bytes_or_null().map_err(columns::corrupt)
 }
 
 fn message(row: &Row<'_>) -> Result<MessageRow> {
-    columns::message(|at| optional(row, at), |at| get(row, at))
+    let columns = MessageColumns {
+        id: bytes(row, 1)?,
+        target: bytes(row, 2)?,
+        alarm: optional(row, 3)?,
+        name: bytes(row, 4)?,
+        body: bytes(row, 5)?,
+        due: get(row, 6)?,
+        next_at: get(row, 7)?,
+        attempts: get(row, 8)?,
+        error: optional(row, 9)?,
+        fetch_token: get(row, 10)?,
+        fetch_number: get(row, 11)?,
+    };
+    columns.decode()
 }
 
 fn wake(row: &Row<'_>, decoder: &mut RowDecoder) -> Result<Wake> {
