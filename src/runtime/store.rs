@@ -78,9 +78,6 @@ pub(crate) struct Request {
     pub(crate) done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>,
 }
 
-/// The name of [`Request`] in the driver and the test kit.
-pub(crate) type Job = Request;
-
 /// A request, and when it was submitted.
 pub(super) type Queued = (Request, Instant);
 

@@ -1,7 +1,7 @@
 //! Batches the operations that wake tasks on the user's runtime: starts, stop signals and replies.
 //!
 //! Waking a task from another thread may cost a system call and two context switches. So the loop wakes one task, which wakes the others
-//! from inside the runtime. The loop does not depend on that task: after a short time it runs the remaining jobs itself.
+//! from inside the runtime. The loop does not depend on that task: after a short time it runs the remaining actions itself.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,28 +11,28 @@ use tokio::runtime::Handle;
 use crate::proto::Time;
 use crate::runtime::sync::{erased, lock};
 
-/// The number of jobs in each turn of the loop that run immediately, so that a single start and its reply are not delayed.
+/// The number of actions in each turn of the loop that run immediately, so that a single start and its reply are not delayed.
 const AT_ONCE_MAX: usize = 2;
 /// Longer than a busy runtime takes to poll a new task.
 const FALLBACK_AFTER: Duration = Duration::from_millis(10);
 
-type Job = Box<dyn FnOnce(&Handle) + Send>;
+type Action = Box<dyn FnOnce(&Handle) + Send>;
 
-fn run_all(offered: &Mutex<Vec<Job>>, user: &Handle) {
-    let jobs = std::mem::take(&mut *lock(offered));
-    for job in jobs {
-        job(user);
+fn run_all(offered: &Mutex<Vec<Action>>, user: &Handle) {
+    let actions = std::mem::take(&mut *lock(offered));
+    for action in actions {
+        action(user);
     }
 }
 
-/// Collects jobs into batches. Dropping it runs all remaining jobs.
+/// Collects actions into batches. Dropping it runs all remaining actions.
 pub(crate) struct WakeBatches {
     user: Handle,
     done_at_once: usize,
-    gathered: Vec<Job>,
-    /// Jobs that the task or the loop runs, whichever comes first. The lock is never held while a job runs.
-    offered: Arc<Mutex<Vec<Job>>>,
-    /// When the loop runs the jobs that the task has not taken.
+    gathered: Vec<Action>,
+    /// Actions that the task or the loop runs, whichever comes first. The lock is never held while an action runs.
+    offered: Arc<Mutex<Vec<Action>>>,
+    /// When the loop runs the actions that the task has not taken.
     due: Option<Time>,
 }
 
@@ -41,22 +41,22 @@ impl WakeBatches {
         WakeBatches { user, done_at_once: 0, gathered: Vec::new(), offered: Arc::default(), due: None }
     }
 
-    /// Runs a job now, or soon after [`end_turn`](Self::end_turn).
-    pub(crate) fn add(&mut self, job: impl FnOnce(&Handle) + Send + 'static) {
+    /// Runs an action now, or soon after [`end_turn`](Self::end_turn).
+    pub(crate) fn add(&mut self, action: impl FnOnce(&Handle) + Send + 'static) {
         if self.done_at_once < AT_ONCE_MAX {
             self.done_at_once += 1;
-            job(&self.user);
+            action(&self.user);
         } else {
-            self.add_after_turn(job);
+            self.add_after_turn(action);
         }
     }
 
-    /// Runs a job soon after [`end_turn`](Self::end_turn).
-    pub(crate) fn add_after_turn(&mut self, job: impl FnOnce(&Handle) + Send + 'static) {
-        self.gathered.push(Box::new(job));
+    /// Runs an action soon after [`end_turn`](Self::end_turn).
+    pub(crate) fn add_after_turn(&mut self, action: impl FnOnce(&Handle) + Send + 'static) {
+        self.gathered.push(Box::new(action));
     }
 
-    /// Submits the jobs of this turn as a batch.
+    /// Submits the actions of this turn as a batch.
     pub(crate) fn end_turn(&mut self, now: Time) {
         self.done_at_once = 0;
         if self.due.is_some_and(|due| due <= now) {
@@ -83,7 +83,7 @@ impl WakeBatches {
         self.due
     }
 
-    /// Runs all remaining jobs.
+    /// Runs all remaining actions.
     pub(crate) fn finish(&mut self) {
         lock(&self.offered).append(&mut self.gathered);
         run_all(&self.offered, &self.user);
@@ -102,10 +102,10 @@ mod tests {
 
     use super::*;
 
-    /// Goal: each job runs once and in order, whether the user's runtime is running, blocked or gone. Method: a runtime that runs only when
+    /// Goal: each action runs once and in order, whether the user's runtime is running, blocked or gone. Method: a runtime that runs only when
     /// the test drives it.
     #[test]
-    fn jobs_are_done_whatever_the_runtime_does() {
+    fn actions_are_done_whatever_the_runtime_does() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let mut wake_batches = WakeBatches::new(runtime.handle().clone());
         let (sender, receiver) = mpsc::channel();

@@ -13,7 +13,7 @@ use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::store_use::SharedStore;
 use crate::runtime::observe::histogram::{Durations, Histogram};
 use crate::runtime::store::send_queue::SendQueue;
-use crate::runtime::store::{Job, PendingMessages, SavedStates, ScopeName, Store};
+use crate::runtime::store::{PendingMessages, Request, SavedStates, ScopeName, Store};
 use crate::runtime::system::clock::Clock;
 
 /// What a store reports about the request with a ticket.
@@ -113,6 +113,6 @@ impl Stores {
         let progress = Box::new(move || {
             let _ = sender.send(StoreResult { scope, ticket, result: None });
         });
-        store.submit(Job { scope: name.clone(), operation, timeout, progress, done });
+        store.submit(Request { scope: name.clone(), operation, timeout, progress, done });
     }
 }

@@ -134,7 +134,7 @@ pub(crate) struct Head {
     /// Whether the open attempt was committed before its rate had room, so that a crash may well have come before its begin (K13).
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_early: bool,
-    /// The recent starts of all tasks of this actor and type, as times with counts. A planned stop leaves them in one head (K13).
+    /// When the recent attempts of all tasks of this actor and type began, with counts. A planned stop leaves them in one head (K13).
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rate_usage: Vec<(u64, u32)>,
 }

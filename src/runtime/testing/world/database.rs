@@ -19,7 +19,7 @@ use crate::proto::store::messages::{Commit, Committed, Outgoing};
 use crate::proto::store::{Answer, Operation, Save, Saved, TOKEN_EPOCH};
 use crate::proto::{Rules, ScopeId};
 use crate::runtime::store::task_rows::{Part, StoredHead};
-use crate::runtime::store::{Job, Queued, ScopeName, Store};
+use crate::runtime::store::{Queued, Request, ScopeName, Store};
 use crate::runtime::sync::{BoxCall, lock};
 use crate::runtime::system::clock::SIMULATED_WALL_MS;
 use crate::spec::{ChildId, Kind};
@@ -92,10 +92,10 @@ impl Database {
     /// Returns a process's handle, and the task that takes the place of its store's thread.
     pub(crate) fn connect(self: &Arc<Self>, process: Arc<Process>) -> (Store, BoxCall<()>) {
         let database = self.clone();
-        let (sender, mut jobs) = mpsc::unbounded_channel::<Queued>();
+        let (sender, mut requests) = mpsc::unbounded_channel::<Queued>();
         let task = async move {
-            while let Some((job, _)) = jobs.recv().await {
-                database.submit(process.clone(), job);
+            while let Some((request, _)) = requests.recv().await {
+                database.submit(process.clone(), request);
             }
         };
         (Store::new((STORE_ID, sender)), Box::pin(task))
@@ -187,7 +187,7 @@ impl Database {
     }
 
     /// A request that has been sent is carried out even if it times out, or its process ends.
-    fn submit(self: &Arc<Self>, process: Arc<Process>, Job { scope, operation, timeout, done, .. }: Job) {
+    fn submit(self: &Arc<Self>, process: Arc<Process>, Request { scope, operation, timeout, done, .. }: Request) {
         let database = self.clone();
         let schedule = process.world.schedule.clone();
         let host = Some(process.host);
