@@ -179,7 +179,7 @@ impl Node {
     /// Handles an event of a run of a child.
     pub fn handle_child(&mut self, now: Time, run: RunId, event: ChildEvent) {
         self.before_input(now);
-        if let Some(scope) = self.scopes.values_mut().find(|scope| scope.runner_state().child_of(run).is_some()) {
+        if let Some(scope) = self.scopes.values_mut().find(|scope| scope.table().child_of(run).is_some()) {
             scope.handle_child(&mut self.cx, run, event);
         }
         if self.leave.can_advance(&self.cx, &self.scopes) {
@@ -464,7 +464,7 @@ impl Node {
 
     /// Returns how many on-demand children of a kind have to be stopped to make room.
     pub fn excess(&self, scope: ScopeId, kind: &Kind) -> usize {
-        self.scopes.get(&scope).map_or(0, |scope| scope.runner_state().excess(kind))
+        self.scopes.get(&scope).map_or(0, |scope| scope.stops_state().excess(kind))
     }
 
     /// Stops a run whose inbox was closed because it is idle.
@@ -773,7 +773,8 @@ impl Node {
         !self.cx.membership().is_muted(self.cx.now())
             && self.scopes.values().all(|scope| scope.is_settled() && scope.table().unstable_len() == 0)
             && self.scopes.values().all(|scope| !scope.runner_state().is_unfit_for_store())
-            && self.scopes.values().all(|scope| !scope.runner_state().is_passing_actors_on())
+            && self.scopes.values().all(|scope| !scope.stops_state().has_queued_actors())
+            && self.scopes.values().all(|scope| !scope.runner_state().has_open_offers())
     }
 
     /// Whether blame on a child or on this node is about to end or to be tested, so that children may move although nothing else happens.

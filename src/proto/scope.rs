@@ -15,12 +15,13 @@
 //! | `desired` | writing and merging the records of children; start-up lists |
 //! | `compat` | arguments that 0.1.0 and 0.1.1 nodes can read |
 //! | `store_client` | the lease, the locks and the requests for the store |
+//! | `stops` | whether a run may be stopped now, and how long its stop may take |
 //! | `runner` | start permission, supervision, restarts |
 //! | `api` | the commands of users |
 //! | `durability` | keeping the scope and its store in step |
 //!
 //! Most parts are used through a short-lived view, such as [`Runner`], which borrows exactly what that part may read and change. What has
-//! to go the other way is a return value, which the `Scope` passes on at once: here, in `routing`, `timers` and `backlog`.
+//! to go the other way is a return value, which the `Scope` passes on at once: here, in `routing`, `timers`, `backlog` and `upkeep`.
 //!
 //! A change only marks children as dirty. [`Scope::reconcile_dirty`] acts on them at the end of each input.
 
@@ -71,12 +72,14 @@ mod roster;
 mod routing;
 mod runner;
 mod state;
+mod stops;
 mod store_client;
 mod sync;
 mod table;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod upkeep;
 mod waiters;
 
 use api::{Api, ApiState, Listing};
@@ -89,15 +92,16 @@ use durability::{Durability, DurabilityState};
 use evidence::{Evidence, EvidenceState};
 use placement::Placement;
 use roster::Roster;
-use runner::{Runner, RunnerState, UNUSED_AFTER};
+use runner::{Runner, RunnerState};
 use state::{States, Transfers};
+use stops::{Stops, StopsState, UNUSED_AFTER};
 use store_client::StoreState;
 use sync::{SyncState, Syncer};
 pub(crate) use table::Activity;
 use table::{Chore, Phase, Table};
 use waiters::{ChildCall, Waiters};
 
-/// See the module.
+/// The state of all parts of one scope. Its methods lend them out as views, and pass results from one part to another.
 #[derive(Debug)]
 pub(crate) struct Scope {
     table: Table,
@@ -110,12 +114,15 @@ pub(crate) struct Scope {
     delivery: DeliveryState,
     declarations: Declarations,
     downgrade: Downgrade,
+    stops: StopsState,
     runner: RunnerState,
     api: ApiState,
     /// Both are `None` in a scope without a store.
     store: Option<Box<StoreState>>,
     durability: Option<Box<DurabilityState>>,
     has_backlog_timer: bool,
+    /// The position in the table at which the audit continues.
+    audited: usize,
 }
 
 // The parts.
@@ -134,6 +141,10 @@ impl Scope {
 
     pub(crate) fn waiters(&self) -> &Waiters {
         &self.waiters
+    }
+
+    pub(crate) fn stops_state(&self) -> &StopsState {
+        &self.stops
     }
 
     pub(crate) fn runner_state(&self) -> &RunnerState {
@@ -192,8 +203,13 @@ impl Scope {
         (&mut self.downgrade, with_writer!(self, Writer {}))
     }
 
+    pub(crate) fn stops(&mut self) -> Stops<'_> {
+        let Scope { stops, table, roster, placement, sync, states, store, .. } = self;
+        Stops { state: stops, table, roster, placement, sync, states, store: store.as_deref_mut() }
+    }
+
     pub(crate) fn runner(&mut self) -> Runner<'_> {
-        with_writer!(self, Runner { state: &mut self.runner, store: self.store.as_deref_mut() })
+        with_writer!(self, Runner { state: &mut self.runner, stops: &mut self.stops, store: self.store.as_deref_mut() })
     }
 
     pub(crate) fn api(&mut self) -> Api<'_> {
@@ -203,9 +219,14 @@ impl Scope {
     pub(crate) fn durability(&mut self) -> Option<Durability<'_>> {
         let state = self.durability.as_deref_mut()?;
         let store = self.store.as_deref_mut()?;
+        let stops = &mut self.stops;
         let runner = &mut self.runner;
         let api = &mut self.api;
-        Some(with_writer!(self, Durability { state: state, store: store, runner: runner, api: api }, mut roster))
+        Some(with_writer!(
+            self,
+            Durability { state: state, store: store, stops: stops, runner: runner, api: api },
+            mut roster
+        ))
     }
 
     /// Prolongs the wait for the leases of other nodes by a time in which this node did not run.
@@ -268,11 +289,13 @@ impl Scope {
             delivery: DeliveryState::default(),
             declarations,
             downgrade: Downgrade::default(),
-            runner: RunnerState::new(setup.on_demand_max, setup.actors),
+            stops: StopsState::new(setup.on_demand_max),
+            runner: RunnerState::new(setup.actors),
             api: ApiState::default(),
             store: store.map(|store| Box::new(StoreState::new(store))),
             durability: store.map(|store| Box::new(DurabilityState::new(store))),
             has_backlog_timer: false,
+            audited: 0,
         };
         if let Some(store) = store {
             record.set_store(StoreLabel { id: store.id, has_lease: false, is_backfilling: false, is_failing: false });
@@ -548,7 +571,7 @@ impl Scope {
 
     /// Returns the level of the children that a run of this scope calls, and whether it is in its `init`.
     pub(crate) fn level_of_call(&self, run: RunId) -> Option<ChildCall> {
-        let key = self.runner.child_of(run)?;
+        let key = self.table.child_of(run)?;
         let in_init = self.table.run(key).is_none_or(|run| run.phase() == Phase::Starting);
         let level = self.waiters.demand().level_below(&self.table, key);
         Some(ChildCall { level, in_init })
@@ -675,21 +698,28 @@ impl Scope {
         runs.any(|(key, _)| !self.table.is_owned_elsewhere(key))
     }
 
-    /// See [`Runner::finish_stages`].
+    /// Stops the children of these stages that no other member can run, unless the node keeps those for now. The next stage waits for
+    /// them too. Returns how many children of these stages are still here.
     pub(crate) fn finish_stages(
         &mut self,
         cx: &mut Context,
         stages: &RangeInclusive<i8>,
         keeps_stranded: bool,
     ) -> usize {
-        let left = self.runner().finish_stages(cx, stages, keeps_stranded);
+        let runs = self.table.runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
+        let left: Vec<ChildKey> = runs.map(|(key, _)| key.clone()).collect();
+        for key in &left {
+            if !keeps_stranded && self.table.owner(key).is_none() {
+                self.runner().stop_for_leave(cx, key);
+            }
+        }
         self.reconcile_dirty(cx);
-        left
+        left.len()
     }
 
     /// Stops all children, the lowest stage first. Returns how long the slowest may take once it neither waits for its turn nor saves.
     pub(crate) fn stop_all(&mut self, cx: &mut Context) -> Duration {
-        let (stops, longest) = self.runner().stops_for_leave(cx);
+        let (stops, longest) = self.stops().last_stops(cx);
         self.begin_chores(cx, stops);
         self.runner().stop_unused(cx);
         self.reconcile_dirty(cx);

@@ -97,7 +97,7 @@ impl Drained {
     /// Whether it is an actor that waits for its turn to become dormant. There may be so many that looking each up in the table would
     /// block the node for a second.
     fn is_queued(&self, scope: &Scope) -> bool {
-        scope.runner_state().is_queued_actor(self.run)
+        scope.stops_state().is_queued_actor(self.run)
     }
 
     fn is_awaited(&self, now: Time, scopes: &Scopes, must_be_up: bool) -> bool {
@@ -162,7 +162,7 @@ impl Leave {
     /// Whether the last child of a leaving node has ended, or the last work for which it lingers. Other events wait for the timer, because
     /// a check visits every child.
     pub(super) fn can_advance(&self, cx: &Context, scopes: &Scopes) -> bool {
-        let has_work = || scopes.values().any(|scope| scope.runner_state().has_active_work());
+        let has_work = || scopes.values().any(|scope| scope.stops_state().has_active_work());
         self.current.is_some() && (!runs_anything(scopes) || cx.is_lingering() && !has_work())
     }
 
@@ -273,7 +273,7 @@ impl Leaving {
     /// Begins to drain, unless a scope still waits for a node that may succeed this one. Returns whether it has begun.
     fn begin_drain(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
         for scope in scopes.values_mut() {
-            scope.runner().stops().hold_work(cx, self.began);
+            scope.stops().begin_leave(cx, self.began);
         }
         if cx.now() < self.deadline && in_any_scope(cx, scopes, Scope::find_successor) {
             self.schedule_check(cx, scopes);
@@ -301,7 +301,7 @@ impl Leaving {
     /// Whether a run has work that the leave waits for. Work in one scope may call children in all.
     fn may_linger(&self, cx: &Context, scopes: &Scopes) -> bool {
         let reserve = (self.deadline.since(self.began) / 10).min(STOP_RESERVE_MAX);
-        let has_work = scopes.values().any(|scope| scope.runner_state().has_work_in_grace(cx.now()));
+        let has_work = scopes.values().any(|scope| scope.stops_state().has_work_in_grace(cx.now()));
         let goes_on = cx.is_lingering() && cx.lacks(Rule::LingeringEnds) && runs_anything(scopes);
         (has_work || goes_on) && cx.now() + reserve < self.deadline && !cx.lacks(Rule::LeavingNodesLinger)
     }
@@ -352,7 +352,7 @@ impl Leaving {
     /// Lets stops wait for the store until the deadline. The time in which children count as stuck begins when none waits any more.
     fn pace_stops(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool) {
         if self.is_forced {
-            let has_queued_actors = scopes.values().any(|scope| scope.runner_state().has_queued_actors());
+            let has_queued_actors = scopes.values().any(|scope| scope.stops_state().has_queued_actors());
             if has_queued_actors && let Some((since, _)) = &mut self.stopped {
                 *since = cx.now();
             }
@@ -360,11 +360,11 @@ impl Leaving {
         }
 
         let was_waiting =
-            self.stopped.is_some() && in_any_scope(cx, scopes, |scope, _| scope.runner().stops().has_waiting_stops());
+            self.stopped.is_some() && scopes.values().any(|scope| scope.stops_state().has_waiting_stops());
         if is_late {
             self.is_forced = true;
             for scope in scopes.values_mut() {
-                scope.runner().stops().force_stops(cx);
+                scope.stops().expire_leave(cx);
             }
         }
         match &mut self.stopped {
@@ -496,7 +496,7 @@ impl Farewell {
         let mut unsaved = Vec::new();
         for scope in scopes.values_mut() {
             lost_states.extend(scope.transfers().abandon_states(cx));
-            unsaved.extend(scope.runner().stops().take_unsaved());
+            unsaved.extend(scope.stops().take_unsaved());
             let children = scope.last_copies();
             if children > 0 {
                 line!(

@@ -34,7 +34,7 @@ pub(crate) use rollout::{Rollout, RolloutVerdict};
 use search::{Purpose, Search};
 use watch::Inquiry;
 
-/// See the module.
+/// The commands that can't be answered yet, grouped by what they wait for.
 #[derive(Debug, Default)]
 pub(crate) struct ApiState {
     /// The commands that wait for this node to settle, in order of arrival.

@@ -81,7 +81,12 @@ impl Scope {
             match chore {
                 Chore::PublishClaim => self.publish_again(cx, OwnedKey::claim(&key, self.table.me())),
                 Chore::StopTakenOver { run, since } => self.runner().stop_taken_over(cx, &key, run, since),
-                Chore::StopForLeave => self.runner().stop_at_end_of_leave(cx, &key),
+                Chore::StopForLeave => {
+                    let is_queued = !self.runner.is_offering(&key) && self.stops().queue_if_overdue(cx, &key);
+                    if !is_queued {
+                        self.runner().stop_for_leave(cx, &key);
+                    }
+                }
             }
         }
     }

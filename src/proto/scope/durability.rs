@@ -22,6 +22,7 @@ use super::placement::Placement;
 use super::roster::Roster;
 use super::runner::{Runner, RunnerState};
 use super::state::States;
+use super::stops::StopsState;
 use super::store_client::{Channel, StoreState, Sweeps, Wakes};
 use super::sync::SyncState;
 use super::table::Table;
@@ -90,6 +91,7 @@ impl DurabilityState {
 pub(crate) struct Durability<'a> {
     pub(super) state: &'a mut DurabilityState,
     pub(super) store: &'a mut StoreState,
+    pub(super) stops: &'a mut StopsState,
     pub(super) runner: &'a mut RunnerState,
     pub(super) api: &'a mut ApiState,
     pub(super) declarations: &'a mut Declarations,
@@ -108,7 +110,7 @@ impl Durability<'_> {
     }
 
     fn runner(&mut self) -> Runner<'_> {
-        with_writer!(self, Runner { state: self.runner, store: Some(self.store) })
+        with_writer!(self, Runner { state: self.runner, stops: self.stops, store: Some(self.store) })
     }
 
     fn api(&mut self) -> Api<'_> {

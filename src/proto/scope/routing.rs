@@ -4,10 +4,10 @@ use super::sync::Handled;
 use super::{Scope, Table};
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Span;
-use crate::proto::crdt::{ChildKey, Desired, MemberRecord, Owned, OwnedKey, Record};
+use crate::proto::crdt::{ChildKey, Claim, Desired, MemberRecord, Owned, OwnedKey, Record};
 use crate::proto::transport::state_transfer::Receipt;
-use crate::proto::wire::{Answer, Ask, Exchange, Fate, ScopeMessage};
-use crate::proto::{Identity, InstanceId, Rule};
+use crate::proto::wire::{Answer, Ask, Exchange, Fate, ScopeMessage, Verdict};
+use crate::proto::{Epoch, Identity, InstanceId, Rule};
 
 impl Scope {
     /// Handles a message from an active member.
@@ -91,15 +91,11 @@ impl Scope {
                 }
             }
             ScopeMessage::State(key, epoch, state) => self.transfers().handle_whole_state(cx, from, key, epoch, state),
-            ScopeMessage::StateHeld(key, epoch) => {
-                self.runner().handle_receipt(cx, sender, &key, epoch, Receipt::Complete)
-            }
+            ScopeMessage::StateHeld(key, epoch) => self.handle_receipt(cx, sender, &key, epoch, Receipt::Complete),
             ScopeMessage::StateChunk { key, version, epoch, chunk } => {
                 self.transfers().handle_chunk(cx, from, key, version, epoch, chunk);
             }
-            ScopeMessage::StateReceipt(key, epoch, receipt) => {
-                self.runner().handle_receipt(cx, sender, &key, epoch, receipt)
-            }
+            ScopeMessage::StateReceipt(key, epoch, receipt) => self.handle_receipt(cx, sender, &key, epoch, receipt),
             ScopeMessage::Succeed => self.roster.succeed(cx, &mut self.table, sender),
             // A settled node has seen the absences itself.
             ScopeMessage::Absent { .. } if self.is_settled() => {}
@@ -110,7 +106,7 @@ impl Scope {
                 self.waiters.demand_mut().add_wanted(cx.now(), &mut self.table, &key, level);
                 self.runner().claims().tell_caller(cx, from, &key);
             }
-            ScopeMessage::Offer(key) => self.runner().handle_offer(cx, &key),
+            ScopeMessage::Offer(key) => self.runner().offers().handle_offer(cx, &key),
             ScopeMessage::Downs(reports) => {
                 let is_settled = self.is_settled();
                 self.evidence().merge_downs(cx, reports, is_settled);
@@ -244,7 +240,7 @@ impl Scope {
                     self.syncer().member_settled(cx, key.instance());
                 }
             }
-            (Owned::Claim(_), Some(_)) => self.runner().claim_merged(cx, key, &record, old.as_ref()),
+            (Owned::Claim(_), Some(_)) => self.claim_merged(cx, key, &record, old.as_ref()),
             _ => cx.count().refused_malformed += 1,
         }
     }
@@ -256,6 +252,45 @@ impl Scope {
             _ if key.instance() != self.table.me() => self.remove_member(cx, key.instance(), false),
             _ => {}
         }
+    }
+
+    /// Handles a member's receipt for a state. Once it has the whole state, it may start the child.
+    fn handle_receipt(&mut self, cx: &mut Context, from: InstanceId, key: &ChildKey, epoch: Epoch, receipt: Receipt) {
+        let Some(waiting) = self.transfers().handle_receipt(cx, from, key, epoch, receipt) else { return };
+        if let Some(asker) = waiting {
+            self.runner().permissions().answer(cx, key, &asker, Verdict::Free);
+        }
+        // The receipt has made room on the link: for further chunks, and then for the states of children that still run.
+        self.transfers().send_chunks(cx, from);
+        self.runner().resume_stops(cx, from);
+    }
+
+    /// Handles a new claim of another member. The child is marked only if the claim can matter to this node.
+    fn claim_merged(&mut self, cx: &Context, key: &OwnedKey, record: &Record<Owned>, old: Option<&Record<Owned>>) {
+        let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { return };
+        // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
+        let is_of_run = |claim: &Claim| claim.is_live() && !claim.is_waiting_to_start();
+        let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), is_of_run);
+        if had_run && !claim.is_live() {
+            self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
+        }
+
+        let is_marked = self.writer().claim_changed(cx, key, child, claim);
+        if !is_marked && self.follows_claims_on(cx, child) {
+            self.table.mark(child);
+        }
+    }
+
+    /// Whether the claims of other members on a child can matter to this node.
+    fn follows_claims_on(&self, cx: &Context, child: &ChildKey) -> bool {
+        self.waiters.is_awaited(child)
+            || (self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers))
+            || self.delivery.is_sending(child)
+            || !self.table.is_idle(child)
+            || self.table.is_left_dormant(child)
+            || (self.runner.has_deferred(&self.roster) && self.table.is_owner(child))
+            || self.placement.follows(child)
+            || self.states.contains(child)
     }
 }
 

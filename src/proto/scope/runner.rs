@@ -1,10 +1,22 @@
 //! Starts, stops and restarts the children of this node.
 //!
-//! [`Runner`] decides what should happen to a child (`reconcile`), and follows its run until it ends (`supervision`). It uses four narrower
-//! views, none of which can call back: [`Permissions`], [`Stops`], [`Kinds`] and [`Claims`]. A file has one subject, with what the runner
-//! does about it first, and then the methods of the view.
+//! The replicated state says which children should exist and which member owns each. [`Runner`] makes this node's runs follow that: it
+//! compares the two for one child at a time (`reconcile`), and follows each run until it ends (`supervision`).
 //!
-//! Nothing here spawns a task: starts and stops are outputs, and their results come back as `ChildEvent`s.
+//! These steps call each other in a circle, because the end of one run can start the next within the same input. `Runner` has only what is
+//! part of that circle. The rest is in narrower views, which borrow less and can't call back:
+//!
+//! | view | subject |
+//! |---|---|
+//! | [`Decisions`] | what should happen to a child; it can change nothing |
+//! | [`Permissions`] | asks and answers, and the slots of starts |
+//! | [`Kinds`] | which kinds this node can run |
+//! | [`Claims`] | what this node tells the others about its runs |
+//! | [`Offers`], [`Expiry`] | actors that have to be started without a call; records that nothing uses |
+//! | [`StoreRequests`] | the locks and loads of runs |
+//!
+//! When a run may be stopped is decided by another part, [`Stops`]. A file has one subject, with what the runner does about it first, and
+//! then the methods of the view. Nothing here spawns a task: starts and stops are outputs, and their results come back as `ChildEvent`s.
 
 use std::time::Duration;
 
@@ -13,50 +25,48 @@ use super::desired::{Declarations, Writer};
 use super::placement::{Owners, Placement};
 use super::roster::Roster;
 use super::state::{States, Transfers};
+use super::stops::{Stops, StopsState};
 use super::store_client::StoreState;
 use super::sync::SyncState;
-use super::table::{Downtimes, Table};
+use super::table::{Downtime, Downtimes, Table};
 use super::waiters::Waiters;
+use crate::proto::Time;
+use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::{RunId, RunTable, Time};
+use crate::proto::stats::nanos;
 use crate::spec::Kind;
 
 mod claims;
 mod expiry;
 mod fitness;
 mod offers;
+mod on_demand;
 mod operator;
 mod permission;
 mod reconcile;
 mod restarts;
+mod start_reason;
 mod start_wait;
-mod stops;
+mod stopping;
 mod store_requests;
 mod supervision;
 #[cfg(test)]
 mod tests;
 
 use claims::DelayedClaims;
-use expiry::Expiry;
+use expiry::ExpiryState;
 use fitness::Fitness;
-use offers::Offers;
+use offers::OffersState;
 pub(crate) use operator::LocalWait;
 use operator::UnplacedSince;
 use permission::ask_queue::AskQueue;
 use permission::prepare::Preparations;
 use permission::progress::Progress;
 use permission::start_slots::SlotQueues;
-use stops::grace::Graces;
-use stops::limits::Limits;
-use stops::misplaced::Misplaced;
-pub(super) use stops::misplaced::UNUSED_AFTER;
-use stops::paced_stops::PacedStops;
 
-/// See the module.
+/// What the runner keeps beside the table: mostly queues and timers that all children of the scope share.
 #[derive(Debug, Default)]
 pub(crate) struct RunnerState {
-    /// The child of each run id that the runtime may still report on.
-    runs: RunTable<ChildKey>,
     downtimes: Downtimes,
     /// The number of the last round.
     rounds: u32,
@@ -66,25 +76,22 @@ pub(crate) struct RunnerState {
     preparations: Preparations,
     delayed_claims: DelayedClaims,
     fitness: Fitness,
-    graces: Graces,
-    paced_stops: PacedStops,
-    limits: Limits,
-    misplaced: Misplaced,
-    offers: Offers,
-    expiry: Expiry,
+    offers: OffersState,
+    expiry: ExpiryState,
     unplaced_since: UnplacedSince,
-    /// The position in the table at which the audit continues.
-    audited: usize,
 }
 
 impl RunnerState {
-    pub(super) fn new(on_demand_max: Vec<(Kind, usize)>, actors: Vec<(Kind, Duration)>) -> Self {
-        RunnerState { limits: Limits::new(on_demand_max), expiry: Expiry::new(actors), ..RunnerState::default() }
+    pub(super) fn new(actors: Vec<(Kind, Duration)>) -> Self {
+        RunnerState { expiry: ExpiryState::new(actors), ..RunnerState::default() }
     }
 
-    /// Returns the child of a run, if the run belongs to this scope.
-    pub(crate) fn child_of(&self, run: RunId) -> Option<&ChildKey> {
-        self.runs.get(run)
+    /// Ends the downtime of a child that will not start here. It is counted unless the child was terminated.
+    fn end_downtime(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, downtime: &mut Downtime) {
+        let lasted = self.downtimes.end(downtime, cx.now());
+        if table.live(key).is_some() {
+            cx.count().orphan_nanos += nanos(lasted);
+        }
     }
 
     /// Since when the child with the longest ongoing downtime has not run.
@@ -93,10 +100,11 @@ impl RunnerState {
     }
 }
 
-/// Decides what happens to each child, and follows its run. It borrows the most, because the end of a run can remove its child, which takes
+/// Acts on what should happen to a child, and follows its run. It borrows the most, because the end of a run can remove its child, which takes
 /// a [`Writer`], and can begin the next round within the same input.
 pub(crate) struct Runner<'a> {
     pub(super) state: &'a mut RunnerState,
+    pub(super) stops: &'a mut StopsState,
     pub(super) store: Option<&'a mut StoreState>,
     pub(super) declarations: &'a mut Declarations,
     pub(super) table: &'a mut Table,
@@ -108,28 +116,35 @@ pub(crate) struct Runner<'a> {
     pub(super) delivery: &'a mut DeliveryState,
 }
 
-/// Asks members for the permission to start, paces those rounds, and holds their start slots. It starts nothing itself.
+/// Decides what should happen to a child. It only reads, so the audit can ask it again without an effect.
+#[derive(Clone, Copy)]
+pub(crate) struct Decisions<'a> {
+    state: &'a RunnerState,
+    stops: &'a StopsState,
+    store: Option<&'a StoreState>,
+    table: &'a Table,
+    roster: &'a Roster,
+    placement: &'a Placement,
+    sync: &'a SyncState,
+    waiters: &'a Waiters,
+}
+
+/// Asks members for the permission to start and answers their asks, paces the rounds, and holds their start slots. It starts and stops
+/// nothing itself.
 pub(crate) struct Permissions<'a> {
     state: &'a mut RunnerState,
     table: &'a mut Table,
     roster: &'a Roster,
+    placement: &'a Placement,
     states: &'a mut States,
     waiters: &'a mut Waiters,
     delivery: &'a mut DeliveryState,
 }
 
-/// Decides when a run may be stopped: after its work, in its turn, or to keep a kind within its limit. It stops nothing itself.
-pub(crate) struct Stops<'a> {
-    state: &'a mut RunnerState,
-    table: &'a mut Table,
-    store: Option<&'a mut StoreState>,
-    sync: &'a SyncState,
-    waiters: &'a mut Waiters,
-}
-
 /// Knows which kinds this node can run, and declines children that have no run here.
 pub(crate) struct Kinds<'a> {
     state: &'a mut RunnerState,
+    stops: &'a StopsState,
     table: &'a mut Table,
     roster: &'a Roster,
     placement: &'a mut Placement,
@@ -139,29 +154,72 @@ pub(crate) struct Kinds<'a> {
 
 /// Writes and publishes this node's claims.
 pub(crate) struct Claims<'a> {
-    state: &'a mut RunnerState,
+    delayed: &'a mut DelayedClaims,
+    stops: &'a StopsState,
     table: &'a mut Table,
     waiters: &'a mut Waiters,
 }
 
+/// Asks the owners of actors to start them, and remembers which ones this node was asked to start.
+pub(crate) struct Offers<'a> {
+    state: &'a mut OffersState,
+    table: &'a mut Table,
+    roster: &'a Roster,
+    placement: &'a Placement,
+    waiters: &'a mut Waiters,
+    delivery: &'a mut DeliveryState,
+}
+
+/// Finds the records of on-demand children that nothing has used for long enough. It removes none itself.
+pub(crate) struct Expiry<'a> {
+    state: &'a mut ExpiryState,
+    table: &'a mut Table,
+    roster: &'a Roster,
+}
+
+/// Passes the locks and loads that runs need to the store.
+struct StoreRequests<'a> {
+    store: Option<&'a mut StoreState>,
+    table: &'a Table,
+    roster: &'a Roster,
+}
+
 impl Runner<'_> {
-    pub(crate) fn permissions(&mut self) -> Permissions<'_> {
-        let Runner { state, table, roster, states, waiters, delivery, .. } = self;
-        Permissions { state, table, roster, states, waiters, delivery }
+    pub(crate) fn decisions(&self) -> Decisions<'_> {
+        let Runner { state, stops, store, table, roster, placement, sync, waiters, .. } = self;
+        Decisions { state, stops, store: store.as_deref(), table, roster, placement, sync, waiters }
     }
 
-    pub(crate) fn stops(&mut self) -> Stops<'_> {
-        let Runner { state, table, store, sync, waiters, .. } = self;
-        Stops { state, table, store: store.as_deref_mut(), sync, waiters }
+    pub(crate) fn permissions(&mut self) -> Permissions<'_> {
+        let Runner { state, table, roster, placement, states, waiters, delivery, .. } = self;
+        Permissions { state, table, roster, placement, states, waiters, delivery }
+    }
+
+    fn stops(&mut self) -> Stops<'_> {
+        let Runner { stops, table, roster, placement, sync, states, store, .. } = self;
+        Stops { state: stops, table, roster, placement, sync, states, store: store.as_deref_mut() }
     }
 
     pub(crate) fn kinds(&mut self) -> Kinds<'_> {
-        let Runner { state, table, roster, placement, store, waiters, .. } = self;
-        Kinds { state, table, roster, placement, store: store.as_deref_mut(), waiters }
+        let Runner { state, stops, table, roster, placement, store, waiters, .. } = self;
+        Kinds { state, stops, table, roster, placement, store: store.as_deref_mut(), waiters }
     }
 
     pub(crate) fn claims(&mut self) -> Claims<'_> {
-        Claims { state: self.state, table: self.table, waiters: self.waiters }
+        Claims { delayed: &mut self.state.delayed_claims, stops: self.stops, table: self.table, waiters: self.waiters }
+    }
+
+    pub(crate) fn offers(&mut self) -> Offers<'_> {
+        let Runner { state, table, roster, placement, waiters, delivery, .. } = self;
+        Offers { state: &mut state.offers, table, roster, placement, waiters, delivery }
+    }
+
+    pub(crate) fn expiry(&mut self) -> Expiry<'_> {
+        Expiry { state: &mut self.state.expiry, table: self.table, roster: self.roster }
+    }
+
+    fn store_requests(&mut self) -> StoreRequests<'_> {
+        StoreRequests { store: self.store.as_deref_mut(), table: self.table, roster: self.roster }
     }
 
     fn owners(&self) -> Owners<'_> {
@@ -172,12 +230,14 @@ impl Runner<'_> {
         Transfers { states: self.states, table: self.table, roster: self.roster, placement: self.placement }
     }
 
-    fn delivery(&mut self) -> Delivery<'_> {
-        Delivery { state: self.delivery, table: self.table, roster: self.roster, waiters: self.waiters }
-    }
-
     fn writer(&mut self) -> Writer<'_> {
         with_writer!(self, Writer {})
+    }
+}
+
+impl<'a> Decisions<'a> {
+    fn owners(self) -> Owners<'a> {
+        self.placement.owners(self.table, self.roster)
     }
 }
 
@@ -185,17 +245,15 @@ impl Permissions<'_> {
     fn delivery(&mut self) -> Delivery<'_> {
         Delivery { state: self.delivery, table: self.table, roster: self.roster, waiters: self.waiters }
     }
-}
 
-impl Stops<'_> {
-    fn claims(&mut self) -> Claims<'_> {
-        Claims { state: self.state, table: self.table, waiters: self.waiters }
+    fn transfers(&mut self) -> Transfers<'_> {
+        Transfers { states: self.states, table: self.table, roster: self.roster, placement: self.placement }
     }
 }
 
 impl Kinds<'_> {
     fn claims(&mut self) -> Claims<'_> {
-        Claims { state: self.state, table: self.table, waiters: self.waiters }
+        Claims { delayed: &mut self.state.delayed_claims, stops: self.stops, table: self.table, waiters: self.waiters }
     }
 
     fn owners(&self) -> Owners<'_> {
@@ -204,5 +262,15 @@ impl Kinds<'_> {
 
     fn place(&mut self, key: &ChildKey) {
         self.placement.place(self.table, self.roster, key);
+    }
+}
+
+impl Offers<'_> {
+    fn delivery(&mut self) -> Delivery<'_> {
+        Delivery { state: self.delivery, table: self.table, roster: self.roster, waiters: self.waiters }
+    }
+
+    fn owners(&self) -> Owners<'_> {
+        self.placement.owners(self.table, self.roster)
     }
 }

@@ -6,7 +6,7 @@
 //! A node that knows of a state and can't get it holds [`Content::Missing`] instead, which travels in the same way. The node that starts
 //! the next run counts the loss. If no other node has learnt of the state, the one on which it was handed over does.
 //!
-//! A state is opaque here. This part decides when a run may stop and when a start may be permitted; the runner then does it.
+//! A state is opaque here. This part says whether a link has room for another state, and when a start may be permitted.
 
 mod admission;
 mod leaving;
@@ -55,7 +55,7 @@ impl HeldState {
     }
 }
 
-/// See the module. Empty unless children use state.
+/// The handed-over states that this node holds, receives or sends. Empty unless children use state.
 #[derive(Debug, Default)]
 pub(crate) struct States {
     held: OrdMap<ChildKey, HeldState>,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record, RecordStore, Replica};
-use crate::proto::{Dot, InstanceId, Page, Rules, RunId, ScopeId, Time};
+use crate::proto::{Dot, InstanceId, Page, Rules, RunId, RunTable, ScopeId, Time};
 use crate::spec::Spec;
 
 mod children;
@@ -39,7 +39,7 @@ pub(super) const RUNS_PER_STARTUP_VERSION: u64 = 1 << 16;
 /// then extend a single range of serial numbers.
 const BATCH_MIN: usize = 32;
 
-/// See the module.
+/// The two replicas of a scope, the local state of its children, and the children that have to be reconciled.
 #[derive(Debug)]
 pub(crate) struct Table {
     scope: ScopeId,
@@ -51,6 +51,8 @@ pub(crate) struct Table {
     owned: Replica<OwnedKey, Owned>,
     storage: Storage,
     counts: Counts,
+    /// The child of each run id that the runtime may still report on.
+    run_ids: RunTable<ChildKey>,
     /// The claims whose state is `Declined`.
     declined: OrdSet<OwnedKey>,
     dirty: Vec<ChildKey>,
@@ -94,6 +96,7 @@ impl Table {
             owned: Replica::new(me, rules),
             storage: Storage::default(),
             counts: Counts::default(),
+            run_ids: RunTable::default(),
             declined: OrdSet::new(),
             dirty: Vec::new(),
             postponed: VecDeque::new(),
@@ -110,6 +113,20 @@ impl Table {
 
     pub(crate) fn scope_name(&self) -> Arc<str> {
         self.scope_name.clone()
+    }
+
+    /// Returns the child of a run or a preparation that has not ended, if it belongs to this scope.
+    pub(crate) fn child_of(&self, run: RunId) -> Option<&ChildKey> {
+        self.run_ids.get(run)
+    }
+
+    pub(crate) fn add_run_id(&mut self, run: RunId, key: &ChildKey) {
+        self.run_ids.insert(run, key.clone());
+    }
+
+    /// Forgets a run id, so that further reports about it are ignored.
+    pub(crate) fn remove_run_id(&mut self, run: RunId) {
+        self.run_ids.remove(run);
     }
 
     /// This node's instance id.

@@ -50,15 +50,15 @@ impl Scope {
             ScopeTimer::StartClaims => self.runner().claims().publish_start_claims(cx),
             ScopeTimer::StopClaims => self.runner().claims().publish_stop_claims(cx),
             ScopeTimer::Progress => self.runner().permissions().report_progress(cx),
-            ScopeTimer::Transfers => self.runner().check_transfers(cx),
+            ScopeTimer::Transfers => self.check_transfers(cx),
             ScopeTimer::Search(token) => self.api().retry_search(cx, token),
             ScopeTimer::Inquiry(key, token) => self.api().retry_inquiry(cx, &key, token),
             ScopeTimer::Apply => self.api().continue_applies(cx),
             ScopeTimer::Limit(kind) => self.runner().check_limit(cx, &kind),
             ScopeTimer::Stops => self.runner().check_stops(cx),
             ScopeTimer::Grace => self.runner().check_graces(cx),
-            ScopeTimer::Offers => self.runner().repeat_offers(cx),
-            ScopeTimer::Expiry => self.runner().expire_records(cx),
+            ScopeTimer::Offers => self.runner().offers().repeat_offers(cx),
+            ScopeTimer::Expiry => self.expire_records(cx),
             ScopeTimer::Backlog => self.continue_backlog(cx),
             ScopeTimer::Suspects => {
                 self.release_receivers(cx);
@@ -74,6 +74,15 @@ impl Scope {
         }
     }
 
+    /// Sends overdue chunks again, and stops the children whose states there is room for by now.
+    fn check_transfers(&mut self, cx: &mut Context) {
+        for (member, elapsed) in self.transfers().take_ticks(cx.now()) {
+            self.transfers().tick(cx, member, elapsed);
+            self.runner().resume_stops(cx, member);
+            self.transfers().send_chunks(cx, member);
+        }
+    }
+
     /// The work of each `sync_interval`: reconciles all unstable children, audits some of the others, and expires what is outdated.
     pub(crate) fn sync(&mut self, cx: &mut Context) {
         let unstable = self.table.unstable();
@@ -83,13 +92,13 @@ impl Scope {
         downgrade.rewrite_some(cx, &mut writer);
         self.waiters.demand_mut().expire(cx.now(), &mut self.table);
         self.evidence.expire(cx.now());
-        self.runner().expire_offers(cx.now());
-        self.runner().review_expiry(cx);
+        self.runner().offers().expire_offers(cx.now());
+        self.runner().expiry().review_expiry(cx);
         self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
         self.runner().kinds().expire_verdicts(cx.now());
         self.runner().kinds().continue_trials();
-        self.runner().remove_unreadable(cx);
+        self.remove_unreadable(cx);
         if let Some(mut durability) = self.durability() {
             durability.release_restored_locks(cx);
         }
@@ -97,7 +106,7 @@ impl Scope {
         self.reconcile_dirty(cx);
         // The audit would take each child in the backlog for a bug.
         if !self.has_backlog() {
-            self.runner().audit(cx);
+            self.audit(cx);
         }
         self.reconcile_dirty(cx);
         self.syncer().check(cx);

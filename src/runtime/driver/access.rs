@@ -89,7 +89,7 @@ fn with_driver(act: impl FnOnce(&mut Driver) + Send + 'static) -> LoopRequest {
     }))
 }
 
-/// See the module.
+/// The driver, lent to a closure that runs on the protocol loop. It offers only what is safe to do there.
 pub(crate) struct LoopAccess<'a>(&'a mut Driver);
 
 impl<'a> LoopAccess<'a> {

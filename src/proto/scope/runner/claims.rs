@@ -1,4 +1,4 @@
-//! Writes and publishes this node's claims, and reacts to those of other members.
+//! Writes and publishes this node's claims, from which the other members learn where each child runs and in which state.
 //!
 //! In a small cluster, some claims are published only if they last. Most children are up, or gone, before another node would have read that
 //! they are starting or stopping, and the next record names the one that was skipped. In a large cluster gossip has the same effect.
@@ -7,12 +7,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Claims, Runner};
+use super::Claims;
 use crate::proto::context::{Context, ScopeTimer};
-use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey, Record};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
 use crate::proto::scope::table::WaitingFor;
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{Dot, Identity, Rule, Wakeup};
+use crate::proto::{Dot, Identity, Wakeup};
 
 /// How long a `Starting` claim is delayed: far longer than an empty `init`, and far shorter than anything that depends on claims.
 const START_DELAY: Duration = Duration::from_millis(2);
@@ -35,42 +35,6 @@ pub(super) struct DelayedClaims {
     releases: Vec<(ChildKey, Dot)>,
 }
 
-impl Runner<'_> {
-    /// Handles a new claim of another member. The child is marked only if the claim can matter to this node.
-    pub(crate) fn claim_merged(
-        &mut self,
-        cx: &Context,
-        key: &OwnedKey,
-        record: &Record<Owned>,
-        old: Option<&Record<Owned>>,
-    ) {
-        let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { return };
-        // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
-        let is_of_run = |claim: &Claim| claim.is_live() && !claim.is_waiting_to_start();
-        let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), is_of_run);
-        if had_run && !claim.is_live() {
-            self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
-        }
-
-        let is_marked = self.writer().claim_changed(cx, key, child, claim);
-        if !is_marked && self.follows_claims_on(cx, child) {
-            self.table.mark(child);
-        }
-    }
-
-    /// Whether the claims of other members on a child can matter to this node.
-    fn follows_claims_on(&self, cx: &Context, child: &ChildKey) -> bool {
-        self.waiters.is_awaited(child)
-            || (self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers))
-            || self.delivery.is_sending(child)
-            || !self.table.is_idle(child)
-            || self.table.is_left_dormant(child)
-            || (self.state.has_deferred(self.roster) && self.table.is_owner(child))
-            || self.placement.follows(child)
-            || self.states.contains(child)
-    }
-}
-
 impl Claims<'_> {
     /// Writes this node's claim on an active child.
     pub(super) fn write_claim(&mut self, cx: &mut Context, key: &ChildKey, state: ClaimState) {
@@ -81,10 +45,10 @@ impl Claims<'_> {
         let wait = match run.start_wait().and_then(|wait| wait.published.as_ref()) {
             Some(WaitingFor::Lock(holder)) => Some(Claim::lock_held_by(holder)),
             Some(WaitingFor::Room) => Some(Claim::WAITING_FOR_ROOM.to_owned()),
-            None if self.is_waiting_for_save(run.id()) => Some(Claim::WAITING_FOR_SAVE.to_owned()),
+            None if self.stops.is_waiting_for_save(run.id()) => Some(Claim::WAITING_FOR_SAVE.to_owned()),
             None => None,
         };
-        // Other members would take the end of such a claim for the end of a run.
+        // A start that waits writes no first claim until it has a reason to give. Other members would take its removal for the end of a run.
         if run.start_wait().is_some() && wait.is_none() && self.table.claim(key, self.table.me()).is_none() {
             return;
         }
@@ -107,16 +71,17 @@ impl Claims<'_> {
             && !cx.is_small()
             && waiting.instance != self.table.me()
         {
-            // It waits for this claim, so it should not depend on gossip.
+            // The previous runner, or the caller that has started the child, waits for this claim. Gossip would take too long.
             cx.send_scoped(waiting, scope, ScopeMessage::PutOwned(owned.clone(), record.clone()));
         }
 
-        let delayed = &mut self.state.delayed_claims;
+        let delayed = &mut *self.delayed;
         if !is_delayed {
             cx.publish(scope, ScopeMessage::PutOwned(owned, record));
         } else if state == ClaimState::Starting {
             delayed.fresh.push((key.clone(), record.dot));
         } else {
+            // One timer serves all the stops that follow within the delay.
             if delayed.stops.is_empty() {
                 cx.set_scope_timer(scope, STOP_DELAY, Wakeup::Ask, ScopeTimer::StopClaims);
             }
@@ -169,8 +134,9 @@ impl Claims<'_> {
         self.table.mark(key);
     }
 
+    /// Publishes that a claim is removed. In a batch of terminates that waits for the timer, so that the releases share packets.
     fn publish_release(&mut self, cx: &mut Context, key: &ChildKey, claim: Dot) {
-        let delayed = &mut self.state.delayed_claims;
+        let delayed = &mut *self.delayed;
         if delayed.stops.len() >= STOPS_OF_BATCH && self.table.live(key).is_none() {
             delayed.releases.push((key.clone(), claim));
         } else {
@@ -181,7 +147,7 @@ impl Claims<'_> {
     /// Starts the delay of new `Starting` claims. Call when the runtime starts their children, which in a batch is milliseconds after
     /// the claims were written.
     pub(crate) fn begin_claim_delay(&mut self, cx: &mut Context) {
-        let delayed = &mut self.state.delayed_claims;
+        let delayed = &mut *self.delayed;
         if !delayed.fresh.is_empty() {
             delayed.starts.push_back(std::mem::take(&mut delayed.fresh));
             cx.set_scope_timer(self.table.scope(), START_DELAY, Wakeup::Ask, ScopeTimer::StartClaims);
@@ -190,19 +156,20 @@ impl Claims<'_> {
 
     /// Publishes the oldest delayed `Starting` claims that are still current.
     pub(crate) fn publish_start_claims(&mut self, cx: &mut Context) {
-        let claims = self.state.delayed_claims.starts.pop_front().unwrap_or_default();
+        let claims = self.delayed.starts.pop_front().unwrap_or_default();
         self.publish_current(cx, claims);
     }
 
     /// Publishes which terminated children have stopped, and which are still stopping.
     pub(crate) fn publish_stop_claims(&mut self, cx: &mut Context) {
-        let claims = std::mem::take(&mut self.state.delayed_claims.stops);
+        let claims = std::mem::take(&mut self.delayed.stops);
         self.publish_current(cx, claims);
-        for (key, claim) in std::mem::take(&mut self.state.delayed_claims.releases) {
+        for (key, claim) in std::mem::take(&mut self.delayed.releases) {
             self.publish_release(cx, &key, claim);
         }
     }
 
+    /// Publishes those of some delayed claims that no later one has replaced.
     fn publish_current(&self, cx: &mut Context, claims: Vec<(ChildKey, Dot)>) {
         let me = self.table.me();
         for (key, dot) in claims {

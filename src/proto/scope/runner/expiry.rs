@@ -1,6 +1,6 @@
-//! Removes the records of on-demand children that nothing runs: dormant actors, and children of a kind that no member has any more.
+//! Finds the expired records of on-demand children that nothing runs: dormant actors, and children of a kind that no member has any more.
 //!
-//! Nothing else would, and they would fill `limits.children_max`. A record may go early, because the saved state, the messages and the
+//! Nothing else would remove them, and they would fill `limits.children_max`. A record may go early, because the saved state, the messages and the
 //! tasks stay, and the next call writes a new one. So each node counts by its own clock, and no age is replicated.
 //!
 //! A crash leaves hundreds of thousands with the same time. So a sweep goes through the table a page at a time, and then sleeps until the
@@ -8,12 +8,11 @@
 
 use std::time::Duration;
 
-use super::Runner;
+use super::Expiry;
 use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::table::{Child, Entry, Local};
 use crate::proto::{Rule, Time, Wakeup};
 use crate::spec::{Kind, Spec};
@@ -41,7 +40,7 @@ const TAKEOVER_WITHIN: Duration = Duration::from_secs(5);
 
 /// When records expire, and how far the sweep for them has come.
 #[derive(Debug, Default)]
-pub(super) struct Expiry {
+pub(super) struct ExpiryState {
     idle_timeouts: Vec<(Kind, Duration)>,
     /// The kinds of the unplaced on-demand children. One that no member has comes with the time at which its records expire.
     unplaced_kinds: OrdMap<Kind, Option<Time>>,
@@ -55,9 +54,9 @@ pub(super) struct Expiry {
     due: Option<Time>,
 }
 
-impl Expiry {
+impl ExpiryState {
     pub(super) fn new(idle_timeouts: Vec<(Kind, Duration)>) -> Self {
-        Expiry { idle_timeouts, ..Expiry::default() }
+        ExpiryState { idle_timeouts, ..ExpiryState::default() }
     }
 
     /// Records that no member can run a child, so that its kind is watched.
@@ -98,12 +97,12 @@ impl Expiry {
     }
 }
 
-impl Runner<'_> {
+impl Expiry<'_> {
     /// Begins the time for which this node leaves a child dormant, or begins it again.
     pub(super) fn begin_dormancy(&mut self, cx: &mut Context, key: &ChildKey) {
         self.table.set_dormant(key, Some(cx.now()));
-        if let Some(time) = self.table.entry(key).and_then(|entry| self.state.expiry.time_of(cx, entry)) {
-            self.state.expiry.note(time);
+        if let Some(time) = self.table.entry(key).and_then(|entry| self.state.time_of(cx, entry)) {
+            self.state.note(time);
             self.schedule_expiry(cx, time);
         }
     }
@@ -120,10 +119,10 @@ impl Runner<'_> {
     /// Begins a sweep if the scope is crowded or a kind is gone. Call it periodically.
     pub(crate) fn review_expiry(&mut self, cx: &mut Context) {
         let now = cx.now();
-        self.state.expiry.is_crowded = self.table.records_len() > cx.config().limits.children_max / 2;
+        self.state.is_crowded = self.table.records_len() > cx.config().limits.children_max / 2;
         self.review_unplaced_kinds(cx);
 
-        let expiry = &self.state.expiry;
+        let expiry = &*self.state;
         let needs_room = expiry.is_crowded && self.table.dormant_len() > 0;
         let is_any_kind_gone = expiry.unplaced_kinds.values().flatten().any(|time| *time <= now);
         if (needs_room || is_any_kind_gone) && expiry.end.is_none() {
@@ -133,7 +132,7 @@ impl Runner<'_> {
 
     /// Begins or ends the wait for each kind that has unplaced children.
     fn review_unplaced_kinds(&mut self, cx: &Context) {
-        let kinds = &mut self.state.expiry.unplaced_kinds;
+        let kinds = &mut self.state.unplaced_kinds;
         if self.table.unplaced_len() == 0 || cx.lacks(Rule::RemovedKindsAreForgotten) {
             kinds.clear();
         }
@@ -157,55 +156,48 @@ impl Runner<'_> {
 
     fn schedule_expiry(&mut self, cx: &mut Context, time: Time) {
         let time = time.min(cx.now() + PAUSE_MAX);
-        if self.state.expiry.due.is_none_or(|due| time < due) && !cx.lacks(Rule::DormantActorsExpire) {
-            self.state.expiry.due = Some(time);
+        if self.state.due.is_none_or(|due| time < due) && !cx.lacks(Rule::DormantActorsExpire) {
+            self.state.due = Some(time);
             cx.set_scope_timer(self.table.scope(), time.since(cx.now()), Wakeup::Ask, ScopeTimer::Expiry);
         }
     }
 
-    /// Handles the timer: takes the next step of the sweep.
-    pub(crate) fn expire_records(&mut self, cx: &mut Context) {
-        let now = cx.now();
-        if self.state.expiry.due.is_none_or(|due| due > now) {
-            return;
+    /// Handles the timer. Returns whether a step of the sweep is due, and there are records that may expire.
+    pub(crate) fn begin_step(&mut self, cx: &Context) -> bool {
+        // A timer can't be cancelled, so this may be one that an earlier timer has replaced.
+        if self.state.due.is_none_or(|due| due > cx.now()) {
+            return false;
         }
-        self.state.expiry.due = None;
+        self.state.due = None;
 
         // A member with one of those kinds may have joined since the last review.
         self.review_unplaced_kinds(cx);
-        if self.table.dormant_len() == 0 && self.state.expiry.unplaced_kinds.is_empty() {
-            self.state.expiry.end = None;
-            self.state.expiry.earliest = None;
-            return;
+        if self.table.dormant_len() == 0 && self.state.unplaced_kinds.is_empty() {
+            self.state.end = None;
+            self.state.earliest = None;
+            return false;
         }
-        if !self.may_remove_expired(cx) {
-            self.schedule_expiry(cx, now + PAUSE_MIN);
-            return;
-        }
+        true
+    }
 
-        for key in self.take_expired(cx) {
-            self.writer().remove(cx, &key, Some(Notice::Idle));
-        }
-        if self.state.expiry.end.is_some() {
+    /// Repeats a step later, because records may not be removed now.
+    pub(crate) fn postpone_step(&mut self, cx: &mut Context) {
+        self.schedule_expiry(cx, cx.now() + PAUSE_MIN);
+    }
+
+    /// Sets the timer for the next page or, after the last one, for the next sweep.
+    pub(crate) fn end_step(&mut self, cx: &mut Context) {
+        let now = cx.now();
+        if self.state.end.is_some() {
             self.schedule_expiry(cx, now + STEP_INTERVAL);
-        } else if let Some(earliest) = self.state.expiry.earliest.take() {
+        } else if let Some(earliest) = self.state.earliest.take() {
             self.schedule_expiry(cx, earliest.max(now + PAUSE_MIN));
         }
     }
 
-    /// The conditions of an idle stop: no other node may run the child unnoticed, and the store can give it a new record. During a review,
-    /// this node may also have ceased to own it.
-    fn may_remove_expired(&mut self, cx: &Context) -> bool {
-        let is_store_away = self
-            .store
-            .as_ref()
-            .is_some_and(|store| !store.lease.is_fresh(cx.now()) || store.saves.health.has_failure());
-        !is_store_away && !self.placement.is_reviewing() && self.stops().is_up_to_date(cx)
-    }
-
     /// Returns the expired children of the next page, and moves on unless it has more of them.
-    fn take_expired(&mut self, cx: &Context) -> Vec<ChildKey> {
-        let expiry = &mut self.state.expiry;
+    pub(crate) fn take_expired(&mut self, cx: &Context) -> Vec<ChildKey> {
+        let expiry = &mut *self.state;
         // A removal moves the last entry into the gap, so a sweep from the end misses none.
         let end = expiry.end.unwrap_or(usize::MAX).min(self.table.len());
         let first = end.saturating_sub(VISITS_MAX);

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Runner, RunnerState};
+use super::{Offers, RunnerState};
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
@@ -23,9 +23,9 @@ const VALID_FOR: Duration = Duration::from_millis(3_500);
 /// The most offers that are relayed at a time. Thousands may be open only because their owner starts others first.
 const RELAYED_MAX: usize = 16;
 
-/// See the module.
+/// The offers that this node has made, and those that it has received.
 #[derive(Debug, Default)]
-pub(super) struct Offers {
+pub(super) struct OffersState {
     sent: OrdMap<ChildKey, Offer>,
     /// Each with the time until which it counts.
     received: OrdMap<ChildKey, Time>,
@@ -46,6 +46,12 @@ fn last_epoch(record: &Record<Desired>) -> Epoch {
     Epoch { birth: record.birth, run: record.value.run }
 }
 
+impl OffersState {
+    fn has_open(&self) -> bool {
+        self.sent.values().any(|offer| offer.owner.is_some())
+    }
+}
+
 impl RunnerState {
     /// Whether this node waits for the owner of an actor to start it.
     pub(crate) fn is_offering(&self, key: &ChildKey) -> bool {
@@ -53,8 +59,8 @@ impl RunnerState {
     }
 
     /// Whether it does so for any actor that has an owner.
-    pub(super) fn has_open_offers(&self) -> bool {
-        self.offers.sent.values().any(|offer| offer.owner.is_some())
+    pub(crate) fn has_open_offers(&self) -> bool {
+        self.offers.has_open()
     }
 
     /// Whether a member, which may be this one, has offered an actor lately.
@@ -63,20 +69,20 @@ impl RunnerState {
     }
 }
 
-impl Runner<'_> {
+impl Offers<'_> {
     /// Offers a child to its owner, if it would otherwise be dormant.
     pub(super) fn offer(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(record) = self.table.live(key) else { return };
         if self.owners().may_be_dormant(&record.value.spec) {
             let offer = Offer { after: last_epoch(record), owner: None, attempts: 0, due: cx.now() };
-            self.state.offers.sent.insert(key.clone(), offer);
+            self.state.sent.insert(key.clone(), offer);
             self.update_offer(cx, key);
         }
     }
 
     /// Offers the child of a run that has been given up, unless that is known to have left no work.
     pub(super) fn offer_after(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
-        // A node that becomes ready later scans for tasks.
+        // With no member left to take the offer, it would only hold up the leave. A node that becomes ready later scans for tasks.
         let is_last_node = cx.is_draining() && self.table.owner(key).is_none();
         if run.may_leave_work() && !is_last_node && !cx.lacks(Rule::EndedActorsAreOffered) {
             self.offer(cx, key);
@@ -85,15 +91,16 @@ impl Runner<'_> {
 
     /// Ends the offer of a child that has changed, or sends it to its new owner.
     pub(super) fn update_offer(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(offer) = self.state.offers.sent.get(key).copied() else { return };
+        let Some(offer) = self.state.sent.get(key).copied() else { return };
         let owner = self.table.owner(key);
         if !self.is_needed(key, offer) {
-            self.state.offers.sent.remove(key);
+            self.state.sent.remove(key);
         } else if owner != offer.owner {
             self.send_offer(cx, key, Offer { owner, attempts: 0, ..offer });
         }
     }
 
+    /// Whether the run that an offer asks for has not begun, and would not begin without it.
     fn is_needed(&self, key: &ChildKey, offer: Offer) -> bool {
         let Some(record) = self.table.live(key) else { return false };
         if last_epoch(record) != offer.after || !self.owners().may_be_dormant(&record.value.spec) {
@@ -106,10 +113,11 @@ impl Runner<'_> {
         }
     }
 
+    /// Sends an offer to the owner. One for a child without an owner is only kept, until [`update_offer`](Self::update_offer) finds one.
     fn send_offer(&mut self, cx: &mut Context, key: &ChildKey, mut offer: Offer) {
         offer.due = cx.now() + RETRY.nth(offer.attempts);
         offer.attempts = offer.attempts.saturating_add(1);
-        self.state.offers.sent.insert(key.clone(), offer);
+        self.state.sent.insert(key.clone(), offer);
         let Some(owner) = offer.owner else { return };
         if owner == self.table.me() {
             self.handle_offer(cx, key);
@@ -120,22 +128,22 @@ impl Runner<'_> {
     }
 
     fn set_offers_timer(&mut self, cx: &mut Context) {
-        if !self.state.offers.has_timer {
-            self.state.offers.has_timer = true;
+        if !self.state.has_timer {
+            self.state.has_timer = true;
             cx.set_scope_timer(self.table.scope(), RETRY.min, Wakeup::Ask, ScopeTimer::Offers);
         }
     }
 
     /// Handles the timer: repeats the offers that are due.
     pub(crate) fn repeat_offers(&mut self, cx: &mut Context) {
-        self.state.offers.has_timer = false;
+        self.state.has_timer = false;
         let now = cx.now();
-        let due = self.state.offers.sent.iter().filter(|(_, offer)| offer.owner.is_some() && offer.due <= now);
+        let due = self.state.sent.iter().filter(|(_, offer)| offer.owner.is_some() && offer.due <= now);
         let due = Vec::from_iter(due.map(|(key, offer)| (key.clone(), *offer)));
         let mut relayed = 0;
         for (key, offer) in due {
             if !self.is_needed(&key, offer) {
-                self.state.offers.sent.remove(&key);
+                self.state.sent.remove(&key);
                 // Its run may still be here, under another version.
                 self.table.mark(&key);
                 continue;
@@ -145,13 +153,14 @@ impl Runner<'_> {
                 relayed += 1;
             }
         }
-        if self.state.has_open_offers() {
+        if self.state.has_open() {
             self.set_offers_timer(cx);
         }
     }
 
     /// Sends an offer through other members, if the direct path may be cut. Returns whether it has.
     fn relay_offer(&mut self, cx: &mut Context, key: &ChildKey, offer: Offer) -> bool {
+        // An owner that has asked for the child has evidently received the offer.
         let has_asked = self.table.run(key).is_some_and(|run| run.asker().is_some());
         if offer.attempts < RELAY_FROM_ATTEMPT || has_asked || !self.table.is_owned_elsewhere(key) {
             return false;
@@ -164,7 +173,7 @@ impl Runner<'_> {
     /// Records an offer. This node may not know yet that it is the owner.
     pub(crate) fn handle_offer(&mut self, cx: &Context, key: &ChildKey) {
         if self.table.live(key).is_some() {
-            self.state.offers.received.insert(key.clone(), cx.now() + VALID_FOR);
+            self.state.received.insert(key.clone(), cx.now() + VALID_FOR);
             self.table.mark(key);
         }
     }
@@ -172,7 +181,7 @@ impl Runner<'_> {
     /// Forgets the offers that no longer count. Their children may be dormant now.
     pub(crate) fn expire_offers(&mut self, now: Time) {
         let table = &mut *self.table;
-        self.state.offers.received.retain(|key, until| {
+        self.state.received.retain(|key, until| {
             if *until <= now {
                 table.mark(key);
             }

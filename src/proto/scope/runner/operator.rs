@@ -1,4 +1,6 @@
-//! What an operator can ask of the runner: to restart a child, and what a child waits for on this node.
+//! What an operator can ask of the runner: to restart a child, and why a child has not started on this node.
+//!
+//! A start that waits for permission has no claim, so no other member knows of it. This file puts what the round knows into words.
 
 use super::{Runner, RunnerState};
 use crate::proto::base::ordered::OrdMap;

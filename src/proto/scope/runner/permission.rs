@@ -1,4 +1,9 @@
-//! What a start needs first: its preparation, the permission of every member, and a slot of the node's budget.
+//! What has to happen before the owner of a child may start it.
+//!
+//! Members can disagree for a while on who the owner is, and a child must not run twice because of that. So the owner asks every member
+//! (`asking`), and one that runs the child answers only when it has stopped it (`answering`). The other files keep that from doing harm: a
+//! child is checked on its new node before the old run is stopped (`prepare`), and only so many rounds ask (`ask_queue`) or children start
+//! (`start_slots`) at a time.
 
 mod answering;
 pub(super) mod ask_queue;

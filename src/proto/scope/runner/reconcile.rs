@@ -1,23 +1,19 @@
-//! Decides what should happen to a child, given its record, its owner, the claims on it and its local state. The audit checks
-//! periodically that no such decision was missed.
+//! Brings what this node does with a child in line with what the cluster wants.
+//!
+//! A record, an owner or a claim can change in any order, and a handler for each change would have to know about all the others. So a
+//! change only marks its child, and one function, `decide`, derives the next step from the child's record, its owner, the claims on it and
+//! its local state. The periodic audit asks that same function, and so finds a child whose mark was missed.
 
 use std::time::Duration;
 
-use super::Runner;
 use super::fitness::Course;
-use crate::logging::{Escaped, line};
+use super::{Decisions, Runner};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
 use crate::proto::scope::table::{Child, Local, Phase, Run, Wait};
 use crate::proto::{Dot, InstanceId, Rule};
 use crate::spec::Restart;
-use crate::status::reasons::StopReason;
-
-/// How many children one audit checks. At the default interval it passes 100,000 children in under two hours, and adds little to the
-/// cost of an idle node.
-const AUDIT_CHILDREN_MAX: usize = 80;
-/// Placement costs one score per child and member, so beyond 10 members the audit checks fewer children.
-const AUDIT_SCORES_MAX: usize = 800;
+use crate::status::reasons::{StartReason, StopReason};
 
 /// What should happen to a child on this node.
 #[derive(Debug)]
@@ -55,76 +51,18 @@ enum Yield {
 }
 
 impl Runner<'_> {
-    /// Decides what should happen to a child. This is the only place that does, and it changes nothing.
-    fn decide(&self, cx: &Context, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> Action {
-        let (record, run) = match (record, child.local()) {
-            // The removal may be the idle end of a duplicate. A run that is told it was terminated may delete its state.
-            (None, Local::Active(run)) if run.may_have_ended_elsewhere() => {
-                return Action::Stop(StopReason::Superseded { by: None });
-            }
-            (None, Local::Active(_)) => return Action::Stop(StopReason::Terminated),
-            (None, Local::Idle(_) | Local::Waiting(_)) => return Action::Forget,
-            _ if !self.sync.is_settled() => return Action::Wait,
-            (Some(record), Local::Active(run)) => (record, Some(run)),
-            (Some(record), _) => (record, None),
-        };
-        let spec = &record.value.spec;
-        let is_owner = child.owner() == Some(self.table.me());
-        // A racing call with other arguments is not an update, so a stop keeps waiting for its save.
-        let may_save = |run: &Run| run.phase() == Phase::Stopping && spec.is_on_demand();
-        match (run, child.local()) {
-            (Some(run), _) if !spec.is_same(run.spec()) && !may_save(run) && !cx.lacks(Rule::UpdateEndsRun) => {
-                Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
-            }
-            (Some(run), _) if run.phase() == Phase::Stopping && self.is_save_outdated(key, run) => {
-                Action::Stop(StopReason::Superseded { by: None })
-            }
-            (Some(run), _) if run.phase() == Phase::Stopping => Action::Wait,
-            (Some(_), _) if !is_owner && cx.lacks(Rule::StopOnlyWhenAsked) => {
-                Action::Stop(StopReason::Superseded { by: None })
-            }
-            (Some(run), _) if run.version() != record.dot => Action::Adopt(record.dot),
-            // A run continues after the owner has changed until that owner asks, or the child would run nowhere for a while.
-            (Some(_), _) => Action::Run,
-            (_, Local::Waiting(round))
-                if !is_owner
-                    && round.version == record.dot
-                    && self.may_be_runner(key)
-                    && !self.table.is_claimed_elsewhere(key) =>
-            {
-                Action::StartRecorded
-            }
-            _ if child.owner().is_none() => Action::Yield(Yield::Unplaced),
-            _ if !is_owner => Action::Yield(Yield::NotOwner),
-            _ if self.placement.is_held_for_node(key) => Action::Yield(Yield::WaitsForNode),
-            _ if self.placement.is_held_as_suspect(key) => Action::Yield(Yield::Suspect),
-            _ if self.owners().stays_elsewhere(key, spec, record.dot) => Action::Yield(Yield::StaysElsewhere),
-            (_, Local::Waiting(round)) if round.version != record.dot => Action::RestartRound,
-            (_, Local::Waiting(_)) => Action::Wait,
-            _ if self.lacks_demand(cx, key, record) => Action::Yield(Yield::NotWanted),
-            _ => Action::TakeOver,
-        }
-    }
-
-    /// Whether a child is an actor that has run before, and that no call waits for and no member has offered.
-    fn lacks_demand(&self, cx: &Context, key: &ChildKey, record: &Record<Desired>) -> bool {
-        self.owners().awaits_demand(record)
-            && (self.waiters.demand().wanted_level(cx.now(), key).is_none() || cx.lacks(Rule::CallsWakeDormantActors))
-            && !self.state.is_offered(cx.now(), key)
-            && !cx.lacks(Rule::IdleActorsStayDormant)
-    }
-
     /// Brings the local state of a child in line with its record and its owner.
     pub(crate) fn reconcile(&mut self, cx: &mut Context, key: &ChildKey) {
+        // These four follow the same changes as the child does, and have no marks of their own.
         self.transfers().drop_outdated_state(cx, key);
         self.permissions().update_parking(cx, key);
         self.placement.update_hold(cx, self.table, self.roster, key);
-        self.update_offer(cx, key);
+        self.offers().update_offer(cx, key);
 
         let Some(entry) = self.table.entry(key) else { return };
         let Some(child) = entry.child() else { return };
         let record = entry.record();
-        let action = self.decide(cx, key, child, record);
+        let action = self.decisions().decide(cx, key, child, record);
         let is_idle = matches!(child.local(), Local::Idle(_));
         let was_dormant = child.dormant_since().is_some();
         if let (Action::Yield(Yield::Unplaced), Some(record)) = (&action, record) {
@@ -140,10 +78,11 @@ impl Runner<'_> {
         }
 
         self.state.unplaced_since.set(cx.now(), key, matches!(action, Action::Yield(Yield::Unplaced)));
+        // An actor that another member still runs is not dormant, and its record must not expire.
         let is_dormant = matches!(action, Action::Yield(Yield::NotWanted)) && !self.table.is_claimed_elsewhere(key);
         match (was_dormant, is_dormant) {
-            (false, true) => self.begin_dormancy(cx, key),
-            (true, false) => self.end_dormancy(cx, key),
+            (false, true) => self.expiry().begin_dormancy(cx, key),
+            (true, false) => self.expiry().end_dormancy(cx, key),
             (false, false) | (true, true) => {}
         }
 
@@ -172,9 +111,11 @@ impl Runner<'_> {
                     self.kinds().withdraw_last_decline(cx, key);
                 }
             }
+            // The result of the decoding continues the start.
             Action::TakeOver if self.state.preparations.is_decoding(key) => {}
             Action::TakeOver => self.take_over_or_decline(cx, key),
             Action::RestartRound => {
+                // A start that has waited holds its room and its lock for the old version.
                 let suspended = self.table.round_mut(key).and_then(|round| round.suspended.take());
                 if let Some(run) = &suspended {
                     self.release_run(cx, key, run);
@@ -228,6 +169,7 @@ impl Runner<'_> {
             if is_owner {
                 cx.count().claim_conflicts += 1;
             }
+            // The other member's clock may be wrong, so the duplicate counts as no older than this run.
             let ago = Duration::from_millis(cx.wall_ms().saturating_sub(since_ms));
             run.history().duplicate_since = Some((cx.now() - ago).max(run.started()));
         }
@@ -252,42 +194,87 @@ impl Runner<'_> {
             // temporary child yields to a run that exists, or both would stay.
             cx.count().yields += 1;
             self.stop_run(cx, key, StopReason::Superseded { by: Some(self.roster.display_name(later)) });
-        } else if running().next().is_some() && (self.would_fail_again(key) || waits_in_vain) {
+        } else if running().next().is_some() && (self.decisions().would_fail_again(key) || waits_in_vain) {
+            // The child is up elsewhere and not here, so giving it up interrupts nothing.
             self.end_run(cx, key);
         } else if is_owner && restart != Restart::Temporary && !cx.lacks(Rule::Challenge) {
             self.challenge(cx, key);
         }
     }
+}
 
-    /// Checks the next children, and repairs those in a wrong state. Each of them is a bug, and is counted and logged.
-    ///
-    /// The cost is the same for any number of children and members. Children are taken in memory order, because an idle node has a cold
-    /// cache, and hash order would cost ten times as much. A child that moves into the position of a removed one may wait for the next
-    /// pass, which begins only if children are added more slowly than they are checked.
-    pub(crate) fn audit(&mut self, cx: &mut Context) {
-        let count = (AUDIT_SCORES_MAX / self.roster.len().max(1)).clamp(1, AUDIT_CHILDREN_MAX);
-        let mut wrong = Vec::new();
+impl Decisions<'_> {
+    /// Decides what should happen to a child. This is the only place that does, and it changes nothing.
+    fn decide(&self, cx: &Context, key: &ChildKey, child: &Child, record: Option<&Record<Desired>>) -> Action {
+        let (record, run) = match (record, child.local()) {
+            // The removal may be the idle end of a duplicate. A run that is told it was terminated may delete its state.
+            (None, Local::Active(run)) if run.may_have_ended_elsewhere() => {
+                return Action::Stop(StopReason::Superseded { by: None });
+            }
+            (None, Local::Active(_)) => return Action::Stop(StopReason::Terminated),
+            (None, Local::Idle(_) | Local::Waiting(_)) => return Action::Forget,
+            // Before it has settled, this node may lack records and members, and would compute wrong owners.
+            _ if !self.sync.is_settled() => return Action::Wait,
+            (Some(record), Local::Active(run)) => (record, Some(run)),
+            (Some(record), _) => (record, None),
+        };
+        let spec = &record.value.spec;
+        let is_owner = child.owner() == Some(self.table.me());
+        // A racing call with other arguments is not an update, so a stop keeps waiting for its save.
+        let may_save = |run: &Run| run.phase() == Phase::Stopping && spec.is_on_demand();
+        match (run, child.local()) {
+            (Some(run), _) if !spec.is_same(run.spec()) && !may_save(run) && !cx.lacks(Rule::UpdateEndsRun) => {
+                Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
+            }
+            (Some(run), _) if run.phase() == Phase::Stopping && self.stops.is_save_outdated(self.table, key, run) => {
+                Action::Stop(StopReason::Superseded { by: None })
+            }
+            (Some(run), _) if run.phase() == Phase::Stopping => Action::Wait,
+            (Some(_), _) if !is_owner && cx.lacks(Rule::StopOnlyWhenAsked) => {
+                Action::Stop(StopReason::Superseded { by: None })
+            }
+            (Some(run), _) if run.version() != record.dot => Action::Adopt(record.dot),
+            // A run continues after the owner has changed until that owner asks, or the child would run nowhere for a while.
+            (Some(_), _) => Action::Run,
+            (_, Local::Waiting(round))
+                if !is_owner
+                    && round.version == record.dot
+                    && self.may_be_runner(key)
+                    && !self.table.is_claimed_elsewhere(key) =>
+            {
+                Action::StartRecorded
+            }
+            _ if child.owner().is_none() => Action::Yield(Yield::Unplaced),
+            _ if !is_owner => Action::Yield(Yield::NotOwner),
+            _ if self.placement.is_held_for_node(key) => Action::Yield(Yield::WaitsForNode),
+            _ if self.placement.is_held_as_suspect(key) => Action::Yield(Yield::Suspect),
+            _ if self.owners().stays_elsewhere(key, spec, record.dot) => Action::Yield(Yield::StaysElsewhere),
+            (_, Local::Waiting(round)) if round.version != record.dot => Action::RestartRound,
+            (_, Local::Waiting(_)) => Action::Wait,
+            _ if self.lacks_demand(cx, key, record) => Action::Yield(Yield::NotWanted),
+            _ => Action::TakeOver,
+        }
+    }
+
+    /// Whether a child is an actor that has run before, and that no call waits for and no member has offered.
+    fn lacks_demand(&self, cx: &Context, key: &ChildKey, record: &Record<Desired>) -> bool {
+        self.owners().awaits_demand(record)
+            && (self.waiters.demand().wanted_level(cx.now(), key).is_none() || cx.lacks(Rule::CallsWakeDormantActors))
+            && !self.state.is_offered(cx.now(), key)
+            && !cx.lacks(Rule::IdleActorsStayDormant)
+    }
+
+    /// Checks up to `count` entries of the table from a position on. Returns how many there were, and the children in a wrong state.
+    pub(crate) fn find_wrong(&self, cx: &Context, position: usize, count: usize) -> (usize, Vec<ChildKey>) {
         let mut checked = 0;
-        for (key, entry) in self.table.iter_from(self.state.audited).take(count) {
+        let mut wrong = Vec::new();
+        for (key, entry) in self.table.iter_from(position).take(count) {
             checked += 1;
             if entry.child().is_some_and(|child| !self.is_right(cx, key, child, entry.record())) {
                 wrong.push(key.clone());
             }
         }
-        self.state.audited = if checked < count { 0 } else { self.state.audited + count };
-        cx.count().audited += checked as u64;
-        wrong.extend(self.placement.audit_group(self.table, self.roster));
-
-        for key in &wrong {
-            cx.count().audit_repairs += 1;
-            line!(
-                SCOPE,
-                [id = key.id().clone()],
-                error!(child = %Escaped(&id), "bug: the audit found a child in a wrong state and repaired it; report it")
-            );
-            self.placement.place(self.table, self.roster, key);
-            self.table.mark(key);
-        }
+        (checked, wrong)
     }
 
     /// Whether a child has the right owner, and reconciling it would change nothing.
@@ -311,5 +298,16 @@ impl Runner<'_> {
             }
             Action::Forget | Action::RestartRound | Action::StartRecorded | Action::Adopt(_) => false,
         }
+    }
+
+    /// Whether a start is that of an actor which no run passes on to this node.
+    pub(super) fn wakes_from_dormancy(&self, cx: &Context, key: &ChildKey, reason: &StartReason) -> bool {
+        let Some(run) = self.table.run(key) else { return false };
+        // Neither sign is enough alone: an unused actor has been stopped too, and one that only waits for room is offered too.
+        let was_stopped =
+            matches!(reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. });
+        let was_in_use = run.predecessor().is_some() || self.state.is_offered(cx.now(), key);
+        let is_passed_on = was_stopped && was_in_use;
+        self.owners().may_be_dormant(run.spec()) && !is_passed_on && !cx.lacks(Rule::DormantActorsWaitForRoom)
     }
 }

@@ -1,8 +1,12 @@
-//! When a child that has failed is started again on this node: at once, or after a backoff.
+//! Decides when a child that has ended is started again on this node.
+//!
+//! A single failure is usually over at the next start, so the child restarts at once. One that keeps failing would burn the node's time and
+//! flood its log, so it backs off for growing delays. Either way the restart takes a slot of the start budget, like a first start.
 
 use std::time::Duration;
 
 use super::Runner;
+use super::start_reason::reason_after_wait;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::{Context, ScopeTimer};
@@ -18,7 +22,7 @@ const RESYNC_RETRY: Duration = Duration::from_millis(100);
 impl Runner<'_> {
     /// Restarts a child that has exited: at once while that is rare, otherwise after a backoff.
     pub(super) fn restart(&mut self, cx: &mut Context, key: &ChildKey, outcome: &Outcome) {
-        // The run of an actor ends with the failure of a handler, which says more about that request than about this node.
+        // When the run of an actor fails, that says more about the request that it was handling than about this node.
         let is_actor = self.table.run(key).is_some_and(|run| self.roster.kinds().is_actor(&run.spec().kind));
         let has_failed = outcome.error().is_some() && !is_actor && !cx.lacks(Rule::FailingRunsMove);
         let is_declined = if has_failed { self.decline_if_failing(cx, key) } else { self.decline_if_unfit(cx, key) };
@@ -36,6 +40,7 @@ impl Runner<'_> {
         while history.recent.front().is_some_and(|restart| cx.now().since(*restart) > window) {
             history.recent.pop_front();
         }
+        // A run that has outlasted the window has recovered, so the next backoff is the shortest again.
         if cx.now().since(started) > window {
             history.backoffs = 0;
         }
@@ -75,9 +80,10 @@ impl Runner<'_> {
             Attempt::Retry => cx.budget().may_retry(!self.state.ask_queue.is_empty()),
         };
         if has_slot || self.waiters.demand().is_admitted(key) {
+            // A start that has only waited for room or for the store is not a restart, and is not counted as one.
             if let Some(wait) = run.start_wait_mut() {
                 let permission = wait.permission.take();
-                if let Some(reason) = self.reason_after_wait(key) {
+                if let Some(reason) = reason_after_wait(self.table, self.roster, key) {
                     self.launch(cx, key, reason, permission);
                 }
                 return;
@@ -91,6 +97,7 @@ impl Runner<'_> {
             return;
         }
 
+        // The run has just exited and gets no slot, so its claim must stop saying that it is up.
         if !run.phase().is_waiting() {
             self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
             self.claims().write_claim(cx, key, ClaimState::Backoff);
@@ -98,6 +105,7 @@ impl Runner<'_> {
         self.permissions().wait_for_slot(cx, key);
     }
 
+    /// Lets a child wait before its next run, twice as long as the last time. It gives up its room meanwhile.
     pub(super) fn back_off(&mut self, cx: &mut Context, key: &ChildKey) {
         let fraction = cx.fraction();
         let Some(run) = self.table.run_mut(key) else { return };
@@ -115,7 +123,9 @@ impl Runner<'_> {
         cx.event(self.table.scope(), Event::ChildBackoff { id: key.id().clone(), delay });
         cx.set_scope_timer(self.table.scope(), delay, Wakeup::Backoff, timer);
         self.claims().write_claim(cx, key, ClaimState::Backoff);
-        self.vacate_room(cx, key);
+        if let Some(kind) = self.stops().vacate_room(cx, key) {
+            self.admit_waiting(cx, &kind);
+        }
     }
 
     /// Continues with the start that follows the run `of`, unless it has happened or is queued for room or for a slot.
@@ -124,6 +134,7 @@ impl Runner<'_> {
         if run.is_none_or(|run| run.lacks_room() || run.phase() == Phase::Waiting(Wait::Slot)) {
             return;
         }
+        // This node was declared down, and another member may have taken the child over. It waits until the states are compared.
         if self.sync.is_resyncing() {
             self.table.set_phase(key, Phase::Waiting(Wait::Resync), cx.budget_mut());
             cx.set_scope_timer(self.table.scope(), RESYNC_RETRY, Wakeup::Backoff, ScopeTimer::Backoff(key.clone(), of));

@@ -1,22 +1,17 @@
-//! A start that has the permission of all members, and still waits for room or for the store.
+//! Handles a start that has the permission of all members, and still waits for room or for the store.
 //!
-//! The permission expires with the answers that gave it. After a longer wait the start asks again, and keeps what it has waited for.
+//! The permission expires with the answers that gave it, because another member may have started the child since. After a longer wait the
+//! start therefore asks again. It keeps its room and its lock meanwhile, or it would have to wait for them once more, and might never have
+//! all at the same time.
 
-use super::{Claims, Permissions, Runner};
+use super::{Claims, Decisions, Permissions, Runner};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::table::{Phase, Run, StartWait, Wait, WaitingFor};
+use crate::proto::scope::table::{Phase, Run, StartWait, Wait, WaitingFor, has_run};
 use crate::proto::{Rule, Time};
 use crate::status::reasons::StartReason;
 
 impl Runner<'_> {
-    /// Returns the start reason of a run that has waited. Another node may have run the child meanwhile.
-    pub(super) fn reason_after_wait(&self, key: &ChildKey) -> Option<StartReason> {
-        let wait = self.table.run(key)?.start_wait()?;
-        let is_outdated = wait.previous.is_some() || wait.reason == StartReason::FirstKnown;
-        Some(if is_outdated { self.start_reason(key) } else { wait.reason.clone() })
-    }
-
     /// Begins a new round for a start whose permission has expired. Returns whether it has.
     pub(super) fn renews_permission(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let has_expired = |wait: &StartWait| match &wait.permission {
@@ -34,17 +29,12 @@ impl Runner<'_> {
         is_expired
     }
 
-    /// Whether the store may have recorded this node as the only one that can run a temporary child.
-    pub(super) fn may_be_runner(&self, key: &ChildKey) -> bool {
-        self.store.as_ref().is_some_and(|store| store.journal.may_be_runner(key))
-    }
-
     /// Gives up the claim, the lock and the room of a run that will not start.
     pub(super) fn release_run(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
         self.claims().release_claim(cx, key);
-        self.release_in_store(cx, key);
+        self.store_requests().release(cx, key);
         self.release_room(cx, key, run);
-        self.offer_after(cx, key, run);
+        self.offers().offer_after(cx, key, run);
     }
 
     /// Continues a start that has waited.
@@ -54,13 +44,33 @@ impl Runner<'_> {
             return;
         }
 
-        let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(run.spec()));
-        if is_wanted && !self.has_inherited_room(cx, key, run) && (self.table.is_owner(key) || self.may_be_runner(key))
-        {
+        if self.decisions().may_resume(cx, key, run) {
             self.end_backoff(cx, key, run.id());
         } else {
             self.end_run(cx, key);
         }
+    }
+}
+
+impl Decisions<'_> {
+    /// Whether the store may have recorded this node as the only one that can run a temporary child.
+    pub(super) fn may_be_runner(&self, key: &ChildKey) -> bool {
+        self.store.as_ref().is_some_and(|store| store.journal.may_be_runner(key))
+    }
+
+    /// Whether a start that has waited should still happen here.
+    fn may_resume(&self, cx: &Context, key: &ChildKey, run: &Run) -> bool {
+        let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(run.spec()));
+        is_wanted && !self.has_inherited_room(cx, key, run) && (self.table.is_owner(key) || self.may_be_runner(key))
+    }
+
+    /// Whether a waiting start has its room from the takeover of a child that has since been removed and started anew. A takeover may
+    /// exceed the limit of its kind, and a new child may not.
+    fn has_inherited_room(&self, cx: &Context, key: &ChildKey, run: &Run) -> bool {
+        let is_taken_over = run.room().is_some() && run.epoch().run > 0;
+        is_taken_over
+            && self.table.record(key).is_some_and(|record| !has_run(record))
+            && !cx.lacks(Rule::RoomIsNotInherited)
     }
 }
 

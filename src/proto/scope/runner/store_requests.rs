@@ -1,52 +1,28 @@
-//! What runs need from the store: the lock of an exclusive child or the record of a temporary one before they start, and their loads and
-//! saves afterwards.
+//! What runs need from the store, and what its answers mean for them.
+//!
+//! The permission of all members does not reach across a partition or a full stop. So before it starts, an exclusive child also needs its
+//! lock, and a temporary one the record that it runs here. Afterwards a run loads and saves with a token, and is stopped if the store
+//! reports that a later run has taken over its state.
 
 use std::time::Duration;
 
-use super::{Runner, Stops};
-use crate::error::{LoadError, SaveError};
+use super::{Runner, StoreRequests};
+use crate::error::LoadError;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::store_client::{Action, Findings, Wakes};
-use crate::proto::scope::table::{Phase, Run, Wait};
-use crate::proto::{Loss, Output, Rule, RunId};
+use crate::proto::scope::store_client::{Action, Findings};
+use crate::proto::scope::table::{Phase, Run, Table};
+use crate::proto::{Loss, Output, Rule, RunId, ScopeId};
 use crate::spec::{Restart, Shutdown};
-use crate::status::reasons::{StartReason, StopReason};
+use crate::status::reasons::StopReason;
 use crate::status::{Event, Outcome};
 
 /// The most children in one report of lost commits, which becomes one line of the log.
 const REPORTED_MAX: usize = 100;
 
 impl Runner<'_> {
-    /// Whether the next run of a child has to wait for the store. If so, it has been asked, and [`resume`](Self::resume) follows.
-    pub(super) fn waits_for_store(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason) -> bool {
-        let (Some(store), Some(record)) = (&mut self.store, self.table.record(key)) else { return false };
-        store_only!();
-        let spec = &record.value.spec;
-        let version = record.dot;
-        // Only the store can keep a temporary child from running a second time after a full stop.
-        let needs_record = spec.restart == Restart::Temporary && !cx.lacks(Rule::TemporaryRunsAreRecorded);
-
-        // The lock comes first, because a temporary child that is recorded can start nowhere else.
-        let mut may_start = true;
-        if spec.is_exclusive() {
-            let has_lock = store.locks.acquire(cx.now(), key, version);
-            may_start = has_lock && store.lease.is_valid(cx.now());
-        }
-        if may_start && needs_record {
-            may_start = store.journal.record_runner(key, version);
-        }
-
-        if may_start {
-            store.journal.forget_runner(key);
-        } else {
-            self.claims().begin_wait(cx, key, reason, Wait::Store);
-        }
-        !may_start
-    }
-
     /// Removes a temporary child whose only run the store has recorded for another node.
     pub(crate) fn end_temporary(&mut self, cx: &mut Context, key: &ChildKey) {
         if self.table.run(key).is_some_and(|run| run.start_wait().is_some()) {
@@ -57,29 +33,15 @@ impl Runner<'_> {
         }
     }
 
-    /// Whether a temporary child must start here, because the store is about to record that.
-    pub(super) fn is_being_recorded(&self, cx: &Context, key: &ChildKey) -> bool {
-        let journal = self.store.as_ref().map(|store| &store.journal);
-        journal.is_some_and(|journal| journal.may_be_runner(key) && journal.channel.failing(cx.now()).is_none())
-    }
-
-    /// Gives up what a child that has become idle holds in the store.
-    pub(super) fn release_in_store(&mut self, cx: &Context, key: &ChildKey) {
-        if let Some(store) = &mut self.store {
-            store.locks.release(cx.now(), key);
-            store.journal.forget_runner(key);
-        }
-    }
-
     /// Stops an exclusive child within the time that is left of the lease (L6).
     pub(crate) fn stop_for_lease(&mut self, cx: &mut Context, key: &ChildKey, left: Duration) {
-        // One that is stopping keeps waiting for its save. It is aborted if the lease does end.
+        // A run that is stopping keeps waiting for its save, because a renewal may still succeed. It is aborted if the lease does end.
         let is_stopping = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
         if is_stopping && !cx.lacks(Rule::SavesOutlastLateRenewals) {
             return;
         }
         let shutdown = match self.table.run(key).map(|run| run.spec().shutdown) {
-            // It is asking for permission again, and its grant is about to be void.
+            // The child has no run because its start is asking for permission again. The lock that it has kept is about to be void.
             None => {
                 self.stop_waiting(cx, key);
                 self.table.mark(key);
@@ -101,50 +63,6 @@ impl Runner<'_> {
         self.stop_run(cx, key, StopReason::Superseded { by });
     }
 
-    /// Whether a run that has stopped was superseded, and its child is to restart here. It then backs off, or the two sides of a partition
-    /// would take the state from each other as fast as they can.
-    pub(super) fn restarts_after_superseded(&mut self, cx: &Context, key: &ChildKey) -> bool {
-        let spec = match self.table.live(key) {
-            Some(record) if self.table.is_owner(key) => Some(record.value.spec.clone()),
-            _ => None,
-        };
-        let Some(run) = self.table.run_mut(key) else { return false };
-        let has_lasted = cx.now().since(run.started()) > run.spec().max_restart_window;
-        let Some(history) = run.past_mut().filter(|history| history.is_superseded) else { return false };
-        history.is_superseded = false;
-        history.last_exit = Some(Outcome::Stopped);
-        if has_lasted {
-            history.backoffs = 0;
-        }
-        run.asker().is_none() && spec.is_some_and(|spec| spec.is_same(run.spec()) && spec.restart != Restart::Temporary)
-    }
-
-    /// Passes a load of a run to the store.
-    pub(super) fn request_load(&mut self, cx: &mut Context, key: &ChildKey, run: RunId) {
-        let active = self.table.run(key).filter(|active| active.id() == run);
-        // An early `init` overlaps the previous run, and a load would take the token from that run before it has saved.
-        let active = active.filter(|run| !run.spec().inits_first() || run.phase() != Phase::Starting);
-        let (Some(store), Some(spec)) = (&mut self.store, active.map(Run::spec)) else {
-            let error = if self.store.is_some() { LoadError::InInit } else { LoadError::NoStore };
-            cx.output(Output::Loaded { run, result: Err(error) });
-            return;
-        };
-        store_only!();
-
-        if !store.loading_kinds.contains(&spec.kind) {
-            store.loading_kinds.insert(spec.kind.clone());
-        }
-        // The first load checks which kind has saved the state, so that a child of another type does not overwrite it.
-        let is_checked =
-            spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.lacks(Rule::KindsDoNotMix);
-        let other_kinds = if is_checked { self.roster.kinds().others().get(&spec.kind).cloned() } else { None };
-        let load = Action::Load(other_kinds.unwrap_or_default());
-        store.saves.push(cx, self.table, run, key, store.locks.token_of(key, run), load);
-        if self.state.is_unfit_for_store() {
-            self.review_store(cx);
-        }
-    }
-
     /// Acts on what the loads and saves that have just ended mean for their runs.
     pub(crate) fn handle_findings(&mut self, cx: &mut Context, findings: Findings) {
         if let Some(store) = &mut self.store {
@@ -156,31 +74,16 @@ impl Runner<'_> {
         for (run, is_committed) in findings.saves_ended {
             self.stops().save_ended(cx, run, is_committed);
         }
-        self.report_lost_commits(cx, &findings.lost, &findings.maybe_lost);
+        report_lost_commits(cx, self.table.scope(), &findings.lost, &findings.maybe_lost);
         for key in &findings.superseded {
             self.supersede(cx, key);
         }
         for key in &findings.other_kind {
             self.remove_other_kind(cx, key);
         }
+        // Each result also says whether the store works, which this node's fitness and the queued stops depend on.
         self.review_store(cx);
         self.continue_stops(cx);
-    }
-
-    /// Reports the children of which the database has lost commits.
-    fn report_lost_commits(&self, cx: &mut Context, lost: &[ChildKey], maybe_lost: &[ChildKey]) {
-        let scope = self.table.scope();
-        cx.count().children_with_lost_commits += lost.len() as u64;
-        for key in lost {
-            cx.note_loss(scope, key.id(), Loss::State("the database has lost its latest commits"));
-        }
-        let ids = |keys: &[ChildKey]| Vec::from_iter(keys.iter().map(|key| key.id().clone()));
-        for keys in lost.chunks(REPORTED_MAX) {
-            cx.event(scope, Event::CommitsLost { affected: ids(keys), maybe_affected: Vec::new() });
-        }
-        for keys in maybe_lost.chunks(REPORTED_MAX) {
-            cx.event(scope, Event::CommitsLost { affected: Vec::new(), maybe_affected: ids(keys) });
-        }
     }
 
     /// Removes an on-demand child whose id has the state of another kind (S6). Its callers try to start it again, and learn why they
@@ -194,23 +97,95 @@ impl Runner<'_> {
     }
 }
 
-impl Stops<'_> {
-    /// Passes a save or commit of a run to the store.
-    pub(super) fn request_save(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, action: Action) {
-        let Some(store) = &mut self.store else {
-            cx.output(action.answer(run, Err(SaveError::NoStore)));
-            return;
+impl StoreRequests<'_> {
+    /// Whether the next run of a child has to wait for the store. If so, the store has been asked, and [`Runner::resume`] follows.
+    pub(super) fn waits_for_store(&mut self, cx: &Context, key: &ChildKey) -> bool {
+        let (Some(store), Some(record)) = (&mut self.store, self.table.record(key)) else { return false };
+        store_only!();
+        let spec = &record.value.spec;
+        let version = record.dot;
+        // Only the store can keep a temporary child from running a second time after a full stop.
+        let needs_record = spec.restart == Restart::Temporary && !cx.lacks(Rule::TemporaryRunsAreRecorded);
+
+        // The lock comes first, because a temporary child that is recorded can start nowhere else.
+        let mut may_start = true;
+        if spec.is_exclusive() {
+            let has_lock = store.locks.acquire(cx.now(), key, version);
+            may_start = has_lock && store.lease.is_valid(cx.now());
+        }
+        if may_start && needs_record {
+            may_start = store.journal.record_runner(key, version);
+        }
+
+        if may_start {
+            store.journal.forget_runner(key);
+        }
+        !may_start
+    }
+
+    /// Gives up what a child that has become idle holds in the store.
+    pub(super) fn release(&mut self, cx: &Context, key: &ChildKey) {
+        if let Some(store) = &mut self.store {
+            store.locks.release(cx.now(), key);
+            store.journal.forget_runner(key);
+        }
+    }
+
+    /// Passes a load of a run to the store. Returns `false` if it has failed at once.
+    pub(super) fn load(&mut self, cx: &mut Context, key: &ChildKey, run: RunId) -> bool {
+        let active = self.table.run(key).filter(|active| active.id() == run);
+        // An early `init` overlaps the previous run, and a load would take the token from that run before it has saved.
+        let active = active.filter(|run| !run.spec().inits_first() || run.phase() != Phase::Starting);
+        let (Some(store), Some(spec)) = (&mut self.store, active.map(Run::spec)) else {
+            let error = if self.store.is_some() { LoadError::InInit } else { LoadError::NoStore };
+            cx.output(Output::Loaded { run, result: Err(error) });
+            return false;
         };
         store_only!();
-        if let Some(error) = store.wakes.as_ref().and_then(Wakes::refusal)
-            && action.needs_messages()
-        {
-            cx.output(action.answer(run, Err(SaveError::Store { error: error.clone(), may_be_saved: false })));
-            return;
+
+        // The member record lists these kinds, so that their children are kept away from a node whose store fails.
+        if !store.loading_kinds.contains(&spec.kind) {
+            store.loading_kinds.insert(spec.kind.clone());
         }
-        let bytes = (!action.is_bookkeeping()).then(|| action.bytes());
-        if store.saves.push(cx, self.table, run, key, store.locks.token_of(key, run), action) {
-            self.save_began(cx, run, bytes);
-        }
+        // The first load checks which kind has saved the state, so that a child of another type does not overwrite it.
+        let is_checked =
+            spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.lacks(Rule::KindsDoNotMix);
+        let other_kinds = if is_checked { self.roster.kinds().others().get(&spec.kind).cloned() } else { None };
+        let load = Action::Load(other_kinds.unwrap_or_default());
+        store.saves.push(cx, self.table, run, key, store.locks.token_of(key, run), load);
+        true
+    }
+}
+
+/// Whether a run that has stopped was superseded, and its child is to restart here. It then backs off, or the two sides of a partition
+/// would take the state from each other as fast as they can.
+pub(super) fn restarts_after_superseded(cx: &Context, table: &mut Table, key: &ChildKey) -> bool {
+    let spec = match table.live(key) {
+        Some(record) if table.is_owner(key) => Some(record.value.spec.clone()),
+        _ => None,
+    };
+    let Some(run) = table.run_mut(key) else { return false };
+    let has_lasted = cx.now().since(run.started()) > run.spec().max_restart_window;
+    let Some(history) = run.past_mut().filter(|history| history.is_superseded) else { return false };
+    history.is_superseded = false;
+    history.last_exit = Some(Outcome::Stopped);
+    if has_lasted {
+        history.backoffs = 0;
+    }
+    run.asker().is_none() && spec.is_some_and(|spec| spec.is_same(run.spec()) && spec.restart != Restart::Temporary)
+}
+
+/// Reports the children of which the database has lost commits.
+fn report_lost_commits(cx: &mut Context, scope: ScopeId, lost: &[ChildKey], maybe_lost: &[ChildKey]) {
+    cx.count().children_with_lost_commits += lost.len() as u64;
+    for key in lost {
+        cx.note_loss(scope, key.id(), Loss::State("the database has lost its latest commits"));
+    }
+    let ids = |keys: &[ChildKey]| Vec::from_iter(keys.iter().map(|key| key.id().clone()));
+    for keys in lost.chunks(REPORTED_MAX) {
+        cx.event(scope, Event::CommitsLost { affected: ids(keys), maybe_affected: Vec::new() });
+    }
+    for keys in maybe_lost.chunks(REPORTED_MAX) {
+        cx.event(scope, Event::CommitsLost { affected: Vec::new(), maybe_affected: ids(keys) });
     }
 }

@@ -1,13 +1,19 @@
-//! The life cycle of a run: its start, the events that the runtime reports, its stop and its end.
+//! Follows a run from its start to its end.
+//!
+//! The state machine runs no user code. It tells the runtime to start or stop a run, and learns from `ChildEvent`s what has become of it.
+//! Each step here keeps three things in line: the run's phase in the table, this node's claim, and what the run holds, such as its lock and
+//! its room. The next owner is permitted to start the child only when all of those are released.
 
 use std::sync::Arc;
 
 use super::Runner;
+use super::start_reason::{reason_after_wait, start_reason};
+use super::store_requests::restarts_after_superseded;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::store_client::Action;
-use crate::proto::scope::table::{Downtime, Permission, Phase, PreviousRun, Run, RunEnd, WaitingFor, has_run};
+use crate::proto::scope::table::{Permission, Phase, PreviousRun, Run, RunEnd, Wait, WaitingFor};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
@@ -39,9 +45,10 @@ impl Runner<'_> {
     pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, silent: Vec<InstanceId>) {
         let Some(record) = self.table.record(key) else { return };
         let epoch = Epoch { birth: record.birth, run: record.value.run };
+        // A temporary child gets one run. Its node may have crashed or stopped it, so it is the next owner that removes it.
         if record.value.spec.restart == Restart::Temporary && epoch.run > 0 {
             cx.count().temporaries_ended += 1;
-            let why = end_of_temporary(&self.start_reason(key));
+            let why = end_of_temporary(&start_reason(self.table, self.roster, key));
             cx.note_loss(self.table.scope(), key.id(), Loss::Child(why.into()));
             self.stop_waiting(cx, key);
             self.writer().remove(cx, key, None);
@@ -51,34 +58,19 @@ impl Runner<'_> {
         let spec = record.value.spec.clone();
         let version = record.dot;
         self.permissions().end_round(cx, key);
-        let reason = self.start_reason(key);
+        let reason = start_reason(self.table, self.roster, key);
         let Some(round) = self.table.round_mut(key) else { return };
+        // Without other members there is no answer that could expire, and the permission lasts as long as one would.
         let until = round.first_expiry().unwrap_or(cx.now() + cx.config().profile.ask_ttl());
+        // A start that has had to ask again continues as the same run, which may hold room or a lock already.
         let mut run = round.suspended.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
-        // A leaving node waits to hear of the run that has its state.
+        // The run remembers which member has sent its state. If that one is leaving, it waits for the claim of this run.
         run.take_over(round, self.states.source(key), !silent.is_empty());
         self.state.downtimes.begin(run.downtime_mut(), cx.now());
         self.table.set_run(key, run);
 
-        let reason = self.reason_after_wait(key).unwrap_or(reason);
+        let reason = reason_after_wait(self.table, self.roster, key).unwrap_or(reason);
         self.launch(cx, key, reason, Some(Permission { until, silent }));
-    }
-
-    /// Returns the start reason: what this node knows about the previous run of a child.
-    pub(super) fn start_reason(&self, key: &ChildKey) -> StartReason {
-        let Some(PreviousRun { node, end }) = self.table.previous_run(key) else {
-            let has_run = self.table.record(key).is_some_and(has_run);
-            return if has_run { StartReason::Unknown } else { StartReason::FirstKnown };
-        };
-        let from = || self.roster.display_name(node);
-        match end {
-            RunEnd::Updated => StartReason::Updated,
-            RunEnd::Stopped if node == self.table.me() => StartReason::Restarted { after: Outcome::Stopped },
-            RunEnd::Stopped => StartReason::Moved { from: from() },
-            RunEnd::Crashed | RunEnd::Silent => {
-                StartReason::TakenOver { from: from(), crashed: end == RunEnd::Crashed }
-            }
-        }
     }
 
     /// Starts the next run of a child that is active here, unless it has to wait. A restart in place has no `permission`.
@@ -89,8 +81,15 @@ impl Runner<'_> {
         reason: StartReason,
         permission: Option<Permission>,
     ) {
-        let is_woken = permission.is_some() && self.wakes_from_dormancy(cx, key, &reason);
-        if self.stops().waits_for_room(cx, key, &reason, is_woken) || self.waits_for_store(cx, key, &reason) {
+        // Room comes before the store, so that a start does not hold a lock while it waits for room.
+        let is_woken = permission.is_some() && self.decisions().wakes_from_dormancy(cx, key, &reason);
+        let mut must_wait = self.waits_for_room(cx, key, &reason, is_woken);
+        if !must_wait && self.store_requests().waits_for_store(cx, key) {
+            self.claims().begin_wait(cx, key, &reason, Wait::Store);
+            must_wait = true;
+        }
+        if must_wait {
+            // The permission may expire during the wait, and the start then has to ask again.
             if let Some(wait) = self.table.run_mut(key).and_then(Run::start_wait_mut) {
                 wait.permission = permission;
             }
@@ -116,10 +115,10 @@ impl Runner<'_> {
 
         let (inherited, state_status) = self.transfers().state_for_run(cx, key, epoch, &reason);
         self.table.raise_run(key, epoch.run);
-        self.state.runs.insert(run, key.clone());
+        self.table.add_run_id(run, key);
         self.table.set_phase(key, Phase::Starting, cx.budget_mut());
         if self.waiters.demand().is_admitted(key) {
-            // It holds a slot of the reserve instead.
+            // A child that was admitted for a waiting call holds a slot of the reserve, and must not take an ordinary one as well.
             let now = cx.now();
             cx.budget_mut().started(now, run);
         }
@@ -135,7 +134,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Tells a run to stop, unless it is stopping: then it no longer waits for its save. One that waits for a restart ends at once.
+    /// Tells a run to stop now. If it is stopping already, its stop no longer waits for its save. A run whose code is not running, such as
+    /// one in a backoff, ends at once.
     pub(super) fn stop_run(&mut self, cx: &mut Context, key: &ChildKey, reason: StopReason) {
         self.stop_run_within(cx, key, reason, None);
     }
@@ -152,11 +152,12 @@ impl Runner<'_> {
         let Some(run) = self.table.run(key) else { return };
         let id = run.id();
         match run.phase() {
-            Phase::Stopping => self.stops().end_save_wait(cx, id),
+            Phase::Stopping => self.stops().demand(cx, id),
             Phase::Waiting(_) => self.end_run(cx, key),
             Phase::Starting | Phase::Running => {
                 let shutdown = shutdown.unwrap_or(run.spec().shutdown);
-                let had_work = self.state.graces.has_work(id);
+                let had_work = self.stops.has_work(id);
+                // An actor that was replaced while it had no work need not be offered to its owner when it has ended.
                 let is_replaced = run.phase() == Phase::Running && matches!(reason, StopReason::Superseded { .. });
                 if is_replaced
                     && !had_work
@@ -165,12 +166,13 @@ impl Runner<'_> {
                     run.note_replaced_without_work();
                 }
                 cx.output(Output::StopChild { run: id, shutdown, reason });
-                self.state.graces.remove(id);
+                self.stops.forget_work(id);
+                // Its saves were repeated through an outage for the sake of its work, which ends here.
                 if had_work {
-                    self.update_patience(cx, id);
+                    self.kinds().update_patience(cx, id);
                 }
                 if cx.lacks(Rule::ReleaseAwaitsExit) {
-                    self.release_in_store(cx, key);
+                    self.store_requests().release(cx, key);
                 }
                 self.table.set_phase(key, Phase::Stopping, cx.budget_mut());
                 self.claims().write_claim(cx, key, ClaimState::Stopping);
@@ -183,8 +185,9 @@ impl Runner<'_> {
         let was_stopped = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
         let Some(mut run) = self.table.take_run(key, cx.budget_mut()) else { return };
         self.claims().release_claim(cx, key);
-        self.release_in_store(cx, key);
+        self.store_requests().release(cx, key);
 
+        // If the child starts here again, its start reason says that this node has stopped it.
         if was_stopped {
             let previous = PreviousRun { node: self.table.me(), end: RunEnd::Stopped };
             self.table.set_previous_run(key, run.version(), previous);
@@ -195,14 +198,15 @@ impl Runner<'_> {
             cx.event(self.table.scope(), Event::DuplicateResolved { id: key.id().clone(), lasted });
         }
 
-        self.end_downtime(cx, key, run.downtime_mut());
+        self.state.end_downtime(cx, self.table, key, run.downtime_mut());
         self.release_room(cx, key, &run);
-        self.offer_after(cx, key, &run);
+        self.offers().offer_after(cx, key, &run);
+        // This node may be the owner by now and begin a round of its own, in which case the asker must not be answered Free.
         self.reconcile(cx, key);
         if let Some(asker) = run.take_asker()
             && self.table.is_idle(key)
         {
-            self.answer(cx, key, &asker, Verdict::Free);
+            self.permissions().answer(cx, key, &asker, Verdict::Free);
             let is_paced = self.transfers().note_stopped(key, &run.spec().kind, asker.instance);
             if is_paced {
                 self.resume_stops(cx, asker.instance);
@@ -210,31 +214,27 @@ impl Runner<'_> {
         }
     }
 
-    /// Ends the downtime of a child that will not start here. It is counted unless the child was terminated.
-    pub(super) fn end_downtime(&mut self, cx: &mut Context, key: &ChildKey, downtime: &mut Downtime) {
-        let lasted = self.state.downtimes.end(downtime, cx.now());
-        if self.table.live(key).is_some() {
-            cx.count().orphan_nanos += nanos(lasted);
-        }
-    }
-
     /// Handles what the runtime reports about a run.
     pub(crate) fn handle_event(&mut self, cx: &mut Context, run: RunId, event: ChildEvent) {
-        let Some(key) = &self.state.runs.get(run).cloned() else { return };
-        let is_leaving = self.state.paced_stops.waits_to_leave(run)
-            || self.state.graces.waits_to_leave(run)
-            || self.state.is_overdue_actor(run);
+        let Some(key) = &self.table.child_of(run).cloned() else { return };
+        // This comes first, because the end of the run takes its stop out of the queues.
+        let is_leaving = self.stops.is_due_to_leave(run);
         if matches!(event, ChildEvent::Declined(_) | ChildEvent::Exited(_)) {
-            self.state.graces.remove(run);
             if let Some(store) = &mut self.store {
                 store.saves.end_run(self.table, run, key);
-                let is_aborted = matches!(event, ChildEvent::Exited(Outcome::Aborted));
-                self.stops().end_paced_stop(cx, run, key, is_aborted);
             }
+            let is_aborted = matches!(event, ChildEvent::Exited(Outcome::Aborted));
+            self.stops().note_end(cx, run, key, is_aborted);
         }
 
         match event {
-            ChildEvent::Load => self.request_load(cx, key, run),
+            ChildEvent::Load => {
+                let is_queued = self.store_requests().load(cx, key, run);
+                // A run that can't load here has no state to lose, and may go to a member whose store works.
+                if is_queued && self.state.is_unfit_for_store() {
+                    self.review_store(cx);
+                }
+            }
             ChildEvent::Save(state) => self.stops().request_save(cx, key, run, Action::Save(state, None)),
             ChildEvent::Commit(state, exchange) => {
                 self.stops().request_save(cx, key, run, Action::Save(state, Some(exchange)))
@@ -245,10 +245,15 @@ impl Runner<'_> {
             },
             ChildEvent::HasGrace(period) => self.stops().add_grace(cx, run, period),
             ChildEvent::Work(workload) => {
-                self.state.graces.set_workload(run, workload);
-                self.update_patience(cx, run);
+                self.stops.set_workload(run, workload);
+                self.kinds().update_patience(cx, run);
             }
-            ChildEvent::WorkEnded => self.end_grace(cx, run),
+            ChildEvent::WorkEnded => {
+                if let Some(due) = self.stops().end_grace(cx, run) {
+                    self.continue_stop(cx, due);
+                }
+            }
+            // A preparation has no run in the table, so the arms below would take its events for those of another run.
             _ if self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
             ChildEvent::Leaves(state) => self.transfers().hold_state(cx, key, state),
@@ -264,12 +269,13 @@ impl Runner<'_> {
             ChildEvent::Idle(timeout) => self.stops().handle_idle(cx, key, timeout),
             ChildEvent::Started => self.run_started(cx, key),
             ChildEvent::Declined(error) => {
-                self.state.runs.remove(run);
+                self.table.remove_run_id(run);
                 self.run_declined(cx, key, error);
             }
             ChildEvent::Exited(outcome) => {
-                self.state.runs.remove(run);
+                self.table.remove_run_id(run);
                 self.run_exited(cx, key, outcome, is_leaving);
+                // The run has left the window of stops that save, so the next one may have its turn.
                 self.continue_stops(cx);
             }
         }
@@ -300,7 +306,10 @@ impl Runner<'_> {
         match self.table.run(key).map(Run::phase) {
             None => {}
             Some(Phase::Stopping) => self.end_run(cx, key),
-            Some(Phase::Running) => self.decline_for_state(cx, key, error),
+            Some(Phase::Running) => {
+                self.kinds().note_unreadable_state(cx.now(), key);
+                self.decline_unreadable(cx, key, error);
+            }
             Some(_) => self.decline_unreadable(cx, key, error),
         }
     }
@@ -327,6 +336,7 @@ impl Runner<'_> {
             Restart::Transient => outcome == Outcome::Success,
             Restart::Temporary => true,
         };
+        // Nobody has asked this run to end, so its child is down from now on.
         if phase != Phase::Stopping {
             self.state.downtimes.begin(run.downtime_mut(), cx.now());
             if !is_done {
@@ -354,8 +364,9 @@ impl Runner<'_> {
         // A superseded job that has already succeeded must not restart, or its work would be done twice.
         let may_restart = !has_finished || cx.lacks(Rule::SupersededJobsComplete);
         match phase {
+            // The first arm that fits decides: a run that was told to stop does not restart in place, unless it was superseded.
             Phase::Stopping if run.is_stopped_as_idle() => self.end_idle(cx, key),
-            Phase::Stopping if may_restart && self.restarts_after_superseded(cx, key) => self.back_off(cx, key),
+            Phase::Stopping if may_restart && restarts_after_superseded(cx, self.table, key) => self.back_off(cx, key),
             Phase::Stopping if !has_finished => self.end_run(cx, key),
             Phase::Starting if is_leaving && restart != Restart::Temporary => self.end_run(cx, key),
             Phase::Running if is_leaving && !is_done => self.end_run(cx, key),
@@ -369,6 +380,7 @@ impl Runner<'_> {
     /// Removes a child that is done, so that no node starts it again.
     fn complete(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome) {
         let Some(run) = self.table.run(key) else { return };
+        // After an update, the new spec has not had its run, so the child stays.
         if self.table.record(key).is_some_and(|record| record.value.spec.is_same(run.spec())) {
             self.waiters.outcomes().note(key, run.epoch(), outcome.clone());
             let event = Event::ChildCompleted { id: key.id().clone(), outcome };
@@ -387,6 +399,7 @@ impl Runner<'_> {
         if !is_stale || self.roster.eligible_others(run.spec()).next().is_none() {
             return;
         }
+        // The run can't have had a duplicate before it began.
         let since = since.max(run.started());
         run.history().duplicate_since.get_or_insert(since);
         cx.count().stops_after_pause += 1;

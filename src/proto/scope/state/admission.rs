@@ -28,7 +28,7 @@ impl Sender {
     }
 }
 
-/// See the module. Empty unless states arrive.
+/// For each member that sends states, the rounds that may ask it and those that are parked. Empty unless states arrive.
 #[derive(Debug, Default)]
 pub(crate) struct Senders(OrdMap<InstanceId, Sender>);
 

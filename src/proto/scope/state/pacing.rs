@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use super::Transfers;
 use super::sending::Route;
+use super::{States, Transfers};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
@@ -81,6 +81,15 @@ impl Route {
     }
 }
 
+impl States {
+    /// Whether a child of this kind that moves to a member has to keep running for now. If all children stopped at once, the last one
+    /// would be down until every state has been sent.
+    pub(crate) fn is_link_full(&self, cx: &Context, kind: &Kind, to: InstanceId) -> bool {
+        let is_paced = self.sizes.expected(kind).is_some() && !cx.lacks(Rule::StopsArePaced);
+        is_paced && self.routes.get(to).is_some_and(|route| !route.has_room(cx))
+    }
+}
+
 impl Transfers<'_> {
     /// Records that a run has asked for its state, so that children of its kind are expected to hand one over.
     pub(crate) fn note_stateful(&mut self, key: &ChildKey) {
@@ -89,24 +98,21 @@ impl Transfers<'_> {
         }
     }
 
-    /// Whether a child that is to move to a member keeps running for now. If not, room is reserved for its state.
-    pub(crate) fn defers_stop(&mut self, cx: &mut Context, key: &ChildKey, to: InstanceId) -> bool {
-        let Some(run) = self.table.run(key) else { return false };
-        let Some(bytes) = self.states.sizes.expected(&run.spec().kind) else { return false };
+    /// Queues the stop of a child that moves to its owner if that `is_deferred`, and otherwise reserves room for its state.
+    pub(crate) fn pace_stop(&mut self, cx: &mut Context, key: &ChildKey, is_deferred: bool) {
+        let (Some(run), Some(to)) = (self.table.run(key), self.table.owner(key)) else { return };
+        let Some(bytes) = self.states.sizes.expected(&run.spec().kind) else { return };
         if cx.lacks(Rule::StopsArePaced) {
-            return false;
+            return;
         }
 
         let route = self.states.routes.to(cx, to);
-        // If all children stopped at once, the last one would be down until every state has been sent.
-        let has_room = route.has_room(cx);
-        if has_room {
-            route.stops.reserve(cx.now(), key, bytes);
-        } else {
+        if is_deferred {
             route.stops.deferred.insert(key.clone(), cx.now());
+        } else {
+            route.stops.reserve(cx.now(), key, bytes);
         }
         self.set_transfer_timer(cx);
-        !has_room
     }
 
     /// Frees the room of a child that has ended for a move, with or without a state. Returns whether stops for that member are paced.

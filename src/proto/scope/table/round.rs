@@ -34,7 +34,7 @@ impl Slot {
     }
 }
 
-/// See the module.
+/// One attempt of the owner to get the permission of all members for one version of a child.
 #[derive(Debug)]
 pub(crate) struct Round {
     pub(crate) number: u32,

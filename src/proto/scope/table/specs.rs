@@ -6,7 +6,7 @@ use twox_hash::XxHash3_64;
 
 use crate::spec::Spec;
 
-/// See the module.
+/// A few small specs that have been seen lately. A record with an equal spec gets the cached copy.
 #[derive(Debug, Default)]
 pub(super) struct Specs {
     seen: Vec<Option<Arc<Spec>>>,

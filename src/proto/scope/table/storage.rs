@@ -60,7 +60,7 @@ impl Entry {
     }
 }
 
-/// See the module.
+/// One entry for each child, with its record and its claims, and the member records beside them.
 #[derive(Debug, Default)]
 pub(crate) struct Storage {
     pub(super) entries: BucketMap<ChildKey, Entry>,

@@ -9,10 +9,9 @@ use super::record::Tests;
 use crate::logging::{Escaped, line};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
-use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::runner::{Kinds, Runner};
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{Dot, Epoch, Loss, Rule};
+use crate::proto::{Dot, Epoch, Rule, Time};
 use crate::status::Event;
 
 /// For how long an on-demand child stays listed whose saved state no member can read. Its calls fail at once meanwhile.
@@ -35,7 +34,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Declines a version whose arguments can't be decoded here.
+    /// Declines a version whose arguments or saved state can't be read here.
     pub(in super::super) fn decline_unreadable(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         cx.count().declines += 1;
         line!(
@@ -51,32 +50,6 @@ impl Runner<'_> {
         cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
     }
 
-    /// Declines a version whose saved state can't be read here.
-    pub(in super::super) fn decline_for_state(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
-        if self.table.run(key).is_some_and(|run| run.spec().is_on_demand()) {
-            self.state.fitness.unreadable.insert(key.clone(), cx.now());
-        }
-        self.decline_unreadable(cx, key, error);
-    }
-
-    /// Removes the on-demand children that every member has declined for their state. They would never become idle.
-    pub(crate) fn remove_unreadable(&mut self, cx: &mut Context) {
-        let mut unreadable = std::mem::take(&mut self.state.fitness.unreadable);
-        unreadable.retain(|key, since| {
-            let is_declined = self.table.live(key).is_some_and(|record| {
-                self.table.declines(key, record.dot).any(|(instance, _)| instance == self.table.me())
-            });
-            let is_unplaced = self.table.owner(key).is_none() && !self.table.is_claimed_elsewhere(key);
-            let is_due = cx.now().since(*since) >= UNREADABLE_FOR && self.stops().is_up_to_date(cx);
-            if is_declined && is_unplaced && is_due {
-                cx.note_loss(self.table.scope(), key.id(), Loss::Child("no member can read its saved state".into()));
-                self.writer().remove(cx, key, Some(Notice::Idle));
-            }
-            is_declined
-        });
-        self.state.fitness.unreadable = unreadable;
-    }
-
     /// Declines a child that is active here.
     fn decline_run(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(run) = self.table.run_mut(key) else { return };
@@ -88,9 +61,9 @@ impl Runner<'_> {
         self.claims().write_claim(cx, key, ClaimState::Declined);
         if let Some(mut run) = self.table.take_run(key, cx.budget_mut()) {
             self.state.downtimes.end(run.downtime_mut(), cx.now());
-            self.release_in_store(cx, key);
+            self.store_requests().release(cx, key);
             self.release_room(cx, key, &run);
-            self.offer_after(cx, key, &run);
+            self.offers().offer_after(cx, key, &run);
         }
         cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
         self.kinds().pass_to_next_owner(cx, key);
@@ -98,6 +71,34 @@ impl Runner<'_> {
 }
 
 impl Kinds<'_> {
+    /// Remembers a child whose saved state can't be read here, if it is on demand.
+    pub(in super::super) fn note_unreadable_state(&mut self, now: Time, key: &ChildKey) {
+        if self.table.run(key).is_some_and(|run| run.spec().is_on_demand()) {
+            self.state.fitness.unreadable.insert(key.clone(), now);
+        }
+    }
+
+    /// Returns the on-demand children that every member has declined for their state for long enough. They have no run that could become
+    /// idle, so they would stay listed for ever.
+    pub(crate) fn unreadable_everywhere(&mut self, now: Time) -> Vec<ChildKey> {
+        let table = &*self.table;
+        let unreadable = &mut self.state.fitness.unreadable;
+        unreadable.retain(|key, _| {
+            table
+                .live(key)
+                .is_some_and(|record| table.declines(key, record.dot).any(|(member, _)| member == table.me()))
+        });
+
+        let mut due = Vec::new();
+        for (key, since) in unreadable.iter() {
+            let is_unplaced = table.owner(key).is_none() && !table.is_claimed_elsewhere(key);
+            if is_unplaced && now.since(*since) >= UNREADABLE_FOR {
+                due.push(key.clone());
+            }
+        }
+        due
+    }
+
     /// Declines a child that is idle here.
     fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
         let Some(record) = self.table.record(key) else { return };
@@ -122,6 +123,7 @@ impl Kinds<'_> {
         let owned = OwnedKey::claim(key, self.table.me());
         self.table.set_declined(&owned, true);
         self.place(key);
+        // A child in a group gets its owner only when the whole group is placed, and the owner is needed below.
         self.placement.place_groups(self.table, self.roster);
         self.table.mark(key);
 

@@ -65,6 +65,7 @@ impl Runner<'_> {
         if was_test {
             record.tests.end_in_vain(cx.now());
         }
+        // This node is already known to be at fault, so there is nothing to weigh.
         if was_test || record.blame.is_some() {
             return self.pass_on(cx, key);
         }
@@ -82,6 +83,8 @@ impl Runner<'_> {
             return false;
         }
         let record = self.state.fitness.of(kind);
+        // Without evidence that the kind works elsewhere, only a few children are passed on to find out. For one that has been up here,
+        // that is worth it only if a member with an older version may take it.
         let has_room_for_probe = record.cases.len() < PROBES_MAX;
         let is_worth_a_try = if failure.was_up {
             has_room_for_probe && self.roster.may_fall_back(self.table.me(), &failure.spec)

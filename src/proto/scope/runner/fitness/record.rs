@@ -33,7 +33,7 @@ const TEST_PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration
 /// The longest pause before a test with a child that has to start anyway, which interrupts nothing.
 const FREE_TEST_PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// See the module.
+/// What this node has seen of one kind: the children that have failed here, whom that counts against, and its tests.
 #[derive(Debug, Default)]
 pub(super) struct Record {
     /// Whether `init` has returned for a child here, and this node has not been blamed since. Until then it takes over only a few.

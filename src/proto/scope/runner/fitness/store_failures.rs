@@ -1,4 +1,9 @@
-//! Decides whether this node is at fault for its failing loads and saves. If so, the kinds that use the store are broken here (F1 to F4).
+//! Decides whether this node is at fault for its failing loads and saves.
+//!
+//! If the database is down for all nodes, moving children only interrupts them. If only this node is cut off from it, they would stay down
+//! beside healthy nodes. Every member publishes whether its requests work, so this node blames itself when its own have failed for some
+//! seconds while those of another succeed. It then declines the kinds that use the store, until its requests have worked for a while (F1 to
+//! F4).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +30,7 @@ const RELAPSE_WITHIN: Duration = Duration::from_secs(600);
 /// How often the store is probed during the healthy period.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// Whether this node is at fault for its failing loads and saves, and what it has held back or given up because of them.
 #[derive(Debug, Default)]
 pub(super) struct StoreFitness {
     standing: Standing,
@@ -73,7 +78,7 @@ impl Runner<'_> {
         if !cx.lacks(Rule::StoreFailuresAreDeclined) {
             self.kinds().update_standing(cx);
         }
-        self.review_work(cx);
+        self.kinds().review_work(cx);
 
         if let Standing::Unfit { error, healthy_since, .. } = &self.state.fitness.store.standing {
             let error = error.clone();
@@ -83,6 +88,7 @@ impl Runner<'_> {
                 self.give_up_loads(cx, &error);
             }
             if let Some(store) = &mut self.store {
+                // With its children gone, this node sends no requests that would show its recovery.
                 store.saves.health.probe_at(cx.now() + PROBE_INTERVAL);
             }
         } else if self.state.fitness.store.has_deferred
@@ -91,42 +97,6 @@ impl Runner<'_> {
             self.state.fitness.store.has_deferred = false;
             let roster = self.roster;
             self.kinds().mark_deferred(|kind| roster.kinds().uses_store(kind));
-        }
-    }
-
-    /// Decides whether the saves and reads of a run are repeated for as long as the store is away (T5).
-    pub(in super::super) fn update_patience(&mut self, cx: &Context, run: RunId) {
-        let is_given_up = self.state.fitness.store.gives_up_work && self.can_restart_elsewhere(run);
-        let outlasts_outages = self.state.graces.has_work(run) && !is_given_up && !cx.lacks(Rule::WorkOutlastsOutages);
-        if let Some(store) = &mut self.store {
-            store.saves.set_outlasts_outages(run, outlasts_outages);
-        }
-    }
-
-    /// Whether the child of a run would go to a member whose loads and saves work, if the run failed.
-    fn can_restart_elsewhere(&self, run: RunId) -> bool {
-        let Some(key) = self.state.runs.get(run) else { return false };
-        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
-        run.is_some_and(|run| self.owners().next_with_store(key, run.spec(), run.version()).is_some())
-    }
-
-    /// Lets the saves of runs with work fail once this node has been unfit for a lease (F5). After a failover, it may only be the last
-    /// to find the new server.
-    fn review_work(&mut self, cx: &Context) {
-        let Some(store) = &self.store else { return };
-        let fitness = &mut self.state.fitness.store;
-        let gives_up = match fitness.standing {
-            Standing::Unfit { since, healthy_since: None, .. } => {
-                cx.now().since(since) >= store.lease.length() && !cx.lacks(Rule::CutOffWorkEnds)
-            }
-            _ => false,
-        };
-        let gave_up = std::mem::replace(&mut fitness.gives_up_work, gives_up);
-        // Meanwhile it depends on the other members, which may begin to fail too.
-        if gives_up || gave_up {
-            for run in self.state.graces.runs_with_work() {
-                self.update_patience(cx, run);
-            }
         }
     }
 
@@ -139,6 +109,7 @@ impl Runner<'_> {
             return;
         }
 
+        // The text goes into the decline of every child, so it is kept short.
         let mut error = format!("its node can't load or save: {error}");
         let end = (0..=error.len().min(256)).rfind(|end| error.is_char_boundary(*end)).unwrap_or(0);
         error.truncate(end);
@@ -177,6 +148,42 @@ impl Runner<'_> {
 }
 
 impl Kinds<'_> {
+    /// Decides whether the saves and reads of a run are repeated for as long as the store is away (T5).
+    pub(in super::super) fn update_patience(&mut self, cx: &Context, run: RunId) {
+        let is_given_up = self.state.fitness.store.gives_up_work && self.can_restart_elsewhere(run);
+        let outlasts_outages = self.stops.has_work(run) && !is_given_up && !cx.lacks(Rule::WorkOutlastsOutages);
+        if let Some(store) = &mut self.store {
+            store.saves.set_outlasts_outages(run, outlasts_outages);
+        }
+    }
+
+    /// Whether the child of a run would go to a member whose loads and saves work, if the run failed.
+    fn can_restart_elsewhere(&self, run: RunId) -> bool {
+        let Some(key) = self.table.child_of(run) else { return false };
+        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
+        run.is_some_and(|run| self.owners().next_with_store(key, run.spec(), run.version()).is_some())
+    }
+
+    /// Lets the saves of runs with work fail once this node has been unfit for a lease (F5). After a failover, it may only be the last
+    /// to find the new server.
+    fn review_work(&mut self, cx: &Context) {
+        let Some(store) = &self.store else { return };
+        let fitness = &mut self.state.fitness.store;
+        let gives_up = match fitness.standing {
+            Standing::Unfit { since, healthy_since: None, .. } => {
+                cx.now().since(since) >= store.lease.length() && !cx.lacks(Rule::CutOffWorkEnds)
+            }
+            _ => false,
+        };
+        let gave_up = std::mem::replace(&mut fitness.gives_up_work, gives_up);
+        // Meanwhile it depends on the other members, which may begin to fail too.
+        if gives_up || gave_up {
+            for run in self.stops.runs_with_work() {
+                self.update_patience(cx, run);
+            }
+        }
+    }
+
     fn health(&self) -> Option<&Health> {
         self.store.as_ref().map(|store| &store.saves.health)
     }
@@ -223,6 +230,7 @@ impl Kinds<'_> {
             (Standing::Fit, _) => fitness.standing = Standing::Suspect(now),
             // A request from before the other member was known to work may have failed in an outage that is over.
             (Standing::Suspect(since), Some((error, sent))) if now.since(*since) >= GRACE && sent >= *since => {
+                // The period doubles with each relapse, or an unstable route would move children back and forth.
                 let relapse = fitness.recovered.filter(|(_, at)| now.since(*at) < RELAPSE_WITHIN);
                 let period = relapse.map_or(HEALTHY.min, |(period, _)| HEALTHY.after(period));
                 fitness.standing = Standing::Unfit { error: error.clone(), since: now, healthy_since: None, period };

@@ -7,7 +7,7 @@ use super::Course;
 use super::record::{Cause, Verdict};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::runner::{Kinds, Runner};
+use crate::proto::scope::runner::{Decisions, Kinds};
 use crate::proto::{Dot, InstanceId, Rule};
 use crate::spec::{Kind, Restart, Spec};
 
@@ -15,7 +15,7 @@ use crate::spec::{Kind, Restart, Spec};
 /// are few. There is more than one because a single child may be faulty itself.
 pub(in super::super) const TRIED_MAX: usize = 3;
 
-impl Runner<'_> {
+impl Decisions<'_> {
     /// Whether this node may leave a child that it owns on another member.
     pub(in super::super) fn may_defer(&self, key: &ChildKey, spec: &Spec) -> bool {
         let fitness = &self.state.fitness;

@@ -29,7 +29,7 @@ const BATCHED_PER_TICK: u32 = 32;
 /// Far shorter than a move or a failover, and a batch start gains more than it loses.
 const TICK: Duration = Duration::from_millis(2);
 
-/// See the module.
+/// The rounds that wait for their turn to ask, and the counts that decide when they get it.
 #[derive(Debug, Default)]
 pub(in super::super) struct AskQueue {
     /// The rounds that wait for their turn.

@@ -40,6 +40,7 @@ impl Runner<'_> {
         }
 
         let mut is_queued = false;
+        // The new round takes over what the void one holds: its place in the queue, its slot and its suspended run. Only answers are lost.
         if let Some(void) = self.table.round_mut(key) {
             cx.count().rounds_voided += 1;
             is_queued = void.is_queued();
@@ -52,6 +53,7 @@ impl Runner<'_> {
                 slot => slot,
             };
         }
+        // While another member runs the child, the round is no downtime.
         if !self.table.is_claimed_elsewhere(key) {
             self.state.downtimes.begin(&mut round.downtime, cx.now());
         }
@@ -96,7 +98,7 @@ impl Runner<'_> {
         self.permissions().drop_prepared(cx, key);
         self.permissions().end_round(cx, key);
         if let Some(mut round) = self.table.take_round(key) {
-            self.end_downtime(cx, key, &mut round.downtime);
+            self.state.end_downtime(cx, self.table, key, &mut round.downtime);
             if let Some(run) = &round.suspended {
                 self.release_run(cx, key, run);
             }
@@ -160,6 +162,7 @@ impl Runner<'_> {
         if needs_timer {
             round.has_timer = true;
         }
+        // A child that is slow to stop elsewhere must not keep other starts from their slot and their turn to ask.
         if matches!(round.slot, Slot::Taken { since } if attempt > since + COUNTED_ATTEMPTS_MAX) {
             self.permissions().return_slot(cx, key);
         }
@@ -175,6 +178,7 @@ impl Runner<'_> {
     /// Starts the child if every other active member has permitted it or, with `may_excuse`, is excused. Returns whether it has.
     pub(in super::super) fn try_to_start(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> bool {
         let Some(round) = self.table.round_mut(key) else { return false };
+        // This runs after every answer, so the usual case must not cost a pass over all members.
         if round.frees_len() < cx.membership().active().len() && !may_excuse {
             return false;
         }
@@ -219,6 +223,7 @@ impl Runner<'_> {
     pub(crate) fn handle_verdict(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
         let key = &answer.key;
         if answer.verdict == Verdict::Busy {
+            // That member still has the child or its state, so the downtime counts only from its last Busy.
             if let Some(round) = self.table.round_mut(key) {
                 self.state.downtimes.end(&mut round.downtime, cx.now());
                 self.state.downtimes.begin(&mut round.downtime, cx.now());
@@ -292,6 +297,7 @@ impl Permissions<'_> {
         if cx.lacks(Rule::AskAll) {
             targets.retain(|member| self.roster.may_own(self.table, key, member.instance));
         }
+        // The first attempt for a child that runs nowhere, which is the usual case, needs none of the following.
         if round.frees_len() == 0 && !round.is_repeated && !self.table.is_claimed_elsewhere(key) {
             return targets;
         }

@@ -38,7 +38,7 @@ impl Stage {
     }
 }
 
-/// See the module.
+/// The children that this node prepares, each with the version for which it does and how far it has come.
 #[derive(Debug, Default)]
 pub(in super::super) struct Preparations {
     children: BucketMap<ChildKey, (Dot, Stage)>,
@@ -106,7 +106,7 @@ impl Runner<'_> {
             self.permissions().prepare_more(cx);
         } else if !spec.args.is_empty() && is_elsewhere() && !cx.lacks(Rule::ReadBeforeAsked) {
             let run = cx.next_run();
-            self.state.runs.insert(run, key.clone());
+            self.table.add_run_id(run, key);
             self.state.preparations.set(key, version, Stage::Decoding(run));
             cx.output(Output::ReadArguments { scope: self.table.scope(), run, spec: spec.clone() });
         } else {
@@ -131,16 +131,18 @@ impl Runner<'_> {
             ChildEvent::Exited(_) if stage == Stage::Decoding(run) => None,
             ChildEvent::Exited(outcome) => Some(start_error(outcome.error())),
             ChildEvent::Declined(error) => Some(error.clone()),
+            // That a run uses state holds for its whole kind, so the caller handles that too. Other events of a preparation are ignored.
             other => return !matches!(other, ChildEvent::UsesState),
         };
 
         if let ChildEvent::Prepared = event {
             self.state.preparations.set(key, version, Stage::Ready(run));
         } else {
-            self.state.runs.remove(run);
+            self.table.remove_run_id(run);
             self.state.preparations.remove(key);
         }
 
+        // The user's code has taken time, in which the child may have got another version or another owner.
         let current = self.table.live(key).filter(|record| record.dot == version);
         let is_due = current.is_some_and(|record| !self.owners().awaits_stage(key, &record.value.spec));
         match error {
@@ -178,7 +180,6 @@ impl Permissions<'_> {
             };
 
             let run = cx.next_run();
-            self.state.runs.insert(run, key.clone());
             self.state.preparations.set(&key, version, Stage::Init(run));
             cx.output(Output::PrepareChild(StartChild {
                 token: None,
@@ -192,6 +193,7 @@ impl Permissions<'_> {
                 inherited: None,
                 state_status: StateStatus::Unknown,
             }));
+            self.table.add_run_id(run, &key);
         }
     }
 
@@ -212,7 +214,7 @@ impl Permissions<'_> {
     pub(in super::super) fn drop_prepared(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(stage) = self.state.preparations.remove(key) else { return };
         if let Some(run) = stage.run() {
-            self.state.runs.remove(run);
+            self.table.remove_run_id(run);
         }
         if let Stage::Init(run) | Stage::Ready(run) = stage {
             let reason = StopReason::Superseded { by: None };

@@ -1,4 +1,7 @@
 //! Reports the progress of many starts: a batch start, a failover of many children, or a cold start of the cluster.
+//!
+//! The start budget can spread those over minutes, which would look like a hang. So while starts are queued, an event says once a second
+//! how many are left.
 
 use std::time::Duration;
 
@@ -11,6 +14,7 @@ use crate::status::Event;
 /// Slow enough for people to follow, and far longer than a batch of children that start instantly takes.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The timer for the next report, and whether there has been one.
 #[derive(Debug, Default)]
 pub(in super::super) struct Progress {
     has_timer: bool,

@@ -1,4 +1,8 @@
-//! Takes and returns slots of the node's start budget, and queues the children that wait for one.
+//! Limits how many children start at once, so that a failover of thousands does not overload what their `init` uses.
+//!
+//! The slots belong to the node's start budget, which all scopes share. A start that finds none waits in a queue here, until the node
+//! grants this scope the next free one. A move takes its slot before the old run is asked to stop, so that the child is not down while it
+//! waits.
 
 use std::collections::VecDeque;
 
@@ -43,6 +47,7 @@ impl Runner<'_> {
             round.slot = Slot::Unneeded;
             let number = round.number;
             let has_asked = round.attempt > 0;
+            // Permissions may be missing, or may have expired in the queue. The round then keeps the slot while it asks for them.
             if !self.try_to_start(cx, &key, has_asked) {
                 self.permissions().take_slot(cx, &key);
                 self.ask(cx, &key, number);
@@ -67,6 +72,7 @@ impl Runner<'_> {
         }
     }
 
+    /// Continues the restart of a run that has got its slot.
     fn restart_held(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(id) = self.table.run(key).map(|run| run.id()) else { return };
         self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
@@ -124,6 +130,7 @@ impl Permissions<'_> {
             self.state.slot_queues.0[attempt as usize].push_back((cx.now(), key.clone()));
             cx.budget_mut().queue(attempt);
             cx.count().starts_held += 1;
+            // Reconciliation finds the calls that already wait, for which the child may get a slot of the reserve.
             if self.waiters.demand().follows(key) {
                 self.table.mark(key);
             }

@@ -1,4 +1,4 @@
-//! Limits the on-demand children of each kind on this node.
+//! Limits the on-demand children of each kind on this node, which would otherwise fill its memory.
 //!
 //! A new child waits for room, which the least recently used idle children make. A child that has run elsewhere is taken even beyond the
 //! limit, because it may be in use and has nowhere else to go. Idle ones are then stopped until the limit holds again. A child that backs
@@ -13,17 +13,16 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use super::{Stops, StopsState};
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::start_budget::LEVELS;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::runner::{Runner, RunnerState, Stops};
-use crate::proto::scope::table::{Run, Wait, WaitingFor, has_run};
+use crate::proto::scope::table::{Run, has_run};
 use crate::proto::{Output, Rule, Time, Wakeup};
 use crate::spec::Kind;
-use crate::status::reasons::StartReason;
 
 /// The first and the longest pause before idle children are looked for again. It doubles while none is found.
 const RETRY: Backoff = Backoff { min: Duration::from_millis(1), max: Duration::from_millis(512) };
@@ -38,16 +37,29 @@ const OVERTAKES_MAX: u32 = 7;
 /// How often a full node logs that.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
-/// See the module.
+/// The limit of each kind that has one.
 #[derive(Debug, Default)]
-pub(in super::super) struct Limits(OrdMap<Kind, Limit>);
+pub(super) struct Limits(OrdMap<Kind, Limit>);
 
+/// What the limit of its kind means for the next run of a child.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Admission {
+    /// The child has no limit, or has its room already.
+    Unneeded,
+    /// It has taken room, possibly beyond the limit.
+    Granted,
+    /// It waits for room.
+    Queued,
+}
+
+/// The children of one kind that have room or wait for it, and the search for idle ones.
 #[derive(Debug, Default)]
 struct Limit {
     max: usize,
     /// The children that take room, and how many of them are stopping as idle.
     count: usize,
     stopping: usize,
+    /// The children that wait for room, the longest wait first.
     waiting: OrdSet<(Time, ChildKey)>,
     /// Those of them that callers wait for, the highest level first, and some that no longer wait.
     awaited: OrdSet<(Reverse<u8>, Time, ChildKey)>,
@@ -55,9 +67,11 @@ struct Limit {
     overtakes: u32,
     /// Whether an eviction waits for the store, or for other stops.
     is_held: bool,
+    /// The pause before the next search for idle children.
     retry: Duration,
     /// When the earliest timer fires.
     timer: Option<Time>,
+    /// When the lack of room was last logged.
     warned: Option<Time>,
 }
 
@@ -71,6 +85,7 @@ impl Limit {
 
     /// Takes the child that starts next, if there is room for it, with its level.
     fn admit_next(&mut self) -> Option<(ChildKey, u8)> {
+        // A child at a higher level is called by one that holds room, so it overtakes without limit.
         let may_go = |limit: &Limit, level| limit.has_room(level) && (level > 1 || limit.overtakes < OVERTAKES_MAX);
         while self.awaited.first().is_some_and(|(Reverse(level), ..)| may_go(self, *level))
             && let Some((Reverse(level), since, key)) = self.awaited.pop_first()
@@ -97,51 +112,30 @@ impl Limit {
 }
 
 impl Limits {
-    pub(in super::super) fn new(maxima: Vec<(Kind, usize)>) -> Self {
+    pub(super) fn new(maxima: Vec<(Kind, usize)>) -> Self {
         Limits(maxima.into_iter().map(|(kind, max)| (kind, Limit { max: max.max(1), ..Limit::default() })).collect())
     }
+}
 
-    /// Records that a run is being stopped as idle.
-    pub(in super::super) fn note_stopping(&mut self, run: &Run) {
-        if let Some(limit) = self.0.get_mut(&run.spec().kind)
+impl StopsState {
+    /// Returns how many on-demand children of a kind are to be stopped now to make room.
+    pub(crate) fn excess(&self, kind: &Kind) -> usize {
+        self.limits.0.get(kind).map_or(0, Limit::excess).min(self.turns.evictions_max(kind))
+    }
+
+    /// Records that a run is being stopped as idle. Its room is about to be free, so no other run is evicted for it.
+    pub(crate) fn note_idle_stop(&mut self, run: &Run) {
+        if let Some(limit) = self.limits.0.get_mut(&run.spec().kind)
             && run.room().is_some()
         {
             limit.stopping += 1;
             limit.retry = Duration::ZERO;
         }
     }
-}
 
-impl RunnerState {
-    /// Returns how many on-demand children of a kind are to be stopped now to make room.
-    pub(crate) fn excess(&self, kind: &Kind) -> usize {
-        self.limits.0.get(kind).map_or(0, Limit::excess).min(self.paced_stops.evictions_max(kind))
-    }
-}
-
-impl Runner<'_> {
-    /// Whether a start is that of an actor which no run passes on to this node.
-    pub(in super::super) fn wakes_from_dormancy(&self, cx: &Context, key: &ChildKey, reason: &StartReason) -> bool {
-        let Some(run) = self.table.run(key) else { return false };
-        // Neither sign is enough alone: an unused actor has been stopped too, and one that only waits for room is offered too.
-        let was_stopped =
-            matches!(reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. });
-        let was_in_use = run.predecessor().is_some() || self.state.is_offered(cx.now(), key);
-        let is_passed_on = was_stopped && was_in_use;
-        self.owners().may_be_dormant(run.spec()) && !is_passed_on && !cx.lacks(Rule::DormantActorsWaitForRoom)
-    }
-
-    /// Whether a waiting start has its room from the takeover of a child that has since been removed and started anew.
-    pub(in super::super) fn has_inherited_room(&self, cx: &Context, key: &ChildKey, run: &Run) -> bool {
-        let is_taken_over = run.room().is_some() && run.epoch().run > 0;
-        is_taken_over
-            && self.table.record(key).is_some_and(|record| !has_run(record))
-            && !cx.lacks(Rule::RoomIsNotInherited)
-    }
-
-    /// Frees the room of a run that has ended, and starts the child that has waited longest.
-    pub(in super::super) fn release_room(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
-        let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) else { return };
+    /// Frees the room of a run that has ended, or its place in the queue. Returns whether there is more room now.
+    pub(crate) fn release_room(&mut self, key: &ChildKey, run: &Run) -> bool {
+        let Some(limit) = self.limits.0.get_mut(&run.spec().kind) else { return false };
         if run.room().is_none() {
             let was_waiting = limit.waiting.remove(&(run.started(), key.clone()));
             if was_waiting {
@@ -149,123 +143,96 @@ impl Runner<'_> {
                     limit.awaited.remove(&(Reverse(level), run.started(), key.clone()));
                 }
             }
-            return;
+            return false;
         }
         limit.count -= 1;
         if run.is_stopped_as_idle() {
             limit.stopping -= 1;
         }
-        self.admit_waiting(cx, &run.spec().kind);
+        true
     }
 
-    /// Frees the room of a child that has begun to back off.
-    pub(in super::super) fn vacate_room(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.table.run_mut(key) else { return };
-        // Children that back off could otherwise fill the limit, and calls to healthy ones would time out.
-        if run.room().is_none() || cx.lacks(Rule::FailedChildrenTakeNoRoom) {
-            return;
-        }
-
-        let kind = run.spec().kind.clone();
-        run.set_room(None);
-        if let Some(limit) = self.state.limits.0.get_mut(&kind) {
-            limit.count -= 1;
-        }
-        self.admit_waiting(cx, &kind);
-    }
-
-    /// Lets a child that waits for room go ahead, if a caller waits for it.
-    pub(in super::super) fn hurry_if_awaited(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.table.run(key).filter(|run| run.lacks_room()) else { return };
-        let Some(level) = self.waiters.demand().wanted_level(cx.now(), key) else { return };
-        if level == 0 {
-            return;
-        }
-
+    /// Lets a child that waits for room go ahead, because a caller waits for it at this level.
+    pub(crate) fn hurry(&mut self, cx: &Context, key: &ChildKey, run: &Run, level: u8) {
         // Higher levels may exceed the limit, or children that call each other could take all room and never become idle.
         let level = if cx.lacks(Rule::AwaitedStartsExceedLimit) { 1 } else { level };
-        if let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) {
+        if let Some(limit) = self.limits.0.get_mut(&run.spec().kind) {
             limit.awaited.insert((Reverse(level), run.started(), key.clone()));
-            self.admit_waiting(cx, &run.spec().kind.clone());
         }
     }
 
-    /// Starts the waiting children of a kind for which there is room.
-    fn admit_waiting(&mut self, cx: &mut Context, kind: &Kind) {
-        while let Some(limit) = self.state.limits.0.get_mut(kind)
-            && let Some((next, level)) = limit.admit_next()
-            && let Some(run) = self.table.run_mut(&next)
-        {
-            run.set_room(Some(level));
-            limit.count += 1;
-            self.resume(cx, &next);
-        }
-    }
-
-    /// Handles the timer of a kind that was at its limit.
-    pub(crate) fn check_limit(&mut self, cx: &mut Context, kind: &Kind) {
-        let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
-        if limit.timer.is_none_or(|due| due > cx.now()) {
-            return;
-        }
-        limit.timer = None;
+    /// Handles the timer of a kind. Returns the children whose wait has to be published, each with whether it has lasted too long.
+    /// [`Stops::evict`] has to follow, unless the result is `None`: the timer was then replaced by an earlier one.
+    pub(crate) fn begin_room_check(&mut self, now: Time, kind: &Kind) -> Option<Vec<(ChildKey, bool)>> {
+        let limit = self.limits.0.get_mut(kind)?;
+        limit.timer.take_if(|due| *due <= now)?;
         limit.retry = RETRY.after(limit.retry);
 
-        let slow = limit.waiting.iter().take_while(|(since, _)| cx.now().since(*since) >= PUBLISH_AFTER);
-        for (since, key) in slow.cloned().collect::<Vec<_>>() {
-            if cx.now().since(since) >= WAIT_MAX && self.remove_unused(cx, &key, "no room within on_demand_max") {
-                self.stops().report_full(cx, kind);
-            } else {
-                self.claims().note_wait(cx, &key, WaitingFor::Room);
-            }
-        }
-        self.stops().evict(cx, kind);
+        let slow = limit.waiting.iter().take_while(|(since, _)| now.since(*since) >= PUBLISH_AFTER);
+        Some(slow.map(|(since, key)| (key.clone(), now.since(*since) >= WAIT_MAX)).collect())
     }
 }
 
 impl Stops<'_> {
-    /// Whether the next run of a child has to wait for room. If so, [`resume`](Self::resume) follows.
-    pub(in super::super) fn waits_for_room(
-        &mut self,
-        cx: &mut Context,
-        key: &ChildKey,
-        reason: &StartReason,
-        is_woken: bool,
-    ) -> bool {
+    /// Gives the next run of a child room, or queues it. [`make_room`](Self::make_room) has to follow, unless it needs none.
+    pub(in super::super) fn admit(&mut self, cx: &Context, key: &ChildKey, is_woken: bool) -> Admission {
         if self.state.limits.0.is_empty() || cx.lacks(Rule::OnDemandIsLimited) {
-            return false;
+            return Admission::Unneeded;
         }
         let is_new = is_woken || self.table.record(key).is_some_and(|record| !has_run(record));
-        let Some(run) = self.table.run_mut(key).filter(|run| run.spec().is_on_demand()) else { return false };
-        let is_new = is_new || run.past().is_some_and(|history| history.backoffs > 0);
-        let kind = run.spec().kind.clone();
-        let Some(limit) = self.state.limits.0.get_mut(&kind) else { return false };
-        if run.room().is_some() {
-            return false;
+        let Some(run) = self.table.run_mut(key) else { return Admission::Unneeded };
+        if !run.spec().is_on_demand() || run.room().is_some() {
+            return Admission::Unneeded;
         }
+        let Some(limit) = self.state.limits.0.get_mut(&run.spec().kind) else { return Admission::Unneeded };
 
-        // If the last searches have found no idle child, the next one is left to the timer, because each passes all children.
-        let must_wait = is_new && limit.count >= limit.max;
-        let may_search = limit.retry <= RETRY.nth(2) || limit.timer.is_none();
-        if must_wait {
+        let is_new = is_new || run.past().is_some_and(|history| history.backoffs > 0);
+        if is_new && limit.count >= limit.max {
             run.begin_wait_for_room(cx.now());
             limit.waiting.insert((run.started(), key.clone()));
-            self.claims().begin_wait(cx, key, reason, Wait::Room);
-            if self.waiters.demand().follows(key) {
-                self.table.mark(key);
-            }
-        } else {
-            run.set_room(Some(1));
-            limit.count += 1;
+            return Admission::Queued;
         }
-        if may_search {
+        run.set_room(Some(1));
+        limit.count += 1;
+        Admission::Granted
+    }
+
+    /// Has idle children stopped, if the kind of a child that was just admitted or queued has too many now.
+    pub(in super::super) fn make_room(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(kind) = self.table.run(key).map(|run| run.spec().kind.clone()) else { return };
+        let Some(limit) = self.state.limits.0.get(&kind) else { return };
+        // A search passes all children. So if the last ones have found no idle child, the next one is left to the timer.
+        if limit.retry <= RETRY.nth(2) || limit.timer.is_none() {
             self.evict(cx, &kind);
         }
-        must_wait
+    }
+
+    /// Gives room to the next waiting child of a kind, if there is any, and returns that child.
+    pub(in super::super) fn admit_next(&mut self, kind: &Kind) -> Option<ChildKey> {
+        let limit = self.state.limits.0.get_mut(kind)?;
+        let (key, level) = limit.admit_next()?;
+        self.table.run_mut(&key)?.set_room(Some(level));
+        limit.count += 1;
+        Some(key)
+    }
+
+    /// Frees the room of a child that has begun to back off, and returns its kind if it had any.
+    pub(in super::super) fn vacate_room(&mut self, cx: &Context, key: &ChildKey) -> Option<Kind> {
+        let run = self.table.run_mut(key)?;
+        // Children that back off could otherwise fill the limit, and calls to healthy ones would time out.
+        if run.room().is_none() || cx.lacks(Rule::FailedChildrenTakeNoRoom) {
+            return None;
+        }
+        run.set_room(None);
+        self.state.limits.0.get_mut(&run.spec().kind)?.count -= 1;
+        Some(run.spec().kind.clone())
     }
 
     /// Has idle children of a kind stopped while there are too many, and checks again later.
-    fn evict(&mut self, cx: &mut Context, kind: &Kind) {
+    ///
+    /// Only the calls know which runs are idle, so they choose them. An eviction therefore has no list of waits: the kind as a whole waits
+    /// for the store and for the saves of other stops.
+    pub(in super::super) fn evict(&mut self, cx: &mut Context, kind: &Kind) {
         let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
         if limit.excess() == 0 && limit.waiting.is_empty() {
             limit.awaited.clear();
@@ -286,8 +253,10 @@ impl Stops<'_> {
             return;
         }
 
-        let may_stop = self.can_save(cx, Rule::IdleStopsAwaitStore);
-        if may_stop && self.state.excess(kind) > 0 {
+        let may_stop = self.waits().can_save(cx, Rule::IdleStopsAwaitStore);
+        if !may_stop {
+            self.probe_store(cx);
+        } else if self.state.excess(kind) > 0 {
             cx.output(Output::Evict { scope, kind: kind.clone() });
         }
         let is_held = !may_stop || self.state.excess(kind) < count;
@@ -304,7 +273,8 @@ impl Stops<'_> {
         }
     }
 
-    fn report_full(&mut self, cx: &mut Context, kind: &Kind) {
+    /// Counts a child that was removed for lack of room, and logs that once in a while.
+    pub(in super::super) fn report_full(&mut self, cx: &mut Context, kind: &Kind) {
         cx.count().starts_without_room += 1;
         let Some(limit) = self.state.limits.0.get_mut(kind) else { return };
         if limit.warned.is_some_and(|at| cx.now().since(at) < WARN_INTERVAL) {

@@ -1,0 +1,127 @@
+//! What the leave of this node means for the stops of one scope.
+//!
+//! The node decides when a stage begins, whether it lingers and when its time is up, because those concern all of its scopes. This file
+//! says which runs are then to be stopped, and tells the node whether stops are still waiting.
+//!
+//! The node publishes in its member record up to which stage it is draining, so that no member asks for the other children yet. There may
+//! be a hundred thousand of them, and their rounds would take all start slots of the new owners. An ask that arrives anyway, from a member
+//! that has not seen the record or runs 0.1.0, is remembered.
+
+use std::time::Duration;
+
+use super::state::Stop;
+use super::turns::Window;
+use super::{Purpose, Stops, StopsState};
+use crate::proto::base::sort::sort_by;
+use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
+use crate::proto::scope::table::{Chore, Phase};
+use crate::proto::{Output, Rule, RunId, Time};
+use crate::spec::Shutdown;
+
+/// How far the leave of this node has come.
+#[derive(Debug, Default)]
+pub(super) struct Leave {
+    /// When it began. All grace periods count from then.
+    pub(super) began: Option<Time>,
+    /// Whether its timeout has expired. Stops then wait neither for work nor for the store.
+    pub(super) is_overdue: bool,
+}
+
+impl StopsState {
+    /// Whether the leave of this node has run out of time.
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.leave.is_overdue
+    }
+
+    /// Whether a run was about to be stopped for the leave. If it ends by itself it must not restart, since nothing would stop it again.
+    pub(crate) fn is_due_to_leave(&self, run: RunId) -> bool {
+        self.turns.queued.get(&run) == Some(&Purpose::Leave)
+            || self.stops.get(&run).and_then(Stop::purpose) == Some(Purpose::Leave)
+            || self.leave.is_overdue && self.is_queued_actor(run)
+    }
+
+    /// Whether a stop waits for work, for its turn or for its save, so that its shutdown timeout says nothing about when it will end.
+    pub(crate) fn has_waiting_stops(&self) -> bool {
+        let is_waiting =
+            |stop: &Stop| matches!(stop, Stop::Finishing { purpose: Purpose::Leave, .. } | Stop::Saving(_));
+        !self.turns.queued.is_empty() || self.stops.values().any(is_waiting)
+    }
+}
+
+impl Stops<'_> {
+    /// Records that this node has begun to leave at this time, and holds back the ordinary work of all runs.
+    pub(crate) fn begin_leave(&mut self, cx: &mut Context, began: Time) {
+        if self.state.leave.began.is_some() {
+            return;
+        }
+        self.state.leave.began = Some(began);
+        if !cx.lacks(Rule::LeavesHoldWork) {
+            for run in self.state.work.runs() {
+                cx.output(Output::HoldWork { run });
+            }
+        }
+    }
+
+    /// Prepares the stops of the stage that has begun. Returns the children of that stage for which a member has asked too early.
+    pub(in super::super) fn begin_stage(&mut self, cx: &mut Context) -> Vec<ChildKey> {
+        // On a lingering node, running work may still ask any run for more.
+        if !cx.is_lingering() || cx.lacks(Rule::AwaitedWorkBegins) {
+            self.begin_graces(cx);
+        }
+        self.mark_misplaced();
+
+        let mut asked = Vec::new();
+        for (key, run) in self.table.runs() {
+            if run.asker().is_some() && run.phase() != Phase::Stopping && run.spec().leave_stage() <= cx.leave_stage() {
+                asked.push(key.clone());
+            }
+        }
+        asked
+    }
+
+    /// Tells the runs of the stages that have begun to finish their work, so that the asks of the new owners need not wait for that.
+    fn begin_graces(&mut self, cx: &mut Context) {
+        let keys = self.state.work.runs().filter_map(|run| self.table.child_of(run));
+        let has_begun =
+            |key: &&ChildKey| self.table.run(key).is_some_and(|run| run.spec().leave_stage() <= cx.leave_stage());
+        for key in Vec::from_iter(keys.filter(has_begun).cloned()) {
+            self.begin_grace(cx, &key, Purpose::Move(cx.now()));
+        }
+    }
+
+    /// Lists the stops of all children, the lowest stage first, and how long the slowest may take once it neither waits for its turn nor
+    /// saves.
+    pub(in super::super) fn last_stops(&self, cx: &Context) -> (Vec<(ChildKey, Chore)>, Duration) {
+        let keeps_queue = self.keeps_pace_when_overdue(cx);
+        let mut keys = Vec::new();
+        let mut longest = Duration::ZERO;
+        for (key, run) in self.table.runs() {
+            let timeout = match run.spec().shutdown {
+                Shutdown::Timeout(timeout) => timeout,
+                Shutdown::Brutal => Duration::ZERO,
+                Shutdown::Infinity => Duration::from_secs(365 * 24 * 3600),
+            };
+            longest = longest.max(timeout);
+            // The queue may still have the id of a run that has failed since.
+            let is_queued = run.phase() == Phase::Running && self.state.is_queued_actor(run.id());
+            if !(keeps_queue && is_queued) {
+                keys.push((run.spec().leave_stage(), key.clone()));
+            }
+        }
+
+        sort_by(&mut keys, |(one, _), (other, _)| one.cmp(other));
+        let stops = keys.into_iter().map(|(_, key)| (key, Chore::StopForLeave)).collect();
+        (stops, longest)
+    }
+
+    /// Ends all waiting, because the leave of this node has run out of time. The node then has the remaining runs stopped once more.
+    pub(crate) fn expire_leave(&mut self, cx: &mut Context) {
+        self.state.leave.is_overdue = true;
+        self.state.turns.queued.clear();
+        self.state.turns.window = Window::default();
+        for run in Vec::from_iter(self.state.stops.keys().copied()) {
+            self.demand(cx, run);
+        }
+    }
+}
