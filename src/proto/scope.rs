@@ -94,7 +94,8 @@ use placement::Placement;
 use roster::Roster;
 use runner::{Runner, RunnerState};
 use state::{States, Transfers};
-use stops::{Stops, StopsState, UNUSED_AFTER};
+pub(crate) use stops::Wait;
+use stops::{Stops, StopsState, UNUSED_AFTER, Waits};
 use store_client::StoreState;
 use sync::{SyncState, Syncer};
 pub(crate) use table::Activity;
@@ -145,6 +146,11 @@ impl Scope {
 
     pub(crate) fn stops_state(&self) -> &StopsState {
         &self.stops
+    }
+
+    pub(crate) fn waits(&self) -> Waits<'_> {
+        let owners = self.placement.owners(&self.table, &self.roster);
+        Waits { state: &self.stops, owners, states: &self.states, store: self.store.as_deref() }
     }
 
     pub(crate) fn runner_state(&self) -> &RunnerState {
@@ -601,7 +607,11 @@ impl Scope {
     /// Explains why a child runs where it does, or nowhere.
     pub(crate) fn explanation(&self, cx: &Context, key: &ChildKey) -> Option<Explanation> {
         let wait = self.runner.wait_of(cx, &self.table, &self.roster, key);
-        self.listing().explanation(cx, key, wait)
+        let mut explanation = self.listing().explanation(cx, key, wait)?;
+        if let Some(stop) = self.waits().describe(cx, key) {
+            explanation.summary = format!("{}; {stop}", explanation.summary);
+        }
+        Some(explanation)
     }
 
     /// Publishes whether an operator has drained this node.
@@ -690,6 +700,11 @@ impl Scope {
     pub(crate) fn end_lingering(&mut self, cx: &mut Context) {
         self.roster.change_me(cx, &mut self.table, |record| record.set_lingering(false));
         self.reconcile_dirty(cx);
+    }
+
+    /// Whether the last load, save or probe of this node has failed.
+    pub(crate) fn has_store_failure(&self) -> bool {
+        self.store.as_ref().is_some_and(|store| store.saves.health.has_failure())
     }
 
     /// Whether a child of these stages runs here that no other member can take.

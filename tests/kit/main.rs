@@ -9,6 +9,7 @@ mod dormant_actors;
 mod dormant_limits;
 mod faults;
 mod history;
+mod leaves_in_outages;
 mod leaves_with_tasks;
 mod messages;
 mod outages_with_tasks;

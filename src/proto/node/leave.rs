@@ -5,11 +5,13 @@
 //! ones that no other member may own. It lingers from the start of the drain or not at all, so new runs can't keep the leave from ending.
 
 mod progress;
+mod reasons;
 mod stages;
 
 use std::time::Duration;
 
 use progress::Progress;
+use reasons::Reasons;
 use stages::Stages;
 
 use super::scopes::{self, Scopes};
@@ -73,6 +75,7 @@ struct Leaving {
     draining: Vec<Drained>,
     stages: Stages,
     progress: Progress,
+    reasons: Reasons,
     new_owners: NewOwners,
     /// When the remaining children were told to stop, and the longest time that any of them may take.
     stopped: Option<(Time, Duration)>,
@@ -197,6 +200,7 @@ impl Leave {
 
         leaving.discount_pause(cx);
         leaving.progress.report(cx, scopes);
+        leaving.reasons.log(cx, scopes, leaving.began, leaving.draining.len());
         // Until its backlog is done, a scope does not know the new owners of all its children.
         if cx.now() < leaving.deadline && scopes.values().any(Scope::has_backlog) {
             leaving.schedule_check(cx, scopes);

@@ -8,7 +8,7 @@
 //!
 //! - Its state, a [`Stop`], says what the run has been told so far.
 //! - Its [`Purpose`] has a list of everything that it may have to [`Wait`] for. [`Stops::may_stop`] goes through that list and queues the
-//!   stop for the first item that holds.
+//!   stop for the first item that holds. [`Waits::of`] reads the same list, for `explain` and for the log of a leave.
 //! - [`Waits::deadline`] says when a wait is cut short.
 //!
 //! This part stops nothing itself. When a wait has ended it returns the stop as [`Due`], and the runner asks again from the top of the
@@ -157,7 +157,7 @@ impl Stops<'_> {
             }
             // These need no queue. The owner repeats its ask, and a stage that begins looks for its children.
             Wait::Record | Wait::Stage | Wait::Ask | Wait::OwnersStore => {}
-            Wait::OtherSaves | Wait::Exit => {}
+            Wait::OtherSaves | Wait::Lingering | Wait::Successor | Wait::Save | Wait::Exit => {}
         }
     }
 

@@ -9,7 +9,8 @@ use tokio::task::JoinSet;
 
 use super::requests::*;
 use crate::admin::{
-    ChildFilter, ChildOrder, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, Report, ScopeStatus,
+    ChildFilter, ChildOrder, Condition, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, Report,
+    ScopeStatus,
 };
 use crate::error::{AdminError, CallError, ClientError, InDoubt, Undelivered};
 use crate::proto::InstanceId;
@@ -255,11 +256,16 @@ impl Admin {
     pub(in crate::runtime) async fn explain(&self, id: ChildId) -> Result<Explanation, AdminError> {
         let request = Explain { scope: self.access.scope, id, reads_dormant: Some(true), reads_flapping: Some(true) };
         let explanation = self.ask_home(request.clone()).await?.ok_or(AdminError::NotFound)?;
-        // Only the owner knows what a start waits for.
-        let Some(NotRunning::Pending { node }) = &explanation.not_running else { return Ok(explanation) };
+        // Only the owner knows what a start waits for, and only the node with the run what its stop waits for.
+        let child = &explanation.child;
+        let node = match (&explanation.not_running, &child.info.node) {
+            (Some(NotRunning::Pending { node }), _) => node,
+            (_, Some(node)) if matches!(child.condition, Condition::Moving | Condition::Stopping) => node,
+            _ => return Ok(explanation),
+        };
         let Ok(Member { info, can_answer: true }) = self.member(node).await else { return Ok(explanation) };
         match self.call(info.instance, request, BRIEF_TIMEOUT).await {
-            Ok(Some(of_owner)) => Ok(of_owner),
+            Ok(Some(of_member)) => Ok(of_member),
             _ => Ok(explanation),
         }
     }

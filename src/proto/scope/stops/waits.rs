@@ -13,7 +13,7 @@ use crate::proto::scope::placement::Owners;
 use crate::proto::scope::roster::Member;
 use crate::proto::scope::state::States;
 use crate::proto::scope::store_client::StoreState;
-use crate::proto::scope::table::Run;
+use crate::proto::scope::table::{Phase, Run};
 use crate::proto::{Rule, RunId, Time};
 use crate::spec::Shutdown;
 
@@ -36,8 +36,39 @@ pub(crate) enum Wait {
     Store,
     /// The link to the owner is busy with handed-over states. The child would be down while its state waits behind those.
     Link,
+    /// The node leaves, and keeps a child that no other member can take, because running work may call it.
+    Lingering,
+    /// The node leaves, and no other member can take the child. One may still join.
+    Successor,
+    /// The run has had its signal, and the store has not committed its save.
+    Save,
     /// The run has had its signal, and has not returned.
     Exit,
+}
+
+impl Wait {
+    /// Returns the words that follow "waits for".
+    pub(crate) fn describe(self) -> &'static str {
+        match self {
+            Wait::Record => "the store to record its only run",
+            Wait::Stage => "its stage of the leave",
+            Wait::Ask => "its new owner to ask for it",
+            Wait::OwnersStore => "the loads and saves of its new owner to work",
+            Wait::Work => "its tasks to end",
+            Wait::OtherSaves => "the saves of other children that are stopping",
+            Wait::Store => "the store to confirm that it takes saves",
+            Wait::Link => "the states of other children to be sent",
+            Wait::Lingering => "the tasks on its node to end",
+            Wait::Successor => "a member that can take it",
+            Wait::Save => "the store to commit its last save",
+            Wait::Exit => "its run to return",
+        }
+    }
+
+    /// Whether it lasts for as long as a store is down.
+    pub(crate) fn is_for_store(self) -> bool {
+        matches!(self, Wait::Record | Wait::OwnersStore | Wait::Store | Wait::Save)
+    }
 }
 
 impl Purpose {
@@ -65,6 +96,52 @@ pub(crate) struct Waits<'a> {
 }
 
 impl Waits<'_> {
+    /// Returns all that the stop of a child's run waits for, beginning with what holds it now. It is empty if no stop is wanted.
+    pub(crate) fn of(self, cx: &Context, key: &ChildKey) -> Vec<Wait> {
+        let Some(run) = self.owners.table.run(key) else { return Vec::new() };
+        let purpose = self.purpose(cx, key, run);
+        let list: &[Wait] = match purpose {
+            _ if run.phase() == Phase::Stopping => &[Wait::Save, Wait::Exit],
+            Some(purpose) => purpose.waits(),
+            // The node has not asked for the stop of this child yet.
+            None if cx.is_draining() => &[Wait::Stage, Wait::Lingering, Wait::Successor],
+            None => &[],
+        };
+        let purpose = purpose.unwrap_or(Purpose::Leave);
+        list.iter().copied().filter(|wait| self.holds(cx, key, purpose, *wait)).collect()
+    }
+
+    /// Returns why a run is wanted gone, if it is. A run that belongs elsewhere is, even before its owner has asked.
+    fn purpose(self, cx: &Context, key: &ChildKey, run: &Run) -> Option<Purpose> {
+        let queued = self.state.turns.queued.get(&run.id()).copied();
+        if self.state.is_queued_actor(run.id()) {
+            Some(Purpose::Unused)
+        } else if self.state.is_due_to_leave(run.id()) {
+            Some(Purpose::Leave)
+        } else if self.owners.table.is_owned_elsewhere(key) && self.owners.may_move(key, run, cx.is_draining()) {
+            Some(Purpose::Move(cx.now()))
+        } else {
+            queued.filter(|purpose| matches!(purpose, Purpose::Idle(_)))
+        }
+    }
+
+    /// Says what the stop of a child's run waits for and for how long, unless that is nothing but the run itself.
+    pub(crate) fn describe(self, cx: &Context, key: &ChildKey) -> Option<String> {
+        let run = self.owners.table.run(key)?.id();
+        let waits = self.of(cx, key);
+        if waits.is_empty() || waits == [Wait::Exit] {
+            return None;
+        }
+        let mut clauses = Vec::new();
+        for wait in waits {
+            clauses.push(match self.deadline(run, wait) {
+                Some(deadline) => format!("{} (at most {} s)", wait.describe(), deadline.since(cx.now()).as_secs() + 1),
+                None => wait.describe().to_owned(),
+            });
+        }
+        Some(format!("its stop waits for {}", clauses.join(", then for ")))
+    }
+
     /// Whether the stop of a run for this purpose has to wait for this.
     pub(super) fn holds(self, cx: &Context, key: &ChildKey, purpose: Purpose, wait: Wait) -> bool {
         let Some(run) = self.owners.table.run(key) else { return false };
@@ -81,7 +158,10 @@ impl Waits<'_> {
             Wait::Link => {
                 self.owners.table.owner(key).is_some_and(|owner| self.states.is_link_full(cx, &run.spec().kind, owner))
             }
-            Wait::Exit => !is_up(run),
+            Wait::Lingering => cx.is_lingering(),
+            Wait::Successor => !cx.is_lingering(),
+            Wait::Save => matches!(stop(), Some(Stop::Saving(_))),
+            Wait::Exit => run.phase() == Phase::Stopping,
         }
     }
 

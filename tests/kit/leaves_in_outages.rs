@@ -1,0 +1,63 @@
+//! How long a leave takes while the store is down, what it says meanwhile, and what it returns.
+//!
+//! The actors have a type of task, so the timeout of each leave is 100 s.
+
+use std::time::Duration;
+
+use haulout::LeaveError;
+use haulout::testing::Cluster;
+
+use crate::actors::monitoring::warnings;
+use crate::scripted_tasks::Step::Sleep;
+use crate::scripted_tasks::{Order, Plain, start, start_nodes};
+use crate::{secs, seeds};
+
+/// Lets the node of a child leave, and brings the store back after `outage`. Returns the result, and how long the leave has taken.
+async fn leave_during(cluster: &Cluster, id: &str, outage: Duration) -> (Result<(), LeaveError>, Duration) {
+    let node = cluster.node_of("s", id);
+    let began = cluster.elapsed();
+    let leave = async {
+        let result = node.leave().await;
+        (result, cluster.elapsed() - began)
+    };
+    let restore = async {
+        cluster.advance(outage).await;
+        cluster.store().up();
+    };
+    tokio::join!(leave, restore).0
+}
+
+#[test]
+fn explain_says_what_the_stop_of_a_child_on_another_node_waits_for() {
+    seeds(1, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 2).await?;
+        client.actor::<Plain>("a").call(start("long", [Sleep(30)])).await?;
+        let leaving = cluster.node_of("s", "plain/a");
+        let staying = cluster.nodes().into_iter().find(|node| node.name() != leaving.name()).unwrap();
+        let explain = async {
+            cluster.advance(secs(10)).await;
+            staying.supervisor().explain("plain/a").await
+        };
+        let (left, explanation) = tokio::join!(leaving.leave(), explain);
+        left?;
+        let summary = explanation?.summary;
+        assert!(summary.contains("; its stop waits for its tasks to end (at most 8"), "{summary}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_leave_that_waits_for_the_store_logs_that() {
+    seeds(1, async |cluster| {
+        warnings("");
+        let (client, _) = start_nodes(&cluster, 1).await?;
+        client.actor::<Plain>("a").call(Order::Touch).await?;
+        // Right after a commit, a stop would take the store for working.
+        cluster.advance(secs(1)).await;
+        cluster.store().down();
+        leave_during(&cluster, "plain/a", secs(8)).await.0?;
+        let lines = warnings("the leave waits for the store");
+        assert!(matches!(&lines[..], [line] if line.contains("plain/a")), "{lines:?}");
+        Ok(())
+    });
+}
