@@ -9,7 +9,7 @@ use haulout::testing::Cluster;
 
 use crate::actors::monitoring::warnings;
 use crate::scripted_tasks::Step::Sleep;
-use crate::scripted_tasks::{Order, Plain, start, start_nodes};
+use crate::scripted_tasks::{Exclusive, Order, Plain, saved, start, start_nodes};
 use crate::{secs, seeds};
 
 /// Lets the node of a child leave, and brings the store back after `outage`. Returns the result, and how long the leave has taken.
@@ -25,6 +25,12 @@ async fn leave_during(cluster: &Cluster, id: &str, outage: Duration) -> (Result<
         cluster.store().up();
     };
     tokio::join!(leave, restore).0
+}
+
+#[track_caller]
+fn assert_unsaved(result: Result<(), LeaveError>, id: &str) {
+    let Err(LeaveError::SavesUnfinished { children }) = &result else { panic!("{result:?}") };
+    assert_eq!(Vec::from_iter(children.iter().map(ToString::to_string)), [id]);
 }
 
 #[test]
@@ -58,6 +64,41 @@ fn a_leave_that_waits_for_the_store_logs_that() {
         leave_during(&cluster, "plain/a", secs(8)).await.0?;
         let lines = warnings("the leave waits for the store");
         assert!(matches!(&lines[..], [line] if line.contains("plain/a")), "{lines:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_leave_waits_for_the_commit_of_an_actor_or_reports_it() {
+    for (nodes, outage) in [(1, 60), (3, 60), (1, 200), (3, 200)] {
+        seeds(1, async move |cluster| {
+            let (client, _) = start_nodes(&cluster, nodes).await?;
+            let actor = client.actor::<Plain>("a");
+            actor.call(Order::Touch).await?;
+            cluster.store().down();
+            assert!(actor.call(Order::Touch).within(secs(3)).await.is_err());
+            let (result, lasted) = leave_during(&cluster, "plain/a", secs(outage)).await;
+            if outage < 100 {
+                assert_eq!((result, saved(&cluster, "plain/a").touches), (Ok(()), 2));
+            } else {
+                assert_unsaved(result, "plain/a");
+                assert!((secs(100)..secs(115)).contains(&lasted), "{lasted:?}");
+            }
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_leave_reports_the_commit_that_an_exclusive_actor_has_lost_with_its_lease() {
+    seeds(1, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 1).await?;
+        let actor = client.actor::<Exclusive>("a");
+        actor.call(Order::Touch).await?;
+        cluster.store().down();
+        assert!(actor.call(Order::Touch).within(secs(1)).await.is_err());
+        let (result, _) = leave_during(&cluster, "exclusive/a", secs(60)).await;
+        assert_unsaved(result, "exclusive/a");
         Ok(())
     });
 }

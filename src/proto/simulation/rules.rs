@@ -644,6 +644,8 @@ pub enum Rule {
     WorkOutlastsOutages,
     /// They fail after all if only this node can't reach the store, and another one can take the child.
     CutOffWorkEnds,
+    /// On a leaving node, the commit of an actor is repeated until the store answers or the leave has run out of time.
+    LeavesAwaitCommits,
 
     // Dormant actors
 

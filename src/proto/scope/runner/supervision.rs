@@ -220,11 +220,11 @@ impl Runner<'_> {
         // This comes first, because the end of the run takes its stop out of the queues.
         let is_leaving = self.stops.is_due_to_leave(run);
         if matches!(event, ChildEvent::Declined(_) | ChildEvent::Exited(_)) {
+            let is_aborted = matches!(event, ChildEvent::Exited(Outcome::Aborted));
+            self.stops().note_end(cx, run, key, is_aborted);
             if let Some(store) = &mut self.store {
                 store.saves.end_run(self.table, run, key);
             }
-            let is_aborted = matches!(event, ChildEvent::Exited(Outcome::Aborted));
-            self.stops().note_end(cx, run, key, is_aborted);
         }
 
         match event {

@@ -17,7 +17,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Chore, Phase};
 use crate::proto::{Output, Rule, RunId, Time};
-use crate::spec::Shutdown;
+use crate::spec::{Kind, Shutdown};
 
 /// How far the leave of this node has come.
 #[derive(Debug, Default)]
@@ -26,6 +26,9 @@ pub(super) struct Leave {
     pub(super) began: Option<Time>,
     /// Whether its timeout has expired. Stops then wait neither for work nor for the store.
     pub(super) is_overdue: bool,
+    /// The kinds that this node runs as actors, or none before the leave. An actor commits each change at once, and a plain child may keep
+    /// one until its stop. So only for an actor does this node know whether anything is unsaved.
+    pub(super) actors: Vec<Kind>,
 }
 
 impl StopsState {
@@ -56,6 +59,15 @@ impl Stops<'_> {
             return;
         }
         self.state.leave.began = Some(began);
+        if let Some(me) = self.roster.get(self.table.me()) {
+            self.state.leave.actors = me.record.actor_kinds().cloned().collect();
+        }
+        // An actor ends when its commit fails, so it would lose that change while its stop is still waiting for the store (P4).
+        if let Some(store) = &mut self.store
+            && !cx.lacks(Rule::LeavesAwaitCommits)
+        {
+            store.saves.set_awaited_kinds(self.state.leave.actors.clone());
+        }
         if !cx.lacks(Rule::LeavesHoldWork) {
             for run in self.state.work.runs() {
                 cx.output(Output::HoldWork { run });
@@ -120,6 +132,9 @@ impl Stops<'_> {
         self.state.leave.is_overdue = true;
         self.state.turns.queued.clear();
         self.state.turns.window = Window::default();
+        if let Some(store) = &mut self.store {
+            store.saves.set_awaited_kinds(Vec::new());
+        }
         for run in Vec::from_iter(self.state.stops.keys().copied()) {
             self.demand(cx, run);
         }

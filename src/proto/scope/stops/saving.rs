@@ -9,6 +9,7 @@ use super::state::{Input, Signal, Stop};
 use super::{Stops, StopsState, Wait};
 use crate::error::SaveError;
 use crate::logging::{Escaped, line};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
@@ -26,7 +27,7 @@ pub(super) struct Losses {
     /// Those that are not logged yet. One line reports all that a tick of the timer has collected.
     unlogged: Vec<ChildId>,
     /// Those that the result of this node's leave has to name.
-    in_leave: Vec<ChildId>,
+    in_leave: OrdSet<ChildId>,
 }
 
 impl StopsState {
@@ -154,28 +155,41 @@ impl Stops<'_> {
         (long, has_others)
     }
 
-    /// Forgets a run that has ended, and counts it if its last save is not known to be committed.
+    /// Forgets a run that has ended, and counts it if its last save is not known to be committed. Call it before the store's client
+    /// forgets the run.
     pub(crate) fn note_end(&mut self, cx: &mut Context, run: RunId, key: &ChildKey, is_aborted: bool) {
         self.state.forget_work(run);
         self.state.turns.queued.remove(&run);
         self.state.turns.window.remove(run);
-        let Some(stop) = self.state.stops.remove(&run) else { return };
-        let Some(signal) = stop.signal() else { return };
-        if let Some(ended) = self.table.run(key) {
-            self.state.turns.note_saved(&ended.spec().kind, signal.saved_bytes);
+        let mut is_unsaved = self.loses_commit_in_leave(run, key);
+        if let Some(stop) = self.state.stops.remove(&run)
+            && let Some(signal) = stop.signal()
+        {
+            if let Some(ended) = self.table.run(key) {
+                self.state.turns.note_saved(&ended.spec().kind, signal.saved_bytes);
+            }
+            // The request of an aborted run may be a save from before the signal, or a fetch with a save queued behind it.
+            is_unsaved |= signal.is_unsaved || stop.is_saving() && is_aborted;
         }
-        // The request of an aborted run may be a save from before the signal, or a fetch with a save queued behind it.
-        if signal.is_unsaved || stop.is_saving() && is_aborted {
+        if is_unsaved {
             self.count_unsaved(cx, key);
         }
+    }
+
+    /// Whether a run that ends during the leave is an actor with an unconfirmed commit. It may have ended before any planned stop: because
+    /// the store has refused the commit, or with its lease. The state of a child that was terminated is not missed.
+    fn loses_commit_in_leave(&self, run: RunId, key: &ChildKey) -> bool {
+        let actors = &self.state.leave.actors;
+        self.store.as_ref().is_some_and(|store| store.saves.is_unsaved(run))
+            && self.table.live(key).is_some_and(|record| actors.contains(&record.value.spec.kind))
     }
 
     fn count_unsaved(&mut self, cx: &mut Context, key: &ChildKey) {
         cx.count().stops_unsaved += 1;
         cx.note_loss(self.table.scope(), key.id(), Loss::State("stopped before the store confirmed the last save"));
         self.state.losses.unlogged.push(key.id().clone());
-        if cx.is_draining() {
-            self.state.losses.in_leave.push(key.id().clone());
+        if cx.is_draining() || self.state.leave.began.is_some() {
+            self.state.losses.in_leave.insert(key.id().clone());
         }
         self.set_window_timer(cx);
     }
@@ -198,6 +212,6 @@ impl Stops<'_> {
     pub(crate) fn take_unsaved(&mut self) -> Vec<ChildId> {
         // The node is about to exit, so the timer would not log them any more.
         self.log_unsaved();
-        std::mem::take(&mut self.state.losses.in_leave)
+        Vec::from_iter(std::mem::take(&mut self.state.losses.in_leave))
     }
 }

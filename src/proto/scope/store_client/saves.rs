@@ -171,6 +171,8 @@ struct User {
     bytes: usize,
     /// Whether it has a save in progress.
     is_saving: bool,
+    /// Whether its last save that does more than fetch messages is in progress, or has failed.
+    is_unsaved: bool,
     /// Whether its saves are repeated without limit, because its stop waits for them.
     is_patient: bool,
     /// Whether its saves and reads are repeated for as long as the store is away, because its work would end with it (T5).
@@ -244,6 +246,8 @@ pub(crate) struct Saves {
     /// How long a load or save is repeated.
     timeout: Duration,
     users: OrdMap<RunId, User>,
+    /// The kinds whose commits are repeated for as long as the store is away, because the leave of this node waits for them (P4).
+    awaited_kinds: Vec<Kind>,
     tiers: [Tier; 2],
     /// The loads and saves that the store has answered but not carried out, each with the time of its next attempt, earliest first.
     delayed: VecDeque<(Time, Pending)>,
@@ -302,6 +306,7 @@ impl Saves {
             return false;
         }
 
+        user.is_unsaved |= user.is_saving && !action.is_bookkeeping();
         user.number += 1;
         let pending = Pending {
             run,
@@ -344,6 +349,16 @@ impl Saves {
 
     pub(crate) fn is_saving(&self, run: RunId) -> bool {
         self.users.get(&run).is_some_and(|user| user.is_saving)
+    }
+
+    /// Whether a run has sent a change that the store has not confirmed.
+    pub(crate) fn is_unsaved(&self, run: RunId) -> bool {
+        self.users.get(&run).is_some_and(|user| user.is_unsaved)
+    }
+
+    /// Sets the kinds whose commits are repeated for as long as the store is away.
+    pub(crate) fn set_awaited_kinds(&mut self, kinds: Vec<Kind>) {
+        self.awaited_kinds = kinds;
     }
 
     /// Sets whether the saves of a run are repeated without limit.

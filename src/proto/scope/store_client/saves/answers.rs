@@ -184,8 +184,10 @@ impl Saves {
             return false;
         }
         let Some(user) = self.users.get(&pending.run) else { return true };
-        // Failing would lose the state of a stopping run (P3), or end a run and repeat its tasks (T5). Neither applies to a load.
-        let keeps_trying = user.is_patient || (user.outlasts_outages && trouble == Trouble::Outage);
+        // Failing would lose the state of a stopping run (P3) or the last change of a leaving actor (P4), or end a run and repeat its
+        // tasks (T5). None of that applies to a load.
+        let is_awaited = user.is_unsaved && pending.kind.as_ref().is_some_and(|kind| self.awaited_kinds.contains(kind));
+        let keeps_trying = user.is_patient || ((user.outlasts_outages || is_awaited) && trouble == Trouble::Outage);
         !(user.is_saving && keeps_trying)
     }
 
@@ -350,6 +352,7 @@ impl Saves {
                 user.confirmed_at = cx.now();
                 if !pending.action.is_bookkeeping() {
                     user.changed = pending.number;
+                    user.is_unsaved = false;
                 }
                 if !pending.action.keeps_state() {
                     user.has_state = pending.state().is_some();
