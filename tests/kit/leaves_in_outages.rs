@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
-use haulout::LeaveError;
-use haulout::testing::Cluster;
+use haulout::testing::{Cluster, Host};
+use haulout::{BoxError, ChildContext, ChildSpec, LeaveError};
 
 use crate::actors::monitoring::warnings;
 use crate::scripted_tasks::Step::Sleep;
-use crate::scripted_tasks::{Exclusive, Order, Plain, saved, start, start_nodes};
+use crate::scripted_tasks::{Exclusive, Late, Order, Plain, saved, start, start_nodes};
 use crate::{secs, seeds};
 
 /// Lets the node of a child leave, and brings the store back after `outage`. Returns the result, and how long the leave has taken.
@@ -64,6 +64,54 @@ fn a_leave_that_waits_for_the_store_logs_that() {
         leave_during(&cluster, "plain/a", secs(8)).await.0?;
         let lines = warnings("the leave waits for the store");
         assert!(matches!(&lines[..], [line] if line.contains("plain/a")), "{lines:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn actors_with_nothing_to_save_hold_a_leave_up_for_ten_seconds() {
+    for nodes in [1, 3] {
+        seeds(2, async move |cluster| {
+            let (client, _) = start_nodes(&cluster, nodes).await?;
+            for key in 0..6 {
+                client.actor::<Plain>(key).call(Order::Touch).await?;
+                client.actor::<Plain>(key + 10).call(Order::TouchIn(20)).await?;
+            }
+            cluster.advance(secs(15)).await;
+            for key in 20..26 {
+                client.actor::<Plain>(key).call(Order::Touch).await?;
+                client.actor::<Late>(key).call(Order::Touch).await?;
+                client.actor::<Exclusive>(key).call(Order::Touch).await?;
+            }
+            cluster.store().down();
+            let (result, lasted) = leave_during(&cluster, "plain/20", secs(120)).await;
+            assert!(
+                result.is_ok() && (secs(10)..secs(20)).contains(&lasted),
+                "{nodes} nodes: {result:?} after {lasted:?}"
+            );
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_plain_child_that_saves_at_its_stop_holds_a_leave_up_until_the_store_is_back() {
+    async fn saves_at_stop(ctx: ChildContext) -> Result<(), BoxError> {
+        ctx.load::<u8>().await?;
+        ctx.stopping().await;
+        Ok(ctx.save(&7_u8).await?)
+    }
+    seeds(1, async |cluster| {
+        let service = async |host: Host| {
+            let scope = host.scope("s").await?.actor::<Plain>();
+            Ok(scope.kind_fn("saver", |ctx, _| saves_at_stop(ctx)).join().await?)
+        };
+        cluster.start(1, service).await?;
+        cluster.client("s").await?.start_child(ChildSpec::raw("saver", "saver", "")?).await?;
+        cluster.advance(secs(1)).await;
+        cluster.store().down();
+        leave_during(&cluster, "saver", secs(60)).await.0?;
+        assert_eq!(cluster.store().saved::<u8>("saver")?, Some(7));
         Ok(())
     });
 }

@@ -646,6 +646,8 @@ pub enum Rule {
     CutOffWorkEnds,
     /// On a leaving node, the commit of an actor is repeated until the store answers or the leave has run out of time.
     LeavesAwaitCommits,
+    /// After the first 10 s of a leave, an actor gets its stop signal even if the store is away.
+    SavedActorsLeave,
 
     // Dormant actors
 

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use super::state::Stop;
 use super::turns::Window;
+use super::waits::ACTORS_AWAIT_STORE_FOR;
 use super::{Purpose, Stops, StopsState};
 use crate::proto::base::sort::sort_by;
-use crate::proto::context::Context;
+use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Chore, Phase};
-use crate::proto::{Output, Rule, RunId, Time};
+use crate::proto::{Output, Rule, RunId, Time, Wakeup};
 use crate::spec::{Kind, Shutdown};
 
 /// How far the leave of this node has come.
@@ -67,6 +68,11 @@ impl Stops<'_> {
             && !cx.lacks(Rule::LeavesAwaitCommits)
         {
             store.saves.set_awaited_kinds(self.state.leave.actors.clone());
+        }
+        // The queues are otherwise looked at only when a request to the store has ended, which may take seconds.
+        if self.store.is_some() && !self.state.leave.actors.is_empty() {
+            let delay = (began + ACTORS_AWAIT_STORE_FOR).since(cx.now());
+            cx.set_scope_timer(self.table.scope(), delay, Wakeup::Store, ScopeTimer::Stops);
         }
         if !cx.lacks(Rule::LeavesHoldWork) {
             for run in self.state.work.runs() {

@@ -129,7 +129,7 @@ impl Stops<'_> {
         while let Some(&run) = self.state.turns.order.front() {
             let queued = self.state.turns.queued.get(&run).copied();
             if let Some(purpose) = queued
-                && let Some(wait) = self.waits().wait_for_turn(cx, purpose)
+                && let Some(wait) = self.waits().wait_for_turn(cx, run, purpose)
             {
                 if wait == Wait::Store {
                     self.probe_store(cx);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::state::Stop;
 use super::{Purpose, StopsState, is_up};
+use crate::config::LEAVE_TIMEOUT_DEFAULT;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::placement::Owners;
@@ -16,6 +17,10 @@ use crate::proto::scope::store_client::StoreState;
 use crate::proto::scope::table::{Phase, Run};
 use crate::proto::{Rule, RunId, Time};
 use crate::spec::Shutdown;
+
+/// For how long a leave keeps actors running because the store is away. They can answer reads meanwhile, and could not load elsewhere. It
+/// is the default timeout of a leave without the time for tasks, which is not meant for this wait.
+pub(super) const ACTORS_AWAIT_STORE_FOR: Duration = LEAVE_TIMEOUT_DEFAULT;
 
 /// Something that keeps a run on this node although haulout wants it gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -153,7 +158,7 @@ impl Waits<'_> {
             Wait::OwnersStore => self.owner_cannot_load(cx, key, run),
             Wait::Work => self.grace_period(cx, run).is_some() && !matches!(stop(), Some(Stop::Finished { .. })),
             Wait::OtherSaves | Wait::Store => {
-                self.needs_turn(cx, run, purpose) && self.wait_for_turn(cx, purpose) == Some(wait)
+                self.needs_turn(cx, run, purpose) && self.wait_for_turn(cx, run.id(), purpose) == Some(wait)
             }
             Wait::Link => {
                 self.owners.table.owner(key).is_some_and(|owner| self.states.is_link_full(cx, &run.spec().kind, owner))
@@ -170,6 +175,13 @@ impl Waits<'_> {
     /// On a leaving node, the timeout of the leave also ends every wait but the one for the exit.
     pub(crate) fn deadline(self, run: RunId, wait: Wait) -> Option<Time> {
         match (wait, self.state.stops.get(&run)) {
+            // An actor keeps no change back for its stop. If a commit is under way, the stop waits for that after the signal (P5).
+            (Wait::Store, _) => {
+                let began = self.state.leave.began?;
+                let table = self.owners.table;
+                let kind = &table.run(table.child_of(run)?)?.spec().kind;
+                self.state.leave.actors.contains(kind).then(|| began + ACTORS_AWAIT_STORE_FOR)
+            }
             (Wait::Work, Some(Stop::Finishing { began, period, .. })) => Some(*began + *period),
             (Wait::Exit, Some(Stop::Stopping(signal) | Stop::Expiring { signal, .. })) => {
                 Some(signal.since + signal.left()?)
@@ -227,7 +239,7 @@ impl Waits<'_> {
     }
 
     /// Returns what a stop that needs a turn has to wait for, or `None` if it is its turn.
-    pub(super) fn wait_for_turn(self, cx: &Context, purpose: Purpose) -> Option<Wait> {
+    pub(super) fn wait_for_turn(self, cx: &Context, run: RunId, purpose: Purpose) -> Option<Wait> {
         let window = &self.state.turns.window;
         let is_full = match purpose {
             // Nothing waits for such a stop, so it leaves half of the window to the others.
@@ -242,7 +254,11 @@ impl Waits<'_> {
             Purpose::Idle(_) | Purpose::Unused => self.can_save(cx, Rule::IdleStopsAwaitStore),
             Purpose::Move(_) | Purpose::Leave => self.can_save(cx, Rule::MovesAwaitStore),
         };
-        if can_save { None } else { Some(Wait::Store) }
+        if can_save {
+            return None;
+        }
+        let is_over = self.deadline(run, Wait::Store).is_some_and(|deadline| deadline <= cx.now());
+        if is_over && !cx.lacks(Rule::SavedActorsLeave) { None } else { Some(Wait::Store) }
     }
 
     /// Whether a save would be committed now, as far as this node can know.
