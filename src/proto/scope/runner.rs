@@ -100,8 +100,8 @@ impl RunnerState {
     }
 }
 
-/// Acts on what should happen to a child, and follows its run. It borrows the most, because the end of a run can remove its child, which takes
-/// a [`Writer`], and can begin the next round within the same input.
+/// Acts on what should happen to a child, and follows its run. It borrows the most, because the end of a run can remove its child, which
+/// takes a [`Writer`], and can begin the next round within the same input.
 pub(crate) struct Runner<'a> {
     pub(super) state: &'a mut RunnerState,
     pub(super) stops: &'a mut StopsState,

@@ -48,7 +48,8 @@ impl Claims<'_> {
             None if self.stops.is_waiting_for_save(run.id()) => Some(Claim::WAITING_FOR_SAVE.to_owned()),
             None => None,
         };
-        // A start that waits writes no first claim until it has a reason to give. Other members would take its removal for the end of a run.
+        // A start that waits writes no first claim until it has a reason to give. Other members would take its removal for the end of a
+        // run.
         if run.start_wait().is_some() && wait.is_none() && self.table.claim(key, self.table.me()).is_none() {
             return;
         }

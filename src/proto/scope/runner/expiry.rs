@@ -1,7 +1,7 @@
 //! Finds the expired records of on-demand children that nothing runs: dormant actors, and children of a kind that no member has any more.
 //!
-//! Nothing else would remove them, and they would fill `limits.children_max`. A record may go early, because the saved state, the messages and the
-//! tasks stay, and the next call writes a new one. So each node counts by its own clock, and no age is replicated.
+//! Nothing else would remove them, and they would fill `limits.children_max`. A record may go early, because the saved state, the messages
+//! and the tasks stay, and the next call writes a new one. So each node counts by its own clock, and no age is replicated.
 //!
 //! A crash leaves hundreds of thousands with the same time. So a sweep goes through the table a page at a time, and then sleeps until the
 //! earliest time that it has seen. That takes no memory beside the table.

@@ -1,7 +1,8 @@
 //! Follows a planned stop from its signal until the run has ended, so that its last save is not lost (P3).
 //!
 //! The store may fail just after the signal, and the run would then be aborted with its state at the end of its shutdown timeout. So that
-//! timeout stands still while the run saves, and the save is repeated without limit. A save that is lost all the same is logged and counted.
+//! timeout stands still while the run saves, and the save is repeated without limit. A save that is lost all the same is logged and
+//! counted.
 
 use std::time::Duration;
 

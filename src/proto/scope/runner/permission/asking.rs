@@ -223,7 +223,7 @@ impl Runner<'_> {
     pub(crate) fn handle_verdict(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
         let key = &answer.key;
         if answer.verdict == Verdict::Busy {
-            // That member still has the child or its state, so the downtime counts only from its last Busy.
+            // A member that answers Busy may still run the child, so the downtime counts only from its last such answer.
             if let Some(round) = self.table.round_mut(key) {
                 self.state.downtimes.end(&mut round.downtime, cx.now());
                 self.state.downtimes.begin(&mut round.downtime, cx.now());
