@@ -126,6 +126,7 @@ impl Writer<'_> {
         let old = old.as_ref();
         if let Some(old) = old {
             self.continue_run_numbers(cx, key, old);
+            self.use_up_serial(cx, key, old);
             self.states.record_changed(self.table, key, old);
         }
         self.delivery().record_changed(cx, key);

@@ -54,6 +54,13 @@ fn a_relisted_child_is_a_new_version() {
     });
 }
 
+/// Goal: epochs rise through rollbacks. Method: a child gets high run numbers from a version with other arguments, is dropped from the
+/// list, and is listed again.
+#[test]
+fn a_relisted_child_numbers_its_runs_above_all_earlier_ones() {
+    scenario_needs(Rule::StartupRunsUseUpSerials, "start-up-child-outruns-its-range");
+}
+
 /// Goal: nodes that list a child do not restart it after an operator has terminated it. Method: a terminate, followed by a wait.
 #[test]
 fn a_terminated_start_up_child_leaves_a_placeholder() {

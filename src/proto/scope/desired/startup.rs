@@ -8,10 +8,12 @@
 //! While a 0.1.0 node is in the scope, which publishes no list, all nodes behave as it does: a start-up child is started only once.
 
 mod lost_placeholders;
+mod run_numbers;
 
 use std::time::Duration;
 
 use self::lost_placeholders::LostPlaceholders;
+use self::run_numbers::first_run;
 use super::Writer;
 use crate::logging::line;
 use crate::proto::base::hash::fmix64;
@@ -19,9 +21,9 @@ use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, Desired, EntryName, Record};
 use crate::proto::scope::delivery::Notices;
-use crate::proto::scope::table::{RUNS_PER_STARTUP_VERSION, Table};
+use crate::proto::scope::table::Table;
 use crate::proto::{Dot, InstanceId, Loss, Rule, ScopeId, Time, Wakeup};
-use crate::spec::{ChildId, ChildSpec, Restart};
+use crate::spec::{ChildId, ChildSpec};
 use crate::status::Event;
 
 /// How long all members must have the same list before it is followed. The children that only a restarting node lists are removed only
@@ -105,19 +107,6 @@ impl StartupList {
 
     fn names(&self) -> Vec<(ChildKey, EntryName)> {
         self.entries.iter().map(|(key, entry)| (key.clone(), entry.name)).collect()
-    }
-}
-
-/// Returns the run number above which the runs of version `n` are numbered. All these versions have one logical clock, so the run
-/// number has to make epochs rise: above those of the replaced version, and of every earlier version of this entry.
-fn first_run(spec: &ChildSpec, n: u64, replaced: Option<&Record<Desired>>) -> u32 {
-    if spec.spec().restart == Restart::Temporary {
-        return 0; // Otherwise it would count as done.
-    }
-    let earlier = u32::try_from((n - 1).saturating_mul(RUNS_PER_STARTUP_VERSION)).unwrap_or(u32::MAX / 2);
-    match replaced {
-        Some(record) if record.birth == 0 => earlier.max(record.value.run),
-        _ => earlier,
     }
 }
 
