@@ -363,6 +363,33 @@ impl Admission {
         }
     }
 
+    /// Notes that nothing listens at the address of a connection.
+    pub(crate) fn note_closed_port(&mut self, conn: ConnId, rules: Rules) {
+        let visit = self.visits.values().find(|visit| visit.conn == Some(conn));
+        if let Some((seed, _)) = visit.and_then(|visit| visit.accepted) {
+            self.note_ended(seed.instance, rules);
+        }
+    }
+
+    /// Notes that a process has ended. If it was a seed that had accepted this node, as in a deploy, waiting for it would only delay
+    /// this node.
+    pub(crate) fn note_ended(&mut self, instance: InstanceId, rules: Rules) {
+        if rules.lacks(Rule::GoneSeedsAreNotAwaited) {
+            return;
+        }
+        let mut was_acceptor = false;
+        for visit in self.visits.values_mut() {
+            let accepted = visit.accepted.take_if(|(seed, _)| seed.instance == instance);
+            was_acceptor |= accepted.is_some();
+        }
+
+        let may_be_missed =
+            |visit: &Visit| visit.accepted.is_some() || matches!(visit.reply, SeedReply::Refuses { .. });
+        if was_acceptor && !self.visits.values().any(may_be_missed) {
+            self.missed_from = None;
+        }
+    }
+
     /// Notes that a join through this seed has succeeded.
     pub(crate) fn note_joined(&mut self, seed: SocketAddr) {
         if let Some(visit) = self.visits.get_mut(&seed) {

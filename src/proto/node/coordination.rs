@@ -233,6 +233,12 @@ impl Node {
         for &member in down.iter() {
             cx.member_down(member);
             self.auth.senders.forget(member);
+            // A member that is only silent may still be forming a cluster with other nodes.
+            let was_leaving = |scope: &Scope| scope.roster().get(member).is_some_and(|known| known.is_leaving());
+            if cx.has_hung_up(member) || cx.has_crashed(member) || self.scopes.values().any(was_leaving) {
+                let rules = cx.rules();
+                cx.admission_mut().note_ended(member, rules);
+            }
             if cx.serves_calls() {
                 // This must come before the scopes drop the records that show whether the member left gracefully.
                 let has_left = self.scopes.values().all(|scope| scope.listing().has_released_runs(member));

@@ -126,9 +126,11 @@ impl Node {
             }
             StreamEvent::Frame(bytes) => self.route_frame(conn, bytes),
             StreamEvent::Refused | StreamEvent::Closed => {
+                let rules = cx.rules();
                 if matches!(event, StreamEvent::Closed) {
-                    let rules = cx.rules();
                     cx.admission_mut().note_broken(now, conn, rules);
+                } else {
+                    cx.admission_mut().note_closed_port(conn, rules);
                 }
                 self.joiner.handle_closed(cx, conn);
                 if let Some(ended) = cx.links_mut().closed(conn) {

@@ -167,6 +167,10 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::SupersededJobsComplete, include_str!("../../../regressions/store-job-ends-as-it-is-superseded.toml")),
     (Rule::RefusalOutlastsResets, include_str!("../../../regressions/resets-hide-a-refusal.toml")),
     (Rule::AcceptingSeedsAreAwaited, include_str!("../../../regressions/resets-split-a-cold-start.toml")),
+    (
+        Rule::GoneSeedsAreNotAwaited,
+        include_str!("../../../regressions/call-while-a-seed-that-has-left-is-awaited.toml"),
+    ),
     (Rule::StartupRunsUseUpSerials, include_str!("../../../regressions/start-up-child-outruns-its-range.toml")),
     (Rule::PausedChildrenAreNotStuck, include_str!("../../../regressions/pause-during-a-leave.toml")),
     (Rule::FailedChildrenTakeNoRoom, include_str!("../../../regressions/on-demand-failing-child-fills-a-node.toml")),

@@ -163,6 +163,7 @@ const SWARM: &[Rule] = &[
     Rule::PausedChildrenAreNotStuck,
     Rule::RefusalOutlastsResets,
     Rule::AcceptingSeedsAreAwaited,
+    Rule::GoneSeedsAreNotAwaited,
 ];
 
 /// Rules that have an effect only with a store.

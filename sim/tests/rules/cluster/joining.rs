@@ -37,6 +37,13 @@ fn a_node_with_a_member_still_waits_for_a_seed_that_has_accepted_it() {
     scenario_needs(Rule::AcceptingSeedsAreAwaited, "resets-split-a-cold-start");
 }
 
+/// Goal: a call through a new node succeeds, although the seed that has accepted that node has left, before or after the join.
+#[test]
+fn a_seed_that_has_left_is_not_awaited() {
+    scenario_needs(Rule::GoneSeedsAreNotAwaited, "call-while-a-seed-that-has-left-is-awaited");
+    scenario_needs(Rule::GoneSeedsAreNotAwaited, "store-only-member-leaves-during-a-cold-start");
+}
+
 /// Goal: a node whose datagrams are lost never becomes a member, because all members would wait for its answers. Method: a new node is
 /// behind a firewall that passes only TCP, while a child starts on a healthy member.
 #[test]

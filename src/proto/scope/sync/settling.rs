@@ -91,7 +91,13 @@ fn misses_seed(cx: &Context) -> bool {
     let is_unknown = |seed: Identity| {
         cx.membership().identity_of(seed.instance).is_none() && cx.membership().presence(seed) == Presence::Unknown
     };
-    cx.admission().recent_acceptors(cx.now()).any(is_unknown) && !cx.lacks(Rule::AcceptingSeedsAreAwaited)
+    // An address at which a member is known is not visited again, so nothing else shows that its earlier process has ended.
+    let is_replaced = |seed: Identity| {
+        cx.membership().active().values().any(|member| member.addr == seed.addr)
+            && !cx.lacks(Rule::GoneSeedsAreNotAwaited)
+    };
+    let mut acceptors = cx.admission().recent_acceptors(cx.now());
+    acceptors.any(|seed| is_unknown(seed) && !is_replaced(seed)) && !cx.lacks(Rule::AcceptingSeedsAreAwaited)
 }
 
 impl SyncState {
