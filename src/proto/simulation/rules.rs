@@ -267,6 +267,10 @@ pub enum Rule {
     KillersAreQuarantined,
     /// A start that was only asked for counts as a run on the process that ends.
     AsksAreEvidence,
+    /// The member that tries a suspect sends the suspicion to all others.
+    TrialsAreAnnounced,
+    /// The end of a drained node that has no run does not count as a down.
+    DrainedNodesDoNotFlap,
     /// On the only live member, suspects wait for a second one.
     LoneSurvivorsWait,
     /// Members send their evidence to those that join or ask.

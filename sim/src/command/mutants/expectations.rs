@@ -239,6 +239,8 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::LateLeavesKeepActorsDormant, include_str!("../../../regressions/actors-meet-a-leave-without-time.toml")),
     (Rule::EndedActorsAreOffered, include_str!("../../../regressions/actor-with-work-loses-its-new-owner.toml")),
     (Rule::KillersAreQuarantined, include_str!("../../../regressions/child-ends-its-process.toml")),
+    (Rule::TrialsAreAnnounced, include_str!("../../../regressions/crash-is-noticed-after-the-failover.toml")),
+    (Rule::DrainedNodesDoNotFlap, include_str!("../../../regressions/drained-node-restarts-twice.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::EvidenceIsPassedOn, include_str!("../../../regressions/child-ends-its-process.toml")),

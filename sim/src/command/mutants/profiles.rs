@@ -274,6 +274,8 @@ const FAULTY: &[Rule] = &[
     Rule::DeclinesMoveNoSibling,
     Rule::KillersAreQuarantined,
     Rule::AsksAreEvidence,
+    Rule::TrialsAreAnnounced,
+    Rule::DrainedNodesDoNotFlap,
     Rule::LoneSurvivorsWait,
     Rule::EvidenceIsPassedOn,
     Rule::FlappingNodesAreReserves,

@@ -64,3 +64,15 @@ fn shared_downs_make_no_reserve() {
         if has_children { Ok(()) } else { Err("c has got no children back".into()) }
     });
 }
+
+/// Goal: all members agree on the owner of a suspect. Method: one of them notices the second crash after the child has failed over.
+#[test]
+fn a_member_that_notices_a_crash_late_learns_of_the_suspects() {
+    scenario_needs(Rule::TrialsAreAnnounced, "crash-is-noticed-after-the-failover");
+}
+
+/// Goal: maintenance does not make a node a reserve. Method: it is drained and restarted twice within two minutes.
+#[test]
+fn a_drained_node_that_restarts_is_not_flapping() {
+    scenario_needs(Rule::DrainedNodesDoNotFlap, "drained-node-restarts-twice");
+}

@@ -99,8 +99,11 @@ impl Evidence<'_> {
     }
 
     fn describe(&self, cx: &Context, instance: InstanceId, member: &Member, runs: &[(InstanceId, u64)]) -> Down {
-        // A process that is killed at the end of its leave has not failed.
-        let was_leaving = member.is_leaving() && !member.is_drained;
+        // A process that is killed at the end of its leave has not failed. The record of a drained member does not change when it begins
+        // to leave, and its last one may be lost, so it counts as leaving once it has no run.
+        let is_emptied =
+            || runs.iter().all(|(runner, _)| *runner != instance) && !cx.lacks(Rule::DrainedNodesDoNotFlap);
+        let was_leaving = member.is_leaving() && (!member.is_drained || is_emptied());
         let mut children = Vec::new();
         if !was_leaving && self.may_have_ended(cx, instance) {
             children.extend(runs.iter().filter(|(runner, _)| *runner == instance).map(|(_, child)| *child));

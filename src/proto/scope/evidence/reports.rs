@@ -1,8 +1,9 @@
 //! Passes evidence on to the members that may lack it.
 //!
 //! Most members have seen the same downs, and need no message. A joining member gets everything with its first pull. A member that asks
-//! for a suspect gets the suspicion with each answer, and so can't start the child without it. And the owner of a suspect that runs
-//! nowhere is reminded, in case it does not know that it is the owner.
+//! for a suspect gets the suspicion with each answer, and so can't start the child without it. The owner of a suspect that does not run
+//! there is reminded, in case it does not know that it is the owner. And the member that tries a suspect reports that to all others
+//! once, because one that has noticed the crash only after the next run had begun has not accused the child.
 
 use super::Evidence;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -79,15 +80,39 @@ impl Evidence<'_> {
         }
     }
 
-    /// Sends the suspicions of the children that run nowhere to their owners.
+    /// Sends all members the suspects whose trials have begun here. A member without a suspicion would compute another owner, so it
+    /// would explain the child wrongly, and might wait for a member that waits for it in turn.
+    pub(super) fn announce_trials(&mut self, cx: &mut Context) {
+        if cx.lacks(Rule::TrialsAreAnnounced) {
+            return;
+        }
+        // In a large cluster this takes several reviews, so that it never sends much at once.
+        let count_max = REMINDED_MAX.div_ceil(self.roster.len().max(1));
+        let mut reports = Vec::new();
+        for (key, suspect) in self.state.suspects.all.iter_mut() {
+            if reports.len() == count_max {
+                break;
+            }
+            let is_tried_here = suspect.attempt.is_some_and(|attempt| attempt.on == self.table.me());
+            if is_tried_here && !suspect.is_announced {
+                suspect.is_announced = true;
+                reports.push(suspect.report(cx.now(), key));
+            }
+        }
+        for (instance, _) in self.roster.others() {
+            self.send_suspects(cx, instance, &reports);
+        }
+    }
+
+    /// Sends the suspicions of the children that run nowhere, or have to move, to their owners.
     pub(super) fn remind_owners(&self, cx: &mut Context) {
         let reminds_of_pauses = cx.fraction() < PAUSED_SHARE;
         let mut by_owner: OrdMap<InstanceId, Vec<SuspectReport>> = OrdMap::new();
         let mut overdue = OrdSet::new();
         for (key, trial) in self.placement.trials() {
             let is_paused = matches!(trial.hold, Some(Hold::Pause(_)));
-            let has_run = self.table.claims(key).any(|(_, claim)| claim.is_live());
-            if trial.owner == self.table.me() || has_run || is_paused && !reminds_of_pauses {
+            let runs_there = self.table.claims(key).any(|(member, claim)| member == trial.owner && claim.is_live());
+            if trial.owner == self.table.me() || runs_there || is_paused && !reminds_of_pauses {
                 continue;
             }
             if trial.hold.is_none() && !self.placement.owners(self.table, self.roster).is_unstarted(key) {

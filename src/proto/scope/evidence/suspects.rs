@@ -36,6 +36,8 @@ pub(super) struct Suspect {
     /// Since when only its turn has kept it from starting.
     pub(super) ready: Past,
     pub(super) attempt: Option<Attempt>,
+    /// Whether this node has tried it, and has sent this suspicion to all members.
+    pub(super) is_announced: bool,
 }
 
 /// A trial that is under way.
@@ -49,7 +51,7 @@ pub(super) struct Attempt {
 
 impl Suspect {
     pub(super) fn new(suspicion: Suspicion, crashed: Past) -> Self {
-        Suspect { suspicion, crashed, ready: crashed, attempt: None }
+        Suspect { suspicion, crashed, ready: crashed, attempt: None, is_announced: false }
     }
 
     /// Returns how long after the last crash it is tried again.

@@ -139,6 +139,7 @@ impl Evidence<'_> {
     pub(crate) fn review_trials(&mut self, cx: &mut Context) {
         self.state.suspects.has_timer = false;
         self.state.suspects.mark();
+        self.announce_trials(cx);
         self.remind_owners(cx);
     }
 
