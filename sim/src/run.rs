@@ -418,7 +418,12 @@ impl<'a> Runner<'a> {
             let _ = self.cluster.run_until(within, |cluster| cluster.state(node) == NodeState::Down);
         }
 
-        let children = self.converge()?;
+        let mut children = self.converge()?;
+        // A blamed host may own a child now, which it takes only after a test.
+        if self.cluster.await_end_of_blame(&self.core) {
+            self.cluster.run_for(self.bounds.aftermath);
+            children = self.converge()?;
+        }
         for ((scope, before), after) in before.iter().zip(self.snapshots(&children).values()) {
             let within = describe::in_scope(&self.cluster, *scope);
             minimum_moves(before, after).map_err(|violation| violation.within(*scope, &within))?;

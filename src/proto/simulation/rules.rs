@@ -258,6 +258,8 @@ pub enum Rule {
     FaultyChildrenReturn,
     /// A node that has passed children on takes one back from time to time, to find out whether it has recovered.
     HostsTestThemselves,
+    /// A blamed node that has no other child for a test takes one that has failed on two nodes, and is up again.
+    OnceFaultyChildrenAreTests,
     /// A group is spread regardless of declines, so that a decline moves only its own child.
     DeclinesMoveNoSibling,
 

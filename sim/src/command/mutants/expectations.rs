@@ -240,6 +240,10 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::EndedActorsAreOffered, include_str!("../../../regressions/actor-with-work-loses-its-new-owner.toml")),
     (Rule::KillersAreQuarantined, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::TrialsAreAnnounced, include_str!("../../../regressions/crash-is-noticed-after-the-failover.toml")),
+    (
+        Rule::OnceFaultyChildrenAreTests,
+        include_str!("../../../regressions/only-faulty-children-are-left-for-a-test.toml"),
+    ),
     (Rule::DrainedNodesDoNotFlap, include_str!("../../../regressions/drained-node-restarts-twice.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),

@@ -164,6 +164,7 @@ const SWARM: &[Rule] = &[
     Rule::RefusalOutlastsResets,
     Rule::AcceptingSeedsAreAwaited,
     Rule::GoneSeedsAreNotAwaited,
+    Rule::OnceFaultyChildrenAreTests,
 ];
 
 /// Rules that have an effect only with a store.

@@ -115,3 +115,9 @@ fn a_child_that_has_failed_on_two_nodes_returns_to_the_first() {
 fn a_decline_moves_only_its_own_child() {
     scenario_needs(Rule::DeclinesMoveNoSibling, "child-fails-on-every-node");
 }
+
+/// Goal: a repaired host takes its children back, although each of them has also failed on another node.
+#[test]
+fn a_repaired_host_tests_itself_with_a_child_that_has_failed_elsewhere() {
+    scenario_needs(Rule::OnceFaultyChildrenAreTests, "only-faulty-children-are-left-for-a-test");
+}

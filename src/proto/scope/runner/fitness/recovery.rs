@@ -26,7 +26,7 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 const BEGINS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Whether a running child may be stopped for a test.
-fn may_be_tested(spec: &Spec) -> bool {
+pub(super) fn may_be_tested(spec: &Spec) -> bool {
     !never_moves_back(spec) && !spec.is_exclusive()
 }
 
@@ -193,13 +193,24 @@ impl Kinds<'_> {
                 && self.table.live(key).is_some_and(|record| !never_moves_back(&record.value.spec))
         });
 
-        let is_suited = |key: &&ChildKey| {
-            let Some(desired) = self.table.live(key) else { return false };
-            // A child that is new on its node, or fails there, would say nothing about this one.
-            let is_clear = matches!(record.verdict(now, key, desired.dot), None | Some(Verdict::Node));
-            is_clear && may_be_tested(&desired.value.spec) && Witness::find(now, self.table, key).is_some()
-        };
-        let suited: Vec<&ChildKey> = away.iter().filter(is_suited).collect();
+        let mut suited = Vec::new();
+        let mut once_faulty = Vec::new();
+        for key in &away {
+            let Some(desired) = self.table.live(key) else { continue };
+            if !may_be_tested(&desired.value.spec) || Witness::find(now, self.table, key).is_none() {
+                continue;
+            }
+            match record.verdict(now, key, desired.dot) {
+                None | Some(Verdict::Node) => suited.push(key),
+                Some(Verdict::Child { since, .. }) if now.since(*since) >= WORKS_AFTER => once_faulty.push(key),
+                // A child that is new on its node, or has just failed there, would say nothing about this one.
+                Some(Verdict::Child { .. } | Verdict::Open(_)) => {}
+            }
+        }
+        // A child that has failed on two nodes makes a poor test, but without any test a repaired host would stay blamed.
+        if suited.is_empty() && record.blame.is_some() && !cx.lacks(Rule::OnceFaultyChildrenAreTests) {
+            suited = once_faulty;
+        }
         // Each test takes another child, in case one of them fails here for a reason of its own.
         let Some(key) = suited.get(record.tests.failed as usize % suited.len().max(1)) else {
             let has_waited = record.tests.is_pause_longest();

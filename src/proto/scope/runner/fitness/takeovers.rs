@@ -5,6 +5,7 @@
 
 use super::Course;
 use super::record::{Cause, Verdict};
+use super::recovery::may_be_tested;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::runner::{Decisions, Kinds};
@@ -78,7 +79,11 @@ impl Kinds<'_> {
 
         if course == Course::Defer {
             self.state.fitness.has_deferred = true;
-            self.state.fitness.of(&spec.kind);
+            let record = self.state.fitness.of(&spec.kind);
+            // The next test can take this child, although the last one found none.
+            if may_be_tested(spec) {
+                record.tests.lacks_subject = false;
+            }
         }
         course
     }
