@@ -432,6 +432,8 @@ pub enum Rule {
     IdleIsNoTerminate,
     /// A new on-demand child waits for room on its node.
     OnDemandIsLimited,
+    /// When a waiting child gets room, the search for the next idle child is no longer delayed by earlier searches that found none.
+    AdmissionsSeekRoom,
     /// A child that backs off does not count towards `on_demand_max`.
     FailedChildrenTakeNoRoom,
     /// A new child does not inherit the room that the takeover of an earlier one with its id was given.

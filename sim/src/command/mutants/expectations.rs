@@ -229,6 +229,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::WorkOutlastsOutages, include_str!("../../../regressions/on-demand-job-outlasts-an-outage.toml")),
     (Rule::LeavesAwaitCommits, include_str!("../../../regressions/actor-leaves-in-an-outage.toml")),
     (Rule::SavedActorsLeave, include_str!("../../../regressions/actor-leaves-in-an-outage.toml")),
+    (Rule::AdmissionsSeekRoom, include_str!("../../../regressions/queue-for-room-after-a-stream.toml")),
     (Rule::CutOffWorkEnds, include_str!("../../../regressions/on-demand-job-is-cut-off-from-the-store.toml")),
     (Rule::IdleActorsStayDormant, include_str!("../../../regressions/actors-meet-a-crash.toml")),
     (Rule::DormantActorsExpire, include_str!("../../../regressions/actors-meet-a-crash.toml")),

@@ -249,6 +249,7 @@ const ON_DEMAND: &[Rule] = &[
     Rule::CutOffWorkEnds,
     Rule::LeavesAwaitCommits,
     Rule::SavedActorsLeave,
+    Rule::AdmissionsSeekRoom,
     Rule::IdleActorsStayDormant,
     Rule::DormantActorsExpire,
     Rule::DormantActorsDoNotPileUp,

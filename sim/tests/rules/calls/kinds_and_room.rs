@@ -176,3 +176,9 @@ fn a_delete_ends_a_run_that_has_loaded_meanwhile() {
         }
     });
 }
+
+/// Goal: a queue for room empties quickly once a child can be stopped. Method: a stream keeps the only child busy for two seconds.
+#[test]
+fn a_queue_for_room_moves_on_after_a_long_wait() {
+    scenario_needs(Rule::AdmissionsSeekRoom, "queue-for-room-after-a-stream");
+}

@@ -12,7 +12,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::stops::Admission;
 use crate::proto::scope::table::{Phase, Run, Wait, WaitingFor};
-use crate::proto::{Epoch, Loss};
+use crate::proto::{Epoch, Loss, Rule};
 use crate::spec::Kind;
 use crate::status::reasons::{StartReason, StopReason};
 
@@ -89,8 +89,11 @@ impl Runner<'_> {
                 self.table.mark(key);
             }
         }
-        if admission != Admission::Unneeded {
-            self.stops().make_room(cx, key);
+        if admission != Admission::Unneeded
+            && let Some(run) = self.table.run(key)
+        {
+            let kind = run.spec().kind.clone();
+            self.stops().make_room(cx, &kind);
         }
         admission == Admission::Queued
     }
@@ -114,8 +117,14 @@ impl Runner<'_> {
 
     /// Starts the waiting children of a kind for which there is room.
     pub(super) fn admit_waiting(&mut self, cx: &mut Context, kind: &Kind) {
+        let mut has_admitted = false;
         while let Some(next) = self.stops().admit_next(kind) {
             self.resume(cx, &next);
+            has_admitted = true;
+        }
+        // The timer for the next search may be half a second away, if it was set while all children were busy.
+        if has_admitted && !cx.lacks(Rule::AdmissionsSeekRoom) {
+            self.stops().make_room(cx, kind);
         }
     }
 

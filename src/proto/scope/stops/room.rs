@@ -197,13 +197,12 @@ impl Stops<'_> {
         Admission::Granted
     }
 
-    /// Has idle children stopped, if the kind of a child that was just admitted or queued has too many now.
-    pub(in super::super) fn make_room(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(kind) = self.table.run(key).map(|run| run.spec().kind.clone()) else { return };
-        let Some(limit) = self.state.limits.0.get(&kind) else { return };
+    /// Has idle children stopped, if a kind has too many now that a child was admitted or queued.
+    pub(in super::super) fn make_room(&mut self, cx: &mut Context, kind: &Kind) {
+        let Some(limit) = self.state.limits.0.get(kind) else { return };
         // A search passes all children. So if the last ones have found no idle child, the next one is left to the timer.
         if limit.retry <= RETRY.nth(2) || limit.timer.is_none() {
-            self.evict(cx, &kind);
+            self.evict(cx, kind);
         }
     }
 
