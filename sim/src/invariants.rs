@@ -5,13 +5,13 @@
 //! state of a node, except for its state hash, whether it is waiting for something, its counters and the sizes of its tables.
 
 mod awareness;
-mod calm;
 mod cases;
 mod children;
 mod command_index;
 mod commands;
 #[cfg(test)]
 mod counterexamples;
+mod disturbances;
 mod facts;
 mod messages;
 mod nodes;

@@ -7,8 +7,9 @@ use std::time::Duration;
 use haulout::proto::{InstanceId, Node, ScopeId, Time};
 use haulout::{ChildId, ChildInfo, ChildState, Event};
 
+use crate::checker::history::CONFLICT_PAUSE;
 use crate::checker::journal::Run;
-use crate::checker::time_bounds::{Bounds, CONFLICT_PAUSE};
+use crate::checker::time_bounds::Bounds;
 use crate::cluster::Cluster;
 use crate::results::describe;
 use crate::{NodeIdx, NodeState};

@@ -214,6 +214,15 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
 const UNRESOLVED_SEEDS_MAX: Duration = Duration::from_secs(29);
 
 impl Fault {
+    /// Returns when the nodes can begin to catch up, which is later than any other time while the fault is active.
+    pub(crate) fn end(&self) -> Time {
+        match (self.kind, self.to) {
+            (FaultKind::Twin(..), Some(to)) => to + CONFLICT_PAUSE,
+            (_, Some(to)) => to,
+            (_, None) => Time::from_nanos(u64::MAX),
+        }
+    }
+
     /// Whether the fault can disturb any node. Unresolved seed names do not, unless they outlast the time that a node waits for them.
     pub fn disturbs(&self) -> bool {
         let is_long = || self.to.is_none_or(|to| to.since(self.from) >= UNRESOLVED_SEEDS_MAX);

@@ -172,7 +172,7 @@ pub(crate) struct Lead {
     pub(crate) is_hidden: bool,
 }
 
-/// See the module. Commits are those of the first store that a node was given.
+/// The record of everything that happened at the store. Commits are those of the first store that a node was given.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct StoreLog {

@@ -12,14 +12,11 @@ const DOWN_RETRY_SMALL: Duration = Duration::from_secs(5);
 const DOWN_RETRY_LARGE: Duration = Duration::from_secs(15);
 const SMALL_NODES_MAX: usize = 32;
 
-/// How long a process stays silent after it has found another one at its address.
-pub(crate) const CONFLICT_PAUSE: Duration = Duration::from_secs(60);
-
 /// The time bounds that follow from a configuration, a cluster size and the links.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// How long a fault can have effects after it ends. A suspicion that it caused may still end in Down, twice if the refutation
-    /// spreads late, and nodes that consider each other down retry only periodically.
+    /// How long the nodes may take to catch up after a fault has ended. A suspicion that it caused may still end in Down, twice if the
+    /// refutation spreads late, and nodes that consider each other down retry only periodically.
     pub reach: Duration,
     /// How long two connected nodes may take to exchange everything. They must first become members to each other again, and then a few
     /// rounds of anti-entropy find the remaining differences.

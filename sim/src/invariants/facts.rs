@@ -8,7 +8,7 @@ use haulout::proto::{Epoch, InstanceId, Time};
 use haulout::{ChildId, Event, SilentMember};
 
 use crate::NodeIdx;
-use crate::checker::history::{CONFLICT_PAUSE, FaultKind, History, Life, LifeEnd};
+use crate::checker::history::{FaultKind, History, Life, LifeEnd};
 use crate::checker::journal::{Journal, Run};
 use crate::checker::knowledge::Meetings;
 use crate::checker::scope_view::View;
@@ -559,12 +559,7 @@ impl FaultIntervals {
         let mut touched = FaultIntervals::default();
         let nodes: BTreeSet<NodeIdx> = history.lives.iter().map(|life| life.node).collect();
         for fault in history.faults.iter().filter(|fault| fault.disturbs()) {
-            let end = match (fault.kind, fault.to) {
-                // A node that finds another process at its address stays silent for this long.
-                (FaultKind::Twin(..), Some(to)) => to + CONFLICT_PAUSE,
-                (_, to) => to.unwrap_or(END),
-            };
-            let span = (fault.from, end);
+            let span = (fault.from, fault.end());
             touched.any.0.push(span);
 
             let is_heavy = match fault.kind {
@@ -631,9 +626,15 @@ pub(super) const END: Time = Time::from_nanos(u64::MAX);
 
 /// Time intervals. They are sorted and disjoint once merged.
 #[derive(Debug, Default)]
-struct Spans(Vec<(Time, Time)>);
+pub(super) struct Spans(Vec<(Time, Time)>);
 
 impl Spans {
+    /// Adds an interval, and merges it with those that it overlaps.
+    pub(super) fn insert(&mut self, from: Time, to: Time) {
+        self.0.push((from, to));
+        self.merge();
+    }
+
     fn merge(&mut self) {
         self.0.sort_unstable();
         self.0.dedup_by(|(next_start, next_end), (_, last_end)| {
@@ -646,9 +647,14 @@ impl Spans {
     }
 
     /// Whether any interval overlaps the time from `from` to `to`.
-    fn meets(&self, from: Time, to: Time) -> bool {
+    pub(super) fn meets(&self, from: Time, to: Time) -> bool {
+        self.first_meeting(from, to).is_some()
+    }
+
+    /// Returns the start and the end of the first interval that overlaps the time from `from` to `to`.
+    pub(super) fn first_meeting(&self, from: Time, to: Time) -> Option<(Time, Time)> {
         let next = self.0.partition_point(|&(_, end)| end < from);
-        self.0.get(next).is_some_and(|&(start, _)| start <= to)
+        self.0.get(next).copied().filter(|&(start, _)| start <= to)
     }
 
     /// Returns the end of the last interval that overlaps `from` to `to`: `from` if there is none, and `None` if it has not ended.

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use haulout::proto::Time;
+use haulout::proto::{Command, Time};
 
-use super::calm::first_fault;
+use super::disturbances::Disturbances;
 use super::{Cases, Checked, END, Evidence};
 use crate::base::trace::At;
-use crate::checker::history::{Life, LifeEnd};
+use crate::checker::history::{History, Life, LifeEnd};
 use crate::checker::message_log::{Books, IdleStop, MessageLog, ReceivedWakeCall, Transaction, WakeCall};
 use crate::checker::verdict::Violation;
 
@@ -18,8 +18,8 @@ use crate::checker::verdict::Violation;
 const WAKE_CALLS_MAX: usize = 512 + 64;
 /// Without faults, a due message waits for its wake call for no longer than a poll interval and a little.
 const WAKE_CALL_WITHIN: Duration = Duration::from_millis(1_500);
-/// A node that leaves makes no poll, for up to this long before it ends.
-const LEAVE_MAX: Duration = Duration::from_secs(30);
+/// The furthest that a generated scenario sets the store's clock back.
+const CLOCK_STEP_MAX: Duration = Duration::from_secs(20);
 /// After a crash of all nodes, the first new one watches their entries in the store for this long.
 const CRASH_WATCH: Duration = Duration::from_secs(3);
 /// How long it may take until a child's node knows that a caller waits.
@@ -205,7 +205,7 @@ pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked
     const PASSES_MAX: usize = 3;
     let log = &evidence.view.cluster.messages;
     let mut cases = Cases::default();
-    let calm_until = first_fault(evidence.view.cluster);
+    let faults = Disturbances::without_crashes(evidence.view.cluster, evidence.bounds);
     let mut stored_at = BTreeMap::new();
     for transaction in &log.transactions {
         for &index in &transaction.pending[1] {
@@ -232,8 +232,10 @@ pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked
         };
         let (token, _) = fetch.request;
         let earlier = batches.range((token, 0)..fetch.request).rev().map(|(_, batch)| batch);
-        let passes = earlier.take_while(overtakes).count();
-        if passes > 0 && cases.judges(fetch.at >= calm_until) && passes > PASSES_MAX {
+        let passing: Vec<&Batch> = earlier.take_while(overtakes).collect();
+        let Some(first) = passing.last() else { continue };
+        let passes = passing.len();
+        if cases.judges(faults.affect(first.at, fetch.at)) && passes > PASSES_MAX {
             let what = format!("was due, and has waited for {passes} fetches without any of its sort");
             return violation("alarms-take-turns", fetch.at, log, index, what);
         }
@@ -319,9 +321,11 @@ pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
     let mut cases = Cases::default();
-    let calm_until = first_fault(evidence.view.cluster);
-    let failing: BTreeSet<_> =
-        log.wake_calls.iter().filter(|call| call.has_failed).map(|call| call.kind.as_ref()).collect();
+    let mut faults = Disturbances::without_crashes(evidence.view.cluster, evidence.bounds);
+    // A message is late by as much as the store's clock was set back.
+    for step in &store.clock_steps_back {
+        faults.add(*step, *step + CLOCK_STEP_MAX);
+    }
     let woken: BTreeMap<_, _> = log.wake_calls.iter().rev().map(|wake_call| (&wake_call.to, wake_call.at)).collect();
     let lives = &evidence.view.cluster.history().lives;
 
@@ -338,16 +342,34 @@ pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
         let due = retries.map(|(at, _)| *at).fold(sent.at + sent.delay, Time::max);
         let due = due.max(end_of_crash_watch(lives, woken));
 
-        let is_excused = due + WAKE_CALL_WITHIN >= calm_until
-            || lives.iter().any(|life| life.to.is_some_and(|to| (sent.at..woken + LEAVE_MAX).contains(&to)))
-            || store.clock_steps_back.iter().any(|step| *step <= woken)
-            || failing.contains(&Some(&spec.kind));
-        if cases.judges(is_excused) && woken > due + WAKE_CALL_WITHIN {
+        let deadline = faults.deadline(due, WAKE_CALL_WITHIN);
+        // The wake calls for a kind back off after one of them has failed.
+        let has_failed =
+            |call: &WakeCall| call.has_failed && call.at <= woken && call.kind.as_ref() == Some(&spec.kind);
+        // The wakes that a node has taken from the store are offered to the others only after a timeout.
+        let has_crashed =
+            |life: &Life| life.end != Some(LifeEnd::Left) && life.to.is_some_and(|to| (sent.at..woken).contains(&to));
+        let is_excused = deadline >= evidence.view.cluster.now()
+            || lives.iter().any(has_crashed)
+            || !has_polling_node(evidence.view.cluster.history(), due, woken)
+            || log.wake_calls.iter().any(has_failed);
+        if cases.judges(is_excused) && woken > deadline {
             let what = format!("was due at {}, and its receiver was not woken until {}", At(due), At(woken));
             return violation("kinds-wake-apart", woken, log, index, what);
         }
     }
     Ok(cases)
+}
+
+/// Whether some node had settled by `from`, and was not told to leave before `to`. A node that leaves makes no polls.
+fn has_polling_node(history: &History, from: Time, to: Time) -> bool {
+    const SETTLED_WITHIN: Duration = Duration::from_secs(3);
+    let leaves = history.calls.iter().filter(|call| matches!(call.command, Command::Leave { .. }) && call.called <= to);
+    let leaving: BTreeSet<_> = leaves.filter_map(|call| call.instance).collect();
+    let polls = |life: &Life| {
+        life.from + SETTLED_WITHIN <= from && life.to.is_none_or(|end| end > to) && !leaving.contains(&life.instance)
+    };
+    history.lives.iter().any(polls)
 }
 
 /// Returns when the nodes may run children again after the last crash of them all before `at`, or zero if there was none.
@@ -387,7 +409,7 @@ pub(super) fn callers_go_first(evidence: &Evidence<'_>) -> Checked {
         return Ok(cases);
     }
 
-    let calm_until = first_fault(cluster);
+    let faults = Disturbances::without_crashes(cluster, evidence.bounds);
     let runs = cluster.journal().runs();
     let called: BTreeMap<_, _> = cluster.asks().iter().rev().map(|ask| (&ask.to.1, ask)).collect();
     for (id, ask) in &called {
@@ -398,7 +420,7 @@ pub(super) fn callers_go_first(evidence: &Evidence<'_>) -> Checked {
             .filter(|run| run.node == own.node && run.spec.kind == own.spec.kind && waited.contains(&run.began));
         let (with_callers, without): (Vec<_>, Vec<_>) = others.partition(|run| called.contains_key(&run.id));
         // Those without callers get one turn in eight.
-        if cases.judges(waited.end >= calm_until) && without.len() > 1 + with_callers.len() / 7 {
+        if cases.judges(faults.affect(ask.asked, waited.end)) && without.len() > 1 + with_callers.len() / 7 {
             let detail = format!("{} children without a caller started while its caller waited", without.len());
             return Err(Violation::safety("callers-go-first", own.began, detail).of(id));
         }

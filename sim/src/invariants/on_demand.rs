@@ -4,15 +4,17 @@
 pub(super) mod calls;
 pub(super) mod dormancy;
 pub(super) mod jobs;
+mod room;
 pub(super) mod runs;
 pub(super) mod streams;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use haulout::ChildId;
 use haulout::proto::{Command, InstanceId, Time};
+use haulout::{ChildId, Kind};
 
-use super::calm::Disturbances;
+use super::disturbances::Disturbances;
+use super::facts::Spans;
 use super::{Cases, Checked, END, Evidence};
 use crate::checker::history::Call;
 use crate::checker::journal::{Ending, Run};
@@ -28,10 +30,10 @@ struct Demands<'a> {
     leaves: BTreeMap<InstanceId, Time>,
     /// The terminates and deletes of each child.
     ends: BTreeMap<&'a ChildId, Vec<&'a Call>>,
-    /// The children that were called with more than one kind.
-    ambiguous: BTreeSet<&'a ChildId>,
-    /// The children that fail, or have ended by themselves.
-    failing: BTreeSet<&'a ChildId>,
+    /// The children that were called with more than one kind, and since when.
+    ambiguous: BTreeMap<&'a ChildId, Time>,
+    /// For each child, the periods from the start of a run that has ended by itself until the end of its backoff.
+    failures: BTreeMap<&'a ChildId, Spans>,
 }
 
 /// Runs a check, unless there were no on-demand calls or durable messages in this scope.
@@ -64,23 +66,28 @@ impl<'a> Demands<'a> {
         }
 
         let mut kinds = BTreeMap::new();
-        let mut ambiguous = BTreeSet::new();
-        let mut failing = BTreeSet::new();
+        let mut ambiguous = BTreeMap::new();
         for (number, demand) in cluster.demands() {
-            let (_, id) = &cluster.asks()[*number].to;
+            let ask = &cluster.asks()[*number];
+            let (_, id) = &ask.to;
             let first_kind = *kinds.entry(id).or_insert(&demand.spec.kind);
             if *first_kind != demand.spec.kind {
-                ambiguous.insert(id);
-            }
-            if demand.fails {
-                failing.insert(id);
+                ambiguous.entry(id).or_insert(ask.asked);
             }
         }
-        let has_failed =
-            |run: &&Run| run.signalled.is_none() && run.ending.as_ref().is_some_and(|ending| *ending != Ending::Killed);
-        failing.extend(cluster.journal().runs().iter().filter(has_failed).map(|run| &run.id));
 
-        Demands { cluster, disturbances: Disturbances::of(cluster, bounds), leaves, ends, ambiguous, failing }
+        let disturbances = Disturbances::of(cluster, bounds);
+        Demands { cluster, disturbances, leaves, ends, ambiguous, failures: failures(cluster, bounds) }
+    }
+
+    /// Whether a child had been called with two kinds by `at`.
+    fn is_ambiguous(&self, id: &ChildId, at: Time) -> bool {
+        self.ambiguous.get(id).is_some_and(|since| *since <= at)
+    }
+
+    /// Whether a child had a run that failed, or was backing off, at any time from `from` to `to`.
+    fn is_failing(&self, id: &ChildId, from: Time, to: Time) -> bool {
+        self.failures.get(id).is_some_and(|failures| failures.meets(from, to))
     }
 
     /// Returns the on-demand calls, each with its index among all calls.
@@ -106,15 +113,34 @@ impl<'a> Demands<'a> {
         self.ends.get(id).into_iter().flatten().any(|call| call.called <= to && from <= answered(call))
     }
 
-    /// Returns the limit of an instance for the kind of a run.
-    fn limit(&self, run: &Run) -> Option<usize> {
-        let mut calls = self.cluster.history().calls.iter().filter(|call| call.instance == Some(run.instance));
+    /// Returns the `on_demand_max` of an instance for a kind.
+    fn limit(&self, instance: InstanceId, kind: &Kind) -> Option<usize> {
+        let mut calls = self.cluster.history().calls.iter().filter(|call| call.instance == Some(instance));
         let setup = calls.find_map(|call| match &call.command {
             Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => Some(setup),
             _ => None,
         });
-        setup?.on_demand_max.iter().find(|(kind, _)| *kind == run.spec.kind).map(|(_, max)| *max)
+        setup?.on_demand_max.iter().find(|(limited, _)| limited == kind).map(|(_, max)| *max)
     }
+}
+
+/// Returns, for each child, the periods in which its calls may fail through its own fault.
+fn failures<'a>(cluster: &'a Cluster, bounds: &Bounds) -> BTreeMap<&'a ChildId, Spans> {
+    // Jitter adds up to a quarter.
+    let backoff_max = bounds.backoff_max.mul_f64(1.25);
+    let mut failures: BTreeMap<_, Spans> = BTreeMap::new();
+    let mut next_starts = BTreeMap::new();
+    for run in cluster.journal().runs().iter().rev() {
+        let next_start = next_starts.insert(&run.id, run.began).unwrap_or(END);
+        let Some(ended) = run.ended else { continue };
+        let has_ended_by_itself = run.signalled.is_none() && run.ending != Some(Ending::Killed);
+        if has_ended_by_itself {
+            // During a partition, the next run may begin before this one ends.
+            let backoff_end = next_start.clamp(ended, ended + backoff_max);
+            failures.entry(&run.id).or_default().insert(run.began, backoff_end);
+        }
+    }
+    failures
 }
 
 fn answered(call: &Call) -> Time {

@@ -9,9 +9,9 @@ use haulout::admin::Verdict;
 use haulout::proto::{Command, InstanceId, Reply, ScopeSetup, Time};
 use haulout::{ChildId, Epoch};
 
-use super::calm::first_fault;
-use super::children::blame::{TRIAL_MAX, has_related_crashes};
+use super::children::blame::{RESERVE_MAX, TRIAL_MAX, has_related_crashes, returns_as_reserve};
 use super::children::supervision;
+use super::disturbances::Disturbances;
 use super::{Cases, Checked, Evidence};
 use crate::NodeIdx;
 use crate::checker::history::{Call, LifeEnd};
@@ -53,8 +53,8 @@ struct TimedStep<'a> {
 struct Steps<'a> {
     view: &'a View<'a>,
     all: Vec<TimedStep<'a>>,
-    /// Nothing is judged from then on.
-    end: Time,
+    /// Crashes are steps, so they are not among these.
+    faults: Disturbances,
 }
 
 impl<'a> Steps<'a> {
@@ -94,13 +94,22 @@ impl<'a> Steps<'a> {
         }
 
         all.sort_by_key(|timed| timed.at);
-        Some(Steps { view, all, end: first_fault(view.cluster).min(view.cluster.now()) })
+        let mut faults = Disturbances::without_crashes(view.cluster, evidence.bounds);
+        // A plan can't foresee that a node comes back as a reserve, or when that ends.
+        for back in returns_as_reserve(&view.history) {
+            faults.add(back, back + RESERVE_MAX);
+        }
+        Some(Steps { view, all, faults })
     }
 
     /// Whether all steps up to `to` had taken effect by `from`, apart from those that `is_own` selects.
     fn rest(&self, from: Time, to: Time, is_own: impl Fn(Time, Step<'a>) -> bool) -> bool {
+        // A fault may get a member declared down. Its return is a change of members, and takes as long as any other.
+        if to >= self.view.cluster.now() || self.faults.affect(from - SETTLED, to) {
+            return false;
+        }
         let mut earlier = self.all.iter().take_while(|timed| timed.at <= to);
-        to < self.end && earlier.all(|&TimedStep { at, step, .. }| at + step.takes() <= from || is_own(at, step))
+        earlier.all(|&TimedStep { at, step, .. }| at + step.takes() <= from || is_own(at, step))
     }
 
     /// Returns the node and the epoch of each child that was running at a time.
@@ -142,7 +151,7 @@ impl<'a> Steps<'a> {
         let is_alone = self.all.iter().filter(|other| other.at == at).count() == 1;
         let is_made = is_planned && is_alone && self.view.cluster.name(node) == name;
         // Suspects are placed apart, wherever placement would put them.
-        let has_suspects = has_related_crashes(&self.view.history, due, TRIAL_MAX);
+        let has_suspects = [plan.at, due].iter().any(|at| has_related_crashes(&self.view.history, *at, TRIAL_MAX));
         (is_made && !has_suspects && self.rest(plan.at, due, |other, _| other == at)).then_some(due)
     }
 

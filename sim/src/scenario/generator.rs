@@ -6,6 +6,7 @@
 
 mod fault_patterns;
 mod faulty;
+mod incidents;
 mod long_runs;
 mod messages;
 mod network;

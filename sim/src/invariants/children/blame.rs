@@ -1,5 +1,5 @@
-//! One faulty child or host harms nothing else. These invariants judge runs in which that is the only trouble, because any other fault may
-//! add evidence or hide it.
+//! One faulty child or host harms nothing else. These invariants judge the periods in which that is the only trouble, because any other
+//! fault may add evidence or hide it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,8 +14,8 @@ use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
 use crate::checker::verdict::Violation;
 use crate::children::{down_for, word};
-use crate::invariants::calm::{MILD_LOSS, first_fault, is_faulty_throughout};
-use crate::invariants::{Cases, Checked, END, Evidence};
+use crate::invariants::disturbances::{Disturbances, MILD_LOSS, has_fault_sites};
+use crate::invariants::{Cases, Checked, Evidence};
 
 /// The period in which crashes are counted, and how many it may have beside 50 children.
 const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
@@ -34,6 +34,8 @@ const SETTLED_WITHIN: Duration = Duration::from_secs(4);
 /// The longest gap between two downs that make a reserve, and the shortest time as one, each with a margin.
 const DOWNS_WITHIN: Duration = Duration::from_secs(4 * 60);
 const RESERVE_FOR: Duration = Duration::from_secs(55);
+/// The longest time as a reserve, and the longest gap between two downs that can make one.
+pub(in crate::invariants) const RESERVE_MAX: Duration = Duration::from_secs(5 * 60);
 /// How long the news of a reserve may take to reach a start that is under way.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
@@ -50,6 +52,32 @@ pub(in crate::invariants) fn has_related_crashes(history: &History, until: Time,
         let mut before = crashed.clone().filter(|(other, earlier)| *other != node && *earlier < at);
         until.since(at) <= within && before.any(|(_, earlier)| at.since(earlier) <= RELATED_WITHIN)
     })
+}
+
+/// Returns the times at which a node came back from a crash or a pause that followed another one closely enough to make it a reserve.
+pub(in crate::invariants) fn returns_as_reserve(history: &History) -> Vec<Time> {
+    // Each outage with its node, its start and its end.
+    let mut outages = Vec::new();
+    for fault in &history.faults {
+        if let (FaultKind::Paused(node), Some(resumed)) = (fault.kind, fault.to) {
+            outages.push((node, fault.from, resumed));
+        }
+    }
+    for life in history.lives.iter().filter(|life| life.end != Some(LifeEnd::Left)) {
+        let next = history.lives.iter().find(|next| next.node == life.node && next.from > life.from);
+        if let (Some(crashed), Some(next)) = (life.to, next) {
+            outages.push((life.node, crashed, next.from));
+        }
+    }
+
+    outages.sort_unstable();
+    let mut returns = Vec::new();
+    for (&(node, _, first_end), &(next_node, second_start, back)) in outages.iter().zip(outages.iter().skip(1)) {
+        if node == next_node && second_start.since(first_end) <= RESERVE_MAX {
+            returns.push(back);
+        }
+    }
+    returns
 }
 
 fn live_at(view: &View<'_>, at: Time) -> usize {
@@ -74,7 +102,7 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
     };
     let has_other_crashes = crashes(view).any(|(life, _)| !view.cluster.ended_by_children.contains(&life.instance));
     let has_leaves = view.history.lives.iter().any(|life| life.end == Some(LifeEnd::Left));
-    let has_other_trouble = killers.len() > 1 || has_other_crashes || has_leaves || first_fault(view.cluster) < END;
+    let has_other_trouble = killers.len() > 1 || has_other_crashes || has_leaves;
     if has_other_trouble || live_at(view, first) < 2 {
         return Ok(Cases::excused(1));
     }
@@ -85,7 +113,12 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
     // Until the first process is back, a deploy may be the cause, and no suspect waits for long.
     let down_for = down_for(view.journal.runs().iter().map(|run| &*run.spec));
     let allowed = CRASHES_MAX + for_size + down_for.div_duration_f64(PATIENCE) as usize;
+    let faults = Disturbances::without_crashes(view.cluster, evidence.bounds);
+    let mut cases = Cases::default();
     for (life, at) in crashes(view) {
+        if !cases.judges(faults.affect(at - CRASH_WINDOW, at)) {
+            continue;
+        }
         let recent = crashes(view).filter(|(_, other)| *other <= at && at.since(*other) < CRASH_WINDOW).count();
         let detail = if live_at(view, at) == 0 {
             format!("{killer} has ended the last process")
@@ -96,7 +129,7 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
         };
         return Err(Violation::safety("killers-are-contained", at, detail).on(life.node).of(killer));
     }
-    Ok(Cases::judged(1))
+    Ok(cases)
 }
 
 /// A child whose runs keep failing on one host is tried on another, if its kind works there.
@@ -107,6 +140,7 @@ pub(in crate::invariants) fn failing_runs_move_on(evidence: &Evidence<'_>) -> Ch
         by_child.entry(&run.id).or_default().push(run);
     }
 
+    let faults = Disturbances::without_crashes(view.cluster, evidence.bounds);
     let mut cases = Cases::default();
     for (id, runs) in by_child {
         let first = runs[0];
@@ -118,12 +152,12 @@ pub(in crate::invariants) fn failing_runs_move_on(evidence: &Evidence<'_>) -> Ch
             let is_up = run.began <= first.began + HEARD_WITHIN && run.ended.is_none_or(|ended| ended > last.began);
             is_alike && is_up && run.instance != first.instance
         };
-        let is_judged = first_fault(view.cluster) > last.began
+        let is_judged = faults.deadline(first.began, Duration::ZERO) <= last.began
             && !first.spec.is_on_demand()
             && runs.iter().take_while(fails_there).all(is_brief)
             && view.journal.runs().iter().any(works_elsewhere);
         cases.judges(!is_judged);
-        if is_judged && last.began.since(first.began) > FAILING_MAX {
+        if is_judged && last.began > faults.deadline(first.began, FAILING_MAX) {
             let detail =
                 format!("the runs of {id} have failed on one host since {}, while others worked", At(first.began));
             return Err(Violation::safety("failing-runs-move-on", last.began, detail).on(last.node).of(id));
@@ -144,7 +178,7 @@ pub(in crate::invariants) fn faulty_children_stay(evidence: &Evidence<'_>) -> Ch
         || view.history.calls.iter().any(|call| is_meanwhile(call.called));
     let has_other_trouble = faulty.iter().any(|run| run.id != first.id || run.spec.restart == Restart::Temporary)
         || others.iter().any(|run| run.has_failed())
-        || first_fault(view.cluster) < END;
+        || Disturbances::without_crashes(view.cluster, evidence.bounds).affect(first.began, last.began);
     if has_changes || has_other_trouble || last.began.since(first.began) < FAILING_MAX {
         return Ok(Cases::excused(1));
     }
@@ -183,12 +217,16 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
     let view = evidence.view;
     let mut hit: BTreeSet<NodeIdx> =
         view.history.lives.iter().filter(|life| life.to.is_some()).map(|life| life.node).collect();
-    let mut has_other_trouble = is_faulty_throughout(view.cluster) || view.cluster.has_store() || !is_uniform(view);
+    let is_unusual = has_fault_sites(view.cluster)
+        || view.cluster.has_first_release()
+        || view.cluster.has_store()
+        || !is_uniform(view);
+    let mut other_faults = Vec::new();
     for fault in &view.history.faults {
         match fault.kind {
             FaultKind::Paused(node) => _ = hit.insert(node),
             FaultKind::Loss(loss) if loss <= MILD_LOSS => {}
-            _ => has_other_trouble = true,
+            _ => other_faults.push(fault),
         }
     }
     let Some(&node) = hit.first() else { return Ok(Cases::default()) };
@@ -200,6 +238,10 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
         let is_alone = hit.len() == 1 && nodes.len() >= 3;
         let is_shared =
             2 * hit.len() >= nodes.len() && hit.iter().all(|other| crashes_of(view, *other) == crashes_of(view, node));
+        // Another fault may have caused further downs, which count for as long as the two that are judged.
+        let since = earlier - DOWNS_WITHIN - evidence.bounds.reach;
+        let has_other_trouble =
+            is_unusual || other_faults.iter().any(|fault| fault.from <= back + RESERVE_FOR && fault.end() >= since);
         let is_judged =
             !has_other_trouble && back.since(earlier) < DOWNS_WITHIN && view.cluster.ended_by_children.is_empty();
         cases.judges(!is_judged || !is_alone && !is_shared);

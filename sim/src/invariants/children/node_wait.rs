@@ -14,9 +14,6 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// Every member knows after this time which node runs a child.
-const KNOWN_AFTER: Duration = Duration::from_secs(3);
-
 pub(in crate::invariants) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
     nobody_starts_what_waits(&Facts::of(evidence.view, evidence.bounds))
 }
@@ -91,11 +88,8 @@ fn is_excused(facts: &Facts<'_>, before: &Run, run: &Run) -> bool {
     let is_back = facts.history.lives.iter().any(|life| {
         life.node == before.node && life.instance != before.instance && life.from >= ended && life.from <= run.began
     });
-    // A node that joins while the other one leaves may believe that it stays.
-    let is_newcomer = facts.life(run.instance).is_none_or(|life| life.from + KNOWN_AFTER > ended);
 
-    is_newcomer
-        || before.started.is_none_or(|started| started + KNOWN_AFTER > ended)
+    before.started.is_none()
         || is_back
         || facts.touched(before.node, since, until)
         || facts.touched(run.node, since, run.began)

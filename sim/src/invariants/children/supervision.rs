@@ -113,8 +113,11 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
                 jumps.any(|fault| fault.kind == FaultKind::ClockJump(run.node))
             };
             // Each start in a group may move the group's other children.
-            let owned_elsewhere =
-                || facts.has_seen_members_change(run.instance, ended, run.began) || run.spec.group().is_some();
+            let owned_elsewhere = || {
+                facts.has_seen_members_change(run.instance, ended, run.began)
+                    || has_begun_to_leave(facts, run.instance, ended, run.began)
+                    || run.spec.group().is_some()
+            };
             // A node that left the child to another one, and got it back because that one did not run it, starts afresh.
             let was_left = || facts.left(run.instance, &run.id, ended, run.began);
             // A run whose start reason is a failure on this node has not been away.
@@ -166,6 +169,12 @@ fn noticed(facts: &Facts<'_>, run: &Run, ended: Time) -> Time {
 /// Converts a duration to a clock with this drift, rounding up to the nanosecond.
 fn by_clock(gap: Duration, drift_ppm: i32) -> Duration {
     gap.mul_f64(1.0 + f64::from(drift_ppm) / 1e6) + Duration::from_nanos(u64::from(drift_ppm != 0))
+}
+
+/// Whether an instance was told to leave in this interval. It then gives its children away, and may get one back while it waits for work.
+fn has_begun_to_leave(facts: &Facts<'_>, instance: InstanceId, from: Time, to: Time) -> bool {
+    let mut leaves = facts.history.calls.iter().filter(|call| matches!(call.command, Command::Leave { .. }));
+    leaves.any(|call| call.instance == Some(instance) && (from..=to).contains(&call.called))
 }
 
 fn newcomers(facts: &Facts<'_>, from: Time, to: Time) -> bool {

@@ -111,14 +111,14 @@ struct State<'a> {
 }
 
 /// The times when a member may have been lost, cut off or new, so that a later command need not see an earlier one.
-pub(in crate::invariants) struct Disturbances<'a> {
+pub(in crate::invariants) struct Instability<'a> {
     facts: &'a Facts<'a>,
     changes: Vec<Time>,
 }
 
-impl<'a> Disturbances<'a> {
+impl<'a> Instability<'a> {
     pub(in crate::invariants) fn new(facts: &'a Facts<'a>) -> Self {
-        Disturbances { facts, changes: facts.changes() }
+        Instability { facts, changes: facts.changes() }
     }
 
     pub(in crate::invariants) fn was_between(&self, from: Time, to: Time) -> bool {
@@ -144,7 +144,7 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(mut ops: Vec<Op<'a>>, unrest: &Disturbances<'_>, is_there: Option<bool>) -> Self {
+    fn new(mut ops: Vec<Op<'a>>, unrest: &Instability<'_>, is_there: Option<bool>) -> Self {
         ops.sort_by_key(|op| (op.answered, op.place));
         let mut before: Vec<u128> = Vec::new();
         for later in &ops {
@@ -263,7 +263,7 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
         }
     }
 
-    let unrest = Disturbances::new(facts);
+    let unrest = Instability::new(facts);
     for (id, ops) in children {
         let ops = match ops {
             Some(ops) if !startup.contains_key(id) => ops,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use haulout::ChildId;
 use haulout::proto::{ChildSet, Command, Reply};
 
-use super::ordering::Disturbances;
+use super::ordering::Instability;
 use crate::checker::history::{Call, History};
 use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
@@ -33,7 +33,7 @@ pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked 
     let view = evidence.view;
     let now = evidence.view.cluster.now();
     let facts = Facts::of(view, evidence.bounds);
-    let unrest = Disturbances::new(&facts);
+    let unrest = Instability::new(&facts);
     for calls in applied(&view.history).into_values() {
         let first = calls.iter().map(|(_, call)| call.called).min();
         let writers = calls.iter().filter(|(_, call)| may_have_written(call));

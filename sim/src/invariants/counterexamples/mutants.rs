@@ -99,6 +99,8 @@ const ON_DEMAND: &[Mutant] = &[
     ("actors-with-work-start-again", Rule::EndedActorsAreOffered, "actor-with-work-loses-its-new-owner"),
     ("graces-end", Rule::LeavesShareDeadline, "on-demand-jobs-outlast-two-stages"),
     ("work-outlasts-outages", Rule::WorkOutlastsOutages, "on-demand-job-outlasts-an-outage"),
+    ("leaves-await-commits", Rule::LeavesAwaitCommits, "actor-leaves-in-an-outage"),
+    ("actors-are-passed-on", Rule::SavedActorsLeave, "actor-leaves-in-an-outage"),
     ("cut-off-work-ends", Rule::CutOffWorkEnds, "on-demand-job-is-cut-off-from-the-store"),
     ("idle-stops-await-the-store", Rule::IdleStopsAwaitStore, "store-fails-before-an-idle-stop"),
     ("nodes-keep-their-limit", Rule::OnDemandIsLimited, "on-demand-children-come-and-go"),

@@ -1,38 +1,34 @@
 //! Calls to on-demand children: they succeed, keep their order, and reach the right run.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use haulout::proto::rpc::LINGER;
 use haulout::proto::{Command, Reply, Time};
-use haulout::{CallError, Event, InDoubt, Undelivered};
+use haulout::{CallError, InDoubt, Undelivered};
 
 use super::jobs::is_lingering;
+use super::room::lacked_room;
 use super::{Demands, answered, check, of_call};
-use crate::checker::history::Life;
+use crate::checker::history::{Life, LifeEnd};
 use crate::checker::store_log::AccessResult;
 use crate::cluster::Ask;
-use crate::invariants::calm::Disturbances;
+use crate::invariants::disturbances::Disturbances;
 use crate::invariants::{Checked, END, Evidence};
 
 pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
-        let has_limit = all.runs().any(|(_, run)| all.limit(run).is_some());
-        for (_, ask, _) in all.calls() {
+        for (_, ask, demand) in all.calls() {
             let Some((ended, result)) = &ask.ended else { continue };
             let is_disturbed = all.disturbances.affect(ask.asked, *ended)
                 || all.is_leaving(ask.instance, *ended) && !is_lingering(all, ask.instance, *ended)
                 || all.is_being_ended(&ask.to.1, ask.asked, *ended)
-                || all.ambiguous.contains(&ask.to.1)
-                || all.failing.contains(&ask.to.1);
+                || all.is_ambiguous(&ask.to.1, *ended)
+                || all.is_failing(&ask.to.1, ask.asked, *ended);
             let is_excused = match result {
                 Err(CallError::Undelivered(Undelivered::NotFound)) => false,
                 _ if is_disturbed => true,
                 Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => is_overtaken(all, ask, *ended),
-                Err(CallError::Undelivered(Undelivered::NotReached)) if awaits_departed_seed(all, ask, *ended) => true,
-                Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => {
-                    has_limit && (meets_stream(all, ask) || meets_work(all, ask) || meets_abandoned_run(all, ask))
-                }
+                Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => lacked_room(all, ask, demand),
                 _ => false,
             };
 
@@ -51,56 +47,16 @@ fn is_overtaken(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
     all.cluster.stalled(ask.node, ask.asked, ended) >= LINGER
 }
 
-/// Whether the caller's node had not settled when the call ended, and may still have waited for a seed that had left.
-fn awaits_departed_seed(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
-    const AWAITED_FOR: Duration = Duration::from_secs(10);
-    let lives = &all.cluster.history().lives;
-    let Some(own) = lives.iter().find(|life| life.instance == ask.instance) else { return false };
-
-    let has_departed =
-        |life: &Life| life.to.is_some_and(|to| (own.from..=ended).contains(&to) && ask.asked <= to + AWAITED_FOR);
-    let mut seeds = lives.iter().filter(|life| life.node.0 < all.cluster.options().seed_nodes);
-    let mut events = all.cluster.events(ask.node).iter().skip(own.told_before).take_while(|(at, ..)| *at < ended);
-    seeds.any(has_departed)
-        && !events.any(|(_, scope, event)| *scope == all.cluster.scope() && *event == Event::Settled)
-}
-
-/// Whether a stream, which keeps its run from making room, may have been open while a call waited.
-fn meets_stream(all: &Demands<'_>, ask: &Ask) -> bool {
-    all.cluster.subscriptions().iter().any(|(number, stream)| {
-        let over = stream.dropped.or(stream.ended.as_ref().map(|(at, _)| *at)).unwrap_or(END);
-        all.cluster.asks()[*number].taken.first().is_some_and(|(opened, _)| *opened <= ask.until && ask.asked <= over)
-    })
-}
-
-/// Whether the jobs of other children, which keep their runs from making room, took at least half of the time that a call waited.
-fn meets_work(all: &Demands<'_>, ask: &Ask) -> bool {
-    let others = all.cluster.jobs.iter().filter(|(entry, _)| all.cluster.journal().runs()[**entry].id != ask.to.1);
-    let jobs = others.flat_map(|(_, jobs)| jobs.began.iter().map(|began| (*began, *began + jobs.length)));
-    let overlap: Duration = jobs.map(|(began, ended)| ended.min(ask.until).since(began.max(ask.asked))).sum();
-    overlap * 2 >= ask.until.since(ask.asked)
-}
-
-/// Whether a run held room while a call waited, because it expected a first request whose caller had given up. That call is judged too.
-fn meets_abandoned_run(all: &Demands<'_>, ask: &Ask) -> bool {
-    let mut runs = all.runs().filter(|(_, run)| (ask.asked..ask.until).contains(&run.began));
-    runs.any(|(entry, run)| {
-        let calls = || all.calls().map(|(_, ask, _)| ask).filter(|ask| ask.to.1 == run.id);
-        calls().all(|ask| ask.taken.iter().all(|(_, by)| *by != entry))
-            && calls().any(|ask| ask.taken.is_empty() && ask.ended.as_ref().is_some_and(|(at, _)| *at <= run.began))
-    })
-}
-
 pub(in crate::invariants) fn order_outlasts_runs(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         // A child that moves may get its calls in another order.
         let mut disturbances = Disturbances::of(all.cluster, evidence.bounds);
         for life in &all.cluster.history().lives {
             if life.from > Time::ZERO {
-                disturbances.add(life.from..=life.from + evidence.bounds.settling);
+                disturbances.add(life.from, life.from + evidence.bounds.settling);
             }
             if let Some(&told) = all.leaves.get(&life.instance) {
-                disturbances.add(told..=life.to.unwrap_or(END));
+                disturbances.add(told, life.to.unwrap_or(END));
             }
         }
 
@@ -119,7 +75,7 @@ pub(in crate::invariants) fn order_outlasts_runs(evidence: &Evidence<'_>) -> Che
 
 pub(in crate::invariants) fn kinds_do_not_mix(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
-        for (_, ask, demand) in all.calls().filter(|(_, ask, _)| all.ambiguous.contains(&ask.to.1)) {
+        for (_, ask, demand) in all.calls().filter(|(_, ask, _)| all.ambiguous.contains_key(&ask.to.1)) {
             let taken_by = ask.taken.first().map(|(_, run)| &all.cluster.journal().runs()[*run].spec.kind);
             if cases.judges(!all.cluster.are_kinds_types())
                 && let Some(other) = taken_by.filter(|kind| **kind != demand.spec.kind)
@@ -149,15 +105,13 @@ pub(in crate::invariants) fn deletes_are_final(evidence: &Evidence<'_>) -> Check
             let last_load = accesses.rfind(|access| matches!(access.result, AccessResult::Loaded(_)));
             let Some(AccessResult::Loaded(loaded)) = last_load.map(|access| access.result) else { continue };
 
-            let since = delete.called - evidence.bounds.healing;
-            let has_changed = |from: Time, to: Option<Time>| {
-                [Some(from), to].into_iter().flatten().any(|at| at > since.max(Time::ZERO) && at <= taken)
-            };
-            let is_unsteady =
-                |life: &Life| has_changed(life.from, life.to) || all.cluster.lease_of(life.instance).is_none();
+            let since = delete.called - evidence.bounds.reach;
+            let has_crashed =
+                |life: &Life| life.end != Some(LifeEnd::Left) && life.to.is_some_and(|to| since < to && to <= taken);
+            let is_unsteady = |life: &Life| has_crashed(life) || all.cluster.lease_of(life.instance).is_none();
             let is_excused = history.faults_between(since, taken).next().is_some()
                 || history.lives.iter().any(is_unsteady)
-                || log.may_be_lost(Time::ZERO, taken);
+                || log.may_be_lost(delete.called, taken);
 
             if cases.judges(is_excused)
                 && loaded.is_some_and(|save| log.accesses[save].answered.is_some_and(|at| at < delete.called))

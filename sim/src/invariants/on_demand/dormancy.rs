@@ -10,7 +10,8 @@ use super::jobs::slack;
 use super::{Demands, check, of_run};
 use crate::checker::history::Life;
 use crate::checker::journal::Run;
-use crate::invariants::calm::first_fault;
+use crate::invariants::disturbances::Disturbances;
+use crate::invariants::store::half_working::ACTORS_AWAIT_STORE_FOR;
 use crate::invariants::{Checked, Evidence};
 
 /// An actor that has had no request for this long becomes dormant in place of a move.
@@ -28,7 +29,9 @@ pub(super) fn woken_actors<'a>(all: &Demands<'a>) -> impl Iterator<Item = usize>
     let follows_run = |run: &Run| {
         matches!(run.reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. })
     };
-    runs_of_actors(all).filter(move |(_, run)| !follows_run(run)).map(|(entry, _)| entry)
+    // Beside a node of 0.1.0 no actor is dormant.
+    let may_be_dormant = !all.cluster.is_mixed();
+    runs_of_actors(all).filter(move |(_, run)| may_be_dormant && !follows_run(run)).map(|(entry, _)| entry)
 }
 
 /// Whether a call to a child was open at any time from `from` to `to`, or a message was sent to it before.
@@ -50,7 +53,7 @@ fn has_staying_node(all: &Demands<'_>, from: Time, to: Time) -> bool {
 
 pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
-        let first_fault = first_fault(all.cluster);
+        let faults = Disturbances::without_crashes(all.cluster, evidence.bounds);
         let mut last_runs = BTreeMap::new();
         for (entry, run) in runs_of_actors(all) {
             let Some((last_entry, last)) = last_runs.insert(&run.id, (entry, run)) else { continue };
@@ -65,10 +68,10 @@ pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -
             let is_needed = last.began >= unused_from
                 || has_worked
                 || is_stranded
-                || all.failing.contains(&run.id)
+                || all.is_failing(&run.id, last.began, run.began)
                 || is_in_demand(all, &run.id, unused_from, run.began);
 
-            if cases.judges(run.began >= first_fault) && !is_needed {
+            if cases.judges(faults.affect(run.began, run.began)) && !is_needed {
                 return Err(of_run("idle-actors-stay-dormant", run.began, run, "began although nothing needed it"));
             }
         }
@@ -89,7 +92,8 @@ pub(in crate::invariants) fn actors_with_work_start_again(evidence: &Evidence<'_
             let Some(stopped) = run.signalled else { continue };
 
             let due = stopped + WITHIN;
-            let is_excused = due >= all.disturbances.first().min(all.cluster.now())
+            let is_excused = due >= all.cluster.now()
+                || all.disturbances.affect(stopped, due)
                 || all.is_being_ended(&run.id, run.began, due)
                 || !has_staying_node(all, stopped, due);
             let is_next = |next: &Run| next.id == run.id && (stopped..=due).contains(&next.began);
@@ -108,12 +112,17 @@ pub(in crate::invariants) fn actors_with_work_start_again(evidence: &Evidence<'_
 
 pub(in crate::invariants) fn actors_are_passed_on(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
+        let other_faults = Disturbances::without_store(all.cluster, evidence.bounds);
         // The stop of a run with jobs may wait for its grace period.
         for (_, run) in runs_of_actors(all).filter(|(entry, _)| !all.cluster.jobs.contains_key(entry)) {
             let Some(&leave) = all.leaves.get(&run.instance) else { continue };
-            let due = leave.max(run.began) + slack(evidence);
-            let is_excused =
-                due >= all.disturbances.first().min(all.cluster.now()) || !has_staying_node(all, leave, due);
+            let mut due = all.disturbances.deadline(leave.max(run.began), slack(evidence));
+            // An outage of the store alone holds an actor up for a limited time. Its clock may be 5 % slow.
+            let despite_store = leave.max(run.began) + ACTORS_AWAIT_STORE_FOR.mul_f64(1.05) + slack(evidence);
+            if !other_faults.affect(leave, despite_store) {
+                due = due.min(despite_store);
+            }
+            let is_excused = due >= all.cluster.now() || !has_staying_node(all, leave, due);
             if cases.judges(is_excused) && run.signalled.or(run.ended).is_none_or(|stopped| stopped > due) {
                 return Err(of_run("actors-are-passed-on", due, run, "still runs on a node that leaves"));
             }

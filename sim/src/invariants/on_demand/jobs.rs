@@ -102,7 +102,7 @@ pub(in crate::invariants) fn awaited_work_begins(evidence: &Evidence<'_>) -> Che
                 }
                 let due = asked + slack(evidence);
                 let waited_until = jobs.began.get(number).copied().or(run.signalled).or(run.ended).unwrap_or(END);
-                if cases.judges(due >= all.disturbances.first())
+                if cases.judges(all.disturbances.affect(asked, due))
                     && waited_until > due
                     && is_lingering(all, run.instance, due)
                 {
@@ -119,10 +119,10 @@ pub(in crate::invariants) fn lingering_ends(evidence: &Evidence<'_>) -> Checked 
     const NOTICED_WITHIN: Duration = Duration::from_secs(1);
     check(evidence, |all, cases| {
         // A child that has failed restarts in place, also on a node that leaves.
-        for (_, run) in all.runs().filter(|(_, run)| !all.failing.contains(&run.id)) {
+        for (_, run) in all.runs().filter(|(_, run)| !all.is_failing(&run.id, run.began, run.began)) {
             let Some(&leave) = all.leaves.get(&run.instance).filter(|leave| **leave < run.began) else { continue };
             let until = waited_until(all, run.instance, leave, run.began) + NOTICED_WITHIN;
-            if cases.judges(run.began >= all.disturbances.first()) && run.began > until {
+            if cases.judges(all.disturbances.affect(leave, run.began)) && run.began > until {
                 return Err(of_run("lingering-ends", run.began, run, "began on a leaving node whose work had ended"));
             }
         }
@@ -169,8 +169,8 @@ pub(in crate::invariants) fn graces_end(evidence: &Evidence<'_>) -> Checked {
             let job_ended = jobs.ended.last().copied().unwrap_or(Time::ZERO);
             let due = began.max(grace_start(all, run, Some(began)).unwrap_or(began) + jobs.grace);
             let waited_until = if may_wait { job_ended } else { until };
-            let is_late = waited_until > due + slack(evidence);
-            if cases.judges(until >= all.disturbances.first()) && is_late {
+            let deadline = all.disturbances.deadline(due, slack(evidence));
+            if cases.judges(all.disturbances.affect(until, until)) && waited_until > deadline {
                 return Err(of_run(
                     "graces-end",
                     until,

@@ -15,7 +15,7 @@ use crate::checker::scope_view::View;
 use crate::checker::store_log::{AccessKind, AccessResult, Effect, StoreFault};
 use crate::checker::verdict::Violation;
 use crate::invariants::commands::desired_state;
-use crate::invariants::store::half_working::leave_deadline;
+use crate::invariants::store::half_working::store_wait_deadline;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Checks the on-demand runs against the calls and durable messages, and the others against the commands.
@@ -62,7 +62,8 @@ fn stops<'a>(all: &Demands<'a>) -> impl Iterator<Item = (&'a Run, Time, &'a Stop
 
 /// Whether a user had sent a terminate or delete of a child that this run may have been stopped for.
 fn is_commanded(all: &Demands<'_>, run: &Run, stopped: Time) -> bool {
-    let from = if stopped < all.disturbances.first() { run.began } else { Time::ZERO };
+    // A fault may delay a command until after a later run has begun.
+    let from = all.disturbances.began(run.began);
     all.is_being_ended(&run.id, from, stopped)
 }
 
@@ -73,7 +74,7 @@ pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Check
             // A run is superseded if it acknowledges a message that an operator has deleted.
             let deletions = &all.cluster.messages.deletions;
             let is_edited = deletions.iter().any(|(when, id)| *id == run.id && (run.began..=at).contains(when));
-            let is_excused = at >= all.disturbances.first()
+            let is_excused = all.disturbances.affect(at, at)
                 || is_edited
                 || is_commanded(all, run, at)
                 || has_met_other_kind(all, run, at);
@@ -89,7 +90,7 @@ pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Check
 fn has_met_other_kind(all: &Demands<'_>, run: &Run, stopped: Time) -> bool {
     let journal = all.cluster.journal();
     let is_other_kind = |earlier: &Run| earlier.began < run.began && earlier.spec.kind != run.spec.kind;
-    if !all.ambiguous.contains(&run.id) || !journal.of(&run.id).any(is_other_kind) {
+    if !all.is_ambiguous(&run.id, stopped) || !journal.of(&run.id).any(is_other_kind) {
         return false;
     }
 
@@ -127,7 +128,7 @@ pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Chec
             // A run that makes room is stopped before its timeout, which it measures by the clock of its node.
             let timeout = match cluster.idle_timeout_of(&run.spec) {
                 _ if cluster.was_stopped_in_place_of_move(entry) => UNUSED_AFTER,
-                Some(timeout) if all.limit(run).is_none() => timeout,
+                Some(timeout) if all.limit(run.instance, &run.spec.kind).is_none() => timeout,
                 _ => Duration::ZERO,
             };
             let rate = 1.0 + f64::from(cluster.drift_ppm(run.node)) / 1e6;
@@ -159,8 +160,8 @@ pub(in crate::invariants) fn idle_stops_await_the_store(evidence: &Evidence<'_>)
             let is_late = faults().any(|fault| fault.effect != Effect::Outage)
                 || history.faults_between(at - lease, at).any(|fault| late.contains(&fault.kind));
             let is_down = |fault: &StoreFault| fault.from + IN_FLIGHT < at && at < fault.to;
-            // A leave that has run out of time stops its idle actors without waiting for the store.
-            let is_forced = at >= leave_deadline(evidence.view, run);
+            // A leave that has waited long enough stops its idle actors without the store.
+            let is_forced = at >= store_wait_deadline(evidence.view, run);
             if cases.judges(is_late || is_forced) && faults().any(is_down) {
                 return Err(of_run(
                     "idle-stops-await-the-store",
@@ -182,7 +183,7 @@ pub(in crate::invariants) fn nodes_keep_their_limit(evidence: &Evidence<'_>) -> 
         let mut alive: BTreeMap<_, Vec<&Run>> = BTreeMap::new();
         let woken: BTreeSet<usize> = woken_actors(all).collect();
         for (_, run) in all.runs().filter(|(entry, run)| run.epoch.run == 1 || woken.contains(entry)) {
-            let Some(max) = all.limit(run) else { continue };
+            let Some(max) = all.limit(run.instance, &run.spec.kind) else { continue };
             let others = alive.entry((run.instance, &run.spec.kind)).or_default();
             others.retain(|other| other.ended.is_none_or(|at| at > run.began));
             let (count, max) = match awaited.contains(&run.id) {

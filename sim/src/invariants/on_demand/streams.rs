@@ -50,19 +50,19 @@ pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
             let over = stream.ended.as_ref().map(|(at, _)| *at).or(stream.dropped);
             let (Some(ended), Some(over)) = (run.ended, over) else { continue };
 
-            let is_excused = over >= all.disturbances.first()
+            let is_excused = all.disturbances.affect(over, over)
                 || all.is_leaving(ask.instance, over)
                 || all.is_being_ended(&run.id, run.began, over)
-                || all.failing.contains(&run.id);
+                || all.is_failing(&run.id, ended, ended);
             if !cases.judges(is_excused) {
                 continue;
             }
 
             let stalled = all.cluster.stalled(ask.node, ended, over);
+            let reading = stream.plan.pause * stream.plan.items as u32;
+            let due = all.disturbances.deadline(ended, reading + stalled + ENDED_WITHIN);
             let wrong = match &stream.ended {
-                None if over > ended + stream.plan.pause * stream.plan.items as u32 + stalled + ENDED_WITHIN => {
-                    "outlived its run".into()
-                }
+                None if over > due => "outlived its run".into(),
                 // A node that leaves does not wait for a connection on which nothing arrives.
                 Some((_, Some(StreamError::Lost)))
                     if all.is_leaving(run.instance, over) && stalled >= haulout::proto::rpc::LINGER =>

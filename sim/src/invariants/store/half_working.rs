@@ -13,6 +13,7 @@ use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
 use crate::checker::store_log::{AccessKind, AccessResult, Effect, NEVER, StoreFault};
 use crate::checker::verdict::Violation;
+use crate::cluster::SAVES;
 use crate::invariants::{Cases, Checked, Evidence};
 use crate::results::describe::child_called;
 
@@ -22,6 +23,8 @@ const COMMITTED_WITHIN: Duration = Duration::from_millis(11);
 const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// A child that can't load on its node has loaded on another one after this time.
 const SERVES_WITHIN: Duration = Duration::from_secs(25);
+/// For how long a leave keeps an actor running because the store is down.
+pub(in crate::invariants) const ACTORS_AWAIT_STORE_FOR: Duration = Duration::from_secs(10);
 
 /// Returns when the leave of a run's node may have timed out, on a clock that is 5 % fast.
 pub(in crate::invariants) fn leave_deadline(view: &View<'_>, run: &Run) -> Time {
@@ -31,6 +34,20 @@ pub(in crate::invariants) fn leave_deadline(view: &View<'_>, run: &Run) -> Time 
         _ => None,
     });
     deadlines.min().unwrap_or(NEVER)
+}
+
+/// Returns when a run's node was told to leave, if the run is an actor.
+fn leave_of_actor(view: &View<'_>, run: &Run) -> Option<Time> {
+    view.cluster.actor_timeout(run.node)?;
+    let mut calls = view.cluster.history().calls.iter().filter(|call| call.instance == Some(run.instance));
+    let leave = calls.find(|call| matches!(call.command, Command::Leave { .. }))?;
+    Some(leave.called)
+}
+
+/// Returns from when a leave may stop a run although the store is down, on a clock that is 5 % fast.
+pub(in crate::invariants) fn store_wait_deadline(view: &View<'_>, run: &Run) -> Time {
+    let of_actor = leave_of_actor(view, run).map_or(NEVER, |leave| leave + ACTORS_AWAIT_STORE_FOR.mul_f64(0.95));
+    of_actor.min(leave_deadline(view, run))
 }
 
 /// Whether a command may have ended or changed the child of a run at any time from `from` to `to`.
@@ -71,7 +88,7 @@ pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> C
             continue;
         }
         let deadline = leave_deadline(view, run);
-        let is_excused = stop.at >= deadline
+        let is_excused = stop.at >= store_wait_deadline(view, run)
             || deadline != NEVER && run.spec.shutdown == Shutdown::Brutal
             || is_process_disturbed(view, run.node, stop.at - COMMITTED_WITHIN, stop.at);
         if cases.judges(is_excused)
@@ -127,6 +144,33 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
         if cases.judges(is_excused) && (save.has_store_failed || save.answered.is_none()) {
             let detail = format!("it was stopped at {}, and its last save was given up", At(stop.at));
             return Err(Violation::safety("stops-await-their-save", ended, detail).of(&run.id).on(run.node));
+        }
+    }
+    Ok(cases)
+}
+
+pub(in crate::invariants) fn leaves_await_commits(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let log = view.cluster.store_log();
+    let mut cases = Cases::default();
+    for save in log.accesses.iter().filter(|access| access.kind != AccessKind::Load) {
+        let run = &view.cluster.journal().runs()[save.run];
+        // An account also commits to fetch its messages, and the log does not tell those commits from changes.
+        if run.scope != view.scope || !run.spec.args.starts_with(SAVES.as_bytes()) {
+            continue;
+        }
+        let Some(leave) = leave_of_actor(view, run) else { continue };
+        let Some(answered) = save.answered.filter(|answered| *answered > leave) else { continue };
+
+        // Only an outage is waited for. A store that answers with an error would do so again.
+        let mut faults = log.faults_of(run.node, save.asked - TIMEOUT_MAX, answered);
+        let is_excused = answered >= leave_deadline(view, run)
+            || faults.any(|fault| fault.effect != Effect::Outage)
+            || is_process_disturbed(view, run.node, leave, answered)
+            || log.lease_stops.get(&save.run).is_some_and(|revoked| *revoked <= answered);
+        if cases.judges(is_excused) && save.has_store_failed {
+            let detail = format!("its node was leaving, and its save from {} was given up", At(save.asked));
+            return Err(Violation::safety("leaves-await-commits", answered, detail).of(&run.id).on(run.node));
         }
     }
     Ok(cases)

@@ -38,18 +38,19 @@ impl Draw {
             self.add_faults_of_messages(&mut scenario);
         }
 
+        let duration = scenario.duration;
         let mut random = self.stream("messages: users");
         let retention = self.retention();
         let has_rows = retention.is_some();
         let accounts: Vec<_> = (0..setup.ids).map(|number| account(&setup, &mut random, number, has_rows)).collect();
-        scenario.events.extend(Users { setup: &setup, accounts: accounts.clone(), random }.events(self.duration));
+        scenario.events.extend(Users { setup: &setup, accounts: accounts.clone(), random }.events(duration));
         if let Some(retention) = retention {
             set_label(&mut scenario, STORE_HOST, OUTSIDE_LABEL, retention);
             let random = self.stream("messages: senders");
-            let sends = Users { setup: &setup, accounts, random }.sends(self.duration);
+            let sends = Users { setup: &setup, accounts, random }.sends(duration);
             if setup.has_deletes {
                 let deletes = key_deletes(&sends, setup.nodes, self.stream("messages: deletes of keys"));
-                scenario.events.extend(deletes.into_iter().filter(|timed| timed.at < self.duration));
+                scenario.events.extend(deletes.into_iter().filter(|timed| timed.at < duration));
             }
             scenario.events.extend(sends);
         }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use haulout::Config;
 
 use super::store::{node_selector, pick};
-use super::{Draw, Profile, round};
+use super::{Draw, Profile, incidents, round};
 use crate::base::random::{Random, Range};
 use crate::cluster::{ACTORS_LABEL, ON_DEMAND_MAX_LABEL, SAVES, STORE};
 use crate::network::Link;
-use crate::scenario::{Act, Action, KindPlan, NodePlan, RunPlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
+use crate::scenario::{Act, Action, How, KindPlan, NodePlan, RunPlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
 
 /// The kind of most children, and a second type that shares some ids with it.
 pub(super) const KINDS: [&str; 2] = ["room", "cart"];
@@ -93,14 +93,16 @@ impl Draw {
     pub fn on_demand_scenario(&self) -> Scenario {
         let setup = self.on_demand_setup();
         let mut scenario = self.cluster_for_calls(&setup);
+        let duration = scenario.duration;
         let mut users = Users { setup: &setup, nodes: scenario.nodes(), random: self.stream("on demand: calls") };
         if setup.faults == Faults::Deploy && setup.has_jobs {
-            let leaves = Vec::from_iter(scenario.events.iter().map(|leave| leave.at));
+            let leaves = scenario.events.iter().filter(|timed| matches!(timed.act, Act::Down { how: How::Leave, .. }));
+            let leaves = Vec::from_iter(leaves.map(|leave| leave.at));
             for at in leaves {
-                scenario.events.extend(users.jobs_around(at, self.duration));
+                scenario.events.extend(users.jobs_around(at, duration));
             }
         }
-        scenario.events.extend(users.events(self.duration));
+        scenario.events.extend(users.events(duration));
         scenario.events.sort_by_key(|timed| timed.at);
         scenario
     }
@@ -216,20 +218,41 @@ impl Draw {
             scenario.cluster.fanout = 1;
         }
 
+        if setup.has_store {
+            scenario = scenario.with_store(STORE.lease);
+        }
+        self.add_incident(&mut scenario);
+
+        let duration = scenario.duration;
         let mut random = self.stream("on demand: deploy");
         let mut at = FORMED;
-        while setup.faults == Faults::Deploy && at < self.duration {
+        while setup.faults == Faults::Deploy && at < duration {
             let node = format!("node-{}", random.below(setup.nodes));
             scenario.events.push(Timed::new(at, Act::leave(&node, Duration::from_millis(1))));
             if setup.has_jobs && random.chance(0.3) {
-                for other in scenario.cluster.nodes.iter().filter(|other| other.name != node) {
-                    let at = (at + round(random.duration(Range::millis(0, 300)))).min(self.duration);
+                for other in scenario.nodes().iter().filter(|other| other.name != node) {
+                    let at = (at + round(random.duration(Range::millis(0, 300)))).min(duration);
                     scenario.events.push(Timed::new(at, Act::leave(&other.name, Duration::from_millis(1))));
                 }
             }
             at += round(random.duration(Range::millis(3_000, 6_000)));
         }
-        if setup.has_store { scenario.with_store(STORE.lease) } else { scenario }
+        scenario
+    }
+
+    /// In some seeds, adds one early fault, and prolongs the run so that half of the usual duration follows the recovery.
+    fn add_incident(&self, scenario: &mut Scenario) {
+        let mut random = self.stream("on demand: incident");
+        let over_after = incidents::over_after(scenario);
+        // A run that was asked to be short stays short.
+        if !random.chance(incidents::SHARE) || self.duration < over_after {
+            return;
+        }
+        let at = FORMED + round(random.duration(Range::millis(0, 5_000)));
+        let names: Vec<String> = scenario.nodes().into_iter().map(|node| node.name).collect();
+        let fault = incidents::fault(&mut random, scenario, &names);
+        scenario.events.push(Timed::new(at, fault));
+        scenario.duration = at + over_after + self.duration / 2;
     }
 }
 

@@ -1,14 +1,14 @@
-//! Generates a random scenario in which an operator plans a change of members and then makes it, or restarts children. There are no
-//! faults, and the cluster comes to rest after each step.
+//! Generates a random scenario in which an operator plans a change of members and then makes it, or restarts children. Some seeds
+//! begin with one fault. The cluster comes to rest after that, and after each step.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::Restart;
 
-use super::Draw;
 use super::store::pick;
 use super::workload::{GROUP, NODE_WAIT, STAYS};
+use super::{Draw, incidents};
 use crate::base::random::Random;
 use crate::invariants::{SETTLED, SOON};
 use crate::scenario::{Act, Action, How, NodePlan, Scenario, SpecPlan, Timed};
@@ -57,6 +57,10 @@ impl Draw {
             gone: Vec::new(),
         };
         operator.set_up(nodes.max(1));
+        let mut random = self.stream("plans: incident");
+        if random.chance(incidents::SHARE) {
+            operator.add_incident(&mut random);
+        }
         for _ in 0..(self.duration.as_secs_f64() / 60.0 * STEPS_PER_MINUTE).ceil() as usize {
             operator.step();
         }
@@ -104,6 +108,12 @@ impl Operator {
             self.push(Act::Start { id: format!("child-{number}"), on: "node-0".into(), replicated: 0, spec });
         }
         self.now += SETTLED;
+    }
+
+    fn add_incident(&mut self, random: &mut Random) {
+        let names: Vec<String> = self.up.iter().map(|node| node.name.clone()).collect();
+        self.push(incidents::fault(random, &self.scenario, &names));
+        self.now += incidents::over_after(&self.scenario) + SETTLED;
     }
 
     fn finish(mut self) -> Scenario {

@@ -1,0 +1,108 @@
+//! Decides whether a call may have timed out because the node of its child was at `on_demand_max`.
+//!
+//! A full node stops an idle child within milliseconds to make room, so being full explains no timeout. It does only if that very node
+//! had no idle child of the kind for much of the time that the call waited.
+
+use std::time::Duration;
+
+use haulout::proto::placement::{Candidate, beats, hash_key};
+use haulout::proto::{InstanceId, Time};
+use haulout::{Event, MemberInfo};
+
+use super::Demands;
+use crate::checker::history::Life;
+use crate::checker::journal::Run;
+use crate::cluster::{Ask, Demand};
+use crate::invariants::END;
+
+/// At how many evenly spaced moments of a call's wait the nodes are looked at.
+const SAMPLES: u32 = 20;
+/// How long a new run keeps its room for a first request that does not come.
+const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
+/// How long a new node may take to settle, and so to own children.
+const SETTLED_WITHIN: Duration = Duration::from_secs(3);
+
+/// Whether a call was held up by a lack of room for at least half of its wait.
+pub(super) fn lacked_room(all: &Demands<'_>, ask: &Ask, demand: &Demand) -> bool {
+    let step = ask.until.since(ask.asked) / SAMPLES;
+    let moments = (0..SAMPLES).map(|number| ask.asked + step * number);
+    let blocked = moments.filter(|at| is_blocked(all, ask, demand, *at));
+    blocked.count() as u32 * 2 >= SAMPLES
+}
+
+/// Whether at `at` the child of a call had no run and no room for one, or its run was waiting for a child that had none.
+fn is_blocked(all: &Demands<'_>, ask: &Ask, demand: &Demand, at: Time) -> bool {
+    if let Some((entry, _)) = all.runs().find(|(_, run)| run.id == ask.to.1 && is_alive(run, at)) {
+        let mut inner_calls = all.calls().filter(|(_, inner, demand)| demand.by == Some(entry) && is_open(inner, at));
+        return inner_calls.any(|(_, inner, demand)| is_blocked(all, inner, demand, at));
+    }
+    let mut hosts = all.cluster.history().lives.iter().filter(|life| may_own(all, life, ask, at));
+    hosts.any(|host| is_full_of_busy_runs(all, host.instance, demand, at))
+}
+
+/// Whether placement may have given the child of a call to this instance at `at`: no instance that was sure to take children ranks higher.
+fn may_own(all: &Demands<'_>, host: &Life, ask: &Ask, at: Time) -> bool {
+    let lives_then = |life: &Life| life.from <= at && life.to.is_none_or(|to| to > at);
+    if !lives_then(host) {
+        return false;
+    }
+    let Some(own) = candidate(all, host.instance) else { return true };
+
+    let hash = hash_key(ask.to.1.as_bytes());
+    for other in all.cluster.history().lives.iter().filter(|other| other.instance != host.instance) {
+        let takes_children =
+            lives_then(other) && other.from + SETTLED_WITHIN <= at && !all.is_leaving(other.instance, at);
+        if takes_children && candidate(all, other.instance).is_some_and(|rival| beats(hash, &rival, &own)) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Returns the place and weight of an instance, as the others first reported them. An instance that was always alone has none.
+fn candidate(all: &Demands<'_>, instance: InstanceId) -> Option<Candidate> {
+    for node in all.cluster.nodes() {
+        for (_, scope, event) in all.cluster.events(node) {
+            if let Event::MemberUp(MemberInfo { instance: member, place, weight, .. }) = event
+                && *member == instance
+                && *scope == all.cluster.scope()
+            {
+                return Some(Candidate::new(place.clone(), *weight));
+            }
+        }
+    }
+    None
+}
+
+/// Whether an instance had as many runs of a kind as its limit allows, and could stop none of them.
+fn is_full_of_busy_runs(all: &Demands<'_>, instance: InstanceId, demand: &Demand, at: Time) -> bool {
+    let Some(max) = all.limit(instance, &demand.spec.kind) else { return false };
+    let is_there = |run: &Run| run.instance == instance && run.spec.kind == demand.spec.kind && is_alive(run, at);
+    let busy = all.runs().filter(|(entry, run)| is_there(run) && is_busy(all, *entry, run, at));
+    busy.count() >= max
+}
+
+/// Whether a run had a stream, a job or a call of its own at `at`, or still expected its first request.
+fn is_busy(all: &Demands<'_>, entry: usize, run: &Run, at: Time) -> bool {
+    let has_taken = |ask: &Ask| ask.taken.first().is_some_and(|(taken, by)| *by == entry && *taken <= at);
+    let has_stream = all.cluster.subscriptions().iter().any(|(number, stream)| {
+        let over = stream.dropped.or(stream.ended.as_ref().map(|(ended, _)| *ended)).unwrap_or(END);
+        has_taken(&all.cluster.asks()[*number]) && at <= over
+    });
+    let has_job = all.cluster.jobs.get(&entry).is_some_and(|jobs| {
+        let asked = jobs.asked.partition_point(|asked| *asked <= at);
+        let ended = jobs.ended.partition_point(|ended| *ended < at);
+        asked > ended
+    });
+    let is_calling = || all.calls().any(|(_, ask, demand)| demand.by == Some(entry) && is_open(ask, at));
+    let expects_request = || at <= run.began + FIRST_REQUEST_WAIT && !all.calls().any(|(_, ask, _)| has_taken(ask));
+    has_stream || has_job || is_calling() || expects_request()
+}
+
+fn is_alive(run: &Run, at: Time) -> bool {
+    run.began <= at && run.ended.is_none_or(|ended| ended > at)
+}
+
+fn is_open(ask: &Ask, at: Time) -> bool {
+    ask.asked <= at && ask.ended.as_ref().is_none_or(|(ended, _)| *ended > at)
+}
