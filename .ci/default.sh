@@ -48,7 +48,7 @@ step_test() {
 }
 
 step_workspace() {
-  local tests=(--workspace --lib --bins --test chat --test consumers --test metrics --test operator --test rules --test tutorial)
+  local tests=(--workspace --lib --bins --test chat --test consumers --test metrics --test operator --test tutorial)
   cargo test "${tests[@]}" --test virtual_time --no-run
   timeout 1200 cargo test "${tests[@]}"
   timeout 600 cargo test --workspace --test virtual_time golden::
@@ -57,7 +57,11 @@ step_workspace() {
 step_store() {
   cargo test --workspace --lib --test store_api --no-run
   cargo build --workspace --example billing
+  # These tests mostly wait for the database, so the example of the next step is built beside them. That step reports any errors. The
+  # delay lets the tests get cargo's lock first.
+  (sleep 20 && nice -n 19 cargo build --example service_monitor) >/dev/null 2>&1 &
   .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored
+  wait $! || true
   .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
 }
 

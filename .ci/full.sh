@@ -316,7 +316,7 @@ step_kit() {
 
 step_simulator() {
   build_simulator
-  timeout 1200 cargo test --profile simulation -p haulout-sim --test virtual_time
+  timeout 1200 cargo test --profile simulation -p haulout-sim --test virtual_time --test rules
   [[ -f sim/regression-seeds.txt ]] || fail "sim/regression-seeds.txt is missing"
   export -f simulate fail
   sed -n '/^#/!s/./--seed &/p' sim/regression-seeds.txt | xargs -P "$(nproc)" -I OPTIONS bash -euo pipefail -c "simulate run OPTIONS"
@@ -353,7 +353,8 @@ step_seeds() {
     --from "$first" --seeds 500 --out target/failed-seeds/racing-commands || status=$?
   # They also seldom have a job in a long outage, an awaited job in a leave, a backlog of several fetches, or an unused actor in a move.
   local -a rare=(on-demand-job-outlasts-an-outage on-demand-job-is-cut-off-from-the-store
-    on-demand-jobs-meet-the-leave-of-all-nodes alarm-is-behind-a-backlog actors-meet-a-leave actor-with-work-loses-its-new-owner)
+    on-demand-jobs-meet-the-leave-of-all-nodes alarm-is-behind-a-backlog actors-meet-a-leave actor-with-work-loses-its-new-owner
+    actor-leaves-in-an-outage)
   for scenario in "${rare[@]}"; do
     timeout 600 target/simulation/haulout-sim batch --scenario "sim/regressions/$scenario.toml" --from "$first" --seeds 20 \
       --out "target/failed-seeds/$scenario" | tee "target/failed-seeds/$scenario.log" || status=$?
@@ -370,7 +371,7 @@ step_seeds() {
 
 # Builds the simulator binary along with the tests.
 build_simulator() {
-  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --profile simulation -p haulout-sim --test virtual_time --no-run
+  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --profile simulation -p haulout-sim --test virtual_time --test rules --no-run
 }
 
 simulate() {
