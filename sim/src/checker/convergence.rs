@@ -1,4 +1,8 @@
 //! Convergence: whether a cluster has converged, what is still pending, and how long to wait.
+//!
+//! The final checks need a cluster that has stopped changing. Convergence is tested in stages, each of which depends on the one before:
+//! members, work in progress, replicated state, listings and runs. The first stage that fails says what is pending, and so measures
+//! progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -37,6 +41,7 @@ pub struct Pending {
     what: String,
 }
 
+/// The first stage at which the nodes disagree. The order is from nearly converged to far from it, so that a lower stage means progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Runs,
@@ -151,6 +156,7 @@ impl Cluster {
         self.now() > from
     }
 
+    /// Runs while the condition holds for a node of the core, for at most [`BLAME_MAX`].
     fn run_while_any(&mut self, core: &[NodeIdx], condition: fn(&Node) -> bool) {
         let deadline = self.now() + BLAME_MAX;
         while self.now() < deadline && core.iter().any(|&node| self.node(node).is_some_and(condition)) {
@@ -238,6 +244,7 @@ impl Cluster {
         }
     }
 
+    /// Returns the listing of a scope, if a sample of the nodes in `core` all have the same one.
     fn listings_agree(&mut self, core: &[NodeIdx], scope: ScopeId) -> Result<Vec<ChildInfo>, Pending> {
         let wrong = |what: String| Pending::new(Stage::Listings, 1, what);
         let mut listing: Option<(NodeIdx, Vec<ChildInfo>)> = None;
@@ -335,6 +342,7 @@ impl Cluster {
         }
     }
 
+    /// Whether the live runs of a child are what its listing says. A child in a transient state, such as a backoff, has not converged.
     fn is_right(&self, child: &ChildInfo, runs: &[&Run]) -> bool {
         match (&child.state, runs) {
             (ChildState::Running, [run]) => {
@@ -349,6 +357,7 @@ impl Cluster {
     }
 }
 
+/// Compares the listings of two nodes, and describes the first child on which they differ.
 fn same_listing(one: &str, expected: &[ChildInfo], other: &str, children: &[ChildInfo]) -> Result<(), String> {
     if expected == children {
         return Ok(());

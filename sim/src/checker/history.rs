@@ -1,4 +1,7 @@
 //! The external inputs of a run: users' commands with their replies, process lifetimes, and faults.
+//!
+//! The checker compares what the nodes did with these inputs. Commands say what should have happened, and faults say what may excuse a
+//! difference.
 
 use std::time::Duration;
 

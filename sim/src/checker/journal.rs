@@ -190,7 +190,8 @@ impl Journal {
         self.inherited.insert(entry, from);
     }
 
-    /// Records the version that a run belongs to now. It adopts another if that has the same spec.
+    /// Records the version that a run belongs to now. That can change: if a concurrent version with the same spec wins, the run continues
+    /// as that one.
     pub(crate) fn note_version(&mut self, entry: usize, version: Option<Dot>) {
         if let Some(version) = version {
             self.versions.insert(entry, version);
@@ -219,6 +220,7 @@ impl Journal {
         !self.left.is_empty()
     }
 
+    /// Whether the run at this index has handed over state.
     pub(crate) fn has_left(&self, entry: usize) -> bool {
         self.left.contains(&entry)
     }
@@ -247,6 +249,7 @@ impl Journal {
         self.runs[entry].started = Some(now);
     }
 
+    /// Records a stop signal. Of several signals the one with the earliest deadline is kept, because the run must meet that deadline.
     pub(crate) fn signalled(&mut self, entry: usize, now: Time, shutdown: Shutdown) {
         let run = &mut self.runs[entry];
         let is_stricter = match (run.signalled, run.shutdown) {

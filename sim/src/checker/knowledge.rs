@@ -34,7 +34,9 @@ pub struct Knowledge<'a> {
     met: Option<Meetings>,
     /// The observed pulls, by the instance that was pulled from.
     pulls: BTreeMap<InstanceId, Vec<Pull>>,
+    /// Caches the merged faults of each pair of nodes.
     disturbances: RefCell<BTreeMap<Pair, Rc<[Span]>>>,
+    /// Caches the results of [`Knowledge::knowers`].
     answered: RefCell<BTreeMap<(InstanceId, Time), Knowers>>,
 }
 
@@ -131,7 +133,8 @@ impl<'a> Knowledge<'a> {
         self.places.get(&instance).map(|&place| &self.lives[place])
     }
 
-    /// Dijkstra's algorithm: the instance that learns of the write first passes it on first.
+    /// Computes when each instance must know a write, by Dijkstra's algorithm: the instance that learns of it first passes it on first. It
+    /// does so through an observed pull, or through an undisturbed window.
     fn spread(&self, source: InstanceId, at: Time) -> BTreeMap<InstanceId, Time> {
         let mut open = BTreeMap::from([(source, at)]);
         let mut known = BTreeMap::new();
@@ -163,7 +166,8 @@ impl<'a> Knowledge<'a> {
         known
     }
 
-    /// Returns the end of the first undisturbed window between the two.
+    /// Returns the end of the first undisturbed window between two instances that begins at `since` or later, or `None` if one of them ends
+    /// first.
     fn heard(&self, sender: &Life, receiver: &Life, since: Time) -> Option<Time> {
         let pair = (sender.instance.min(receiver.instance), sender.instance.max(receiver.instance));
         let met = match &self.met {

@@ -1,6 +1,9 @@
 //! What an observer could record about durable messages: what accounts have sent and received, and what each transaction has changed.
 //!
 //! A message is named by its index in [`MessageLog::sent`], which is also its body.
+//!
+//! The simulated children that exchange messages are *accounts*, and a message may carry a credit. A lost or repeated message then shows as
+//! a change in the sum of all money.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,14 +32,14 @@ pub(crate) struct Books {
 }
 
 impl Books {
-    /// Tells the state of an account from that of other children.
+    /// Distinguishes the state of an account from that of other children.
     const PREFIX: &[u8] = b"account:";
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         postcard::to_extend(self, Self::PREFIX.to_vec()).expect("numbers can be serialized")
     }
 
-    /// Returns the rows that go with it: one for each of its three latest messages, with its balance.
+    /// Returns the table rows that belong to this state: one for each of its three latest messages, with its balance.
     pub(crate) fn rows(&self) -> RowMap {
         let row = |index: &usize| (index.to_be_bytes().to_vec().into(), self.cents.to_string().into());
         self.applied.iter().rev().take(3).map(row).collect()
@@ -67,7 +70,7 @@ pub(crate) struct Sent {
     pub(crate) spec: Option<Arc<Spec>>,
     pub(crate) cents: i64,
     pub(crate) alarm: Option<Arc<str>>,
-    /// By the store's clock.
+    /// When it is due, in microseconds by the store's clock.
     pub(crate) due: Option<u64>,
     /// How long after `at` that is, unless the clock is stepped.
     pub(crate) delay: Duration,
@@ -80,8 +83,9 @@ pub(crate) struct Fate {
     /// The requests that have fetched it. A repeated one counts once.
     pub(crate) fetches: Vec<Fetch>,
     pub(crate) deliveries: Vec<Delivery>,
-    /// When its handler first failed, and when it first ended a run that had fetched it.
+    /// When its handler first failed.
     pub(crate) failed: Option<Time>,
+    /// When it first ended a run that had fetched it.
     pub(crate) ended_run: Option<Time>,
     /// When the store first confirmed a request that reports its failure, and how many fetches it had had then.
     pub(crate) reported: Option<(Time, usize)>,
@@ -96,6 +100,7 @@ pub(crate) struct Fetch {
     /// Its token and number.
     pub(crate) request: (u64, u64),
     pub(crate) store_clock: u64,
+    /// Whether the request has fetched no other message.
     pub(crate) is_alone: bool,
     /// The attempt that the store has counted for it.
     pub(crate) attempt: u32,
@@ -160,8 +165,9 @@ pub(crate) struct Transaction {
     pub(crate) moved: Vec<usize>,
     /// If it has taken any, those that it has left there.
     pub(crate) unmoved: Vec<usize>,
-    /// How many of its accounts had the rows of their state before it, and one of those that has others after it.
+    /// How many of its accounts had rows that matched their state before it.
     pub(crate) with_right_rows: usize,
+    /// One of those accounts whose rows no longer match its state afterwards.
     pub(crate) wrong_rows: Option<ChildId>,
     /// A message whose receiver would afterwards not be woken in time.
     pub(crate) without_wake: Option<usize>,
@@ -180,7 +186,7 @@ pub(crate) struct RowRead {
     pub(crate) is_restore_hidden: bool,
 }
 
-/// See the module.
+/// The record of all messages of a simulated run, and of the transactions, wake calls and operator actions that concerned them.
 #[derive(Debug, Default)]
 pub(crate) struct MessageLog {
     pub(crate) sent: Vec<Sent>,
@@ -192,7 +198,7 @@ pub(crate) struct MessageLog {
     pub(crate) late_loads: Vec<u64>,
     /// When an operator has deleted the messages to a child.
     pub(crate) deletions: Vec<(Time, ChildId)>,
-    /// When one has retried them.
+    /// When an operator has retried the messages to a child.
     pub(crate) retries: Vec<(Time, ChildId)>,
     pub(crate) wake_calls: Vec<WakeCall>,
     pub(crate) wake_calls_received: Vec<ReceivedWakeCall>,

@@ -1,4 +1,7 @@
 //! Shrinks a failing scenario by delta debugging: first its events, then every other setting that could be simpler.
+//!
+//! A random scenario has hundreds of events, of which a failure needs few. The search tries one simplification at a time, and keeps it if
+//! the run still fails in the same way. One simplification may enable another, so the passes repeat until none helps.
 
 use std::time::Duration;
 
@@ -70,6 +73,7 @@ impl<F: FnMut(&Scenario) -> bool, M: FnMut() -> bool> Search<F, M> {
         }
     }
 
+    /// Removes nodes one by one, each with the events that name it.
     fn fewer_nodes(&mut self) {
         for node in self.best.nodes().into_iter().rev() {
             self.try_change(|scenario| {

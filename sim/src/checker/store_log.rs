@@ -1,5 +1,8 @@
 //! What an observer could record about a store: its commits, the loads and saves of children, the authority of exclusive runs, and the
 //! faults that were injected.
+//!
+//! A *slot* is the row that holds the saved state of a child and its fencing token. A *restore* is any event in which the database loses
+//! commits, including a failover to a replica that is behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -182,7 +185,7 @@ pub struct StoreLog {
     pub accesses: Vec<Access>,
     /// The runs that were stopped because their lease was ending, by their index in the journal.
     pub lease_stops: BTreeMap<usize, Time>,
-    /// By the index of the run in the journal.
+    /// The stops that a node has decided on by itself, by the index of the run in the journal.
     pub(crate) own_stops: BTreeMap<usize, OwnStop>,
     /// When each instance last learned that a save or a probe was committed.
     pub(crate) last_commits: BTreeMap<(ScopeId, InstanceId), Time>,
@@ -201,6 +204,7 @@ pub struct StoreLog {
     pub(crate) foundings: Vec<Founding>,
     pub(crate) faults: Vec<StoreFault>,
     pub(crate) restores: Vec<Restore>,
+    /// When the database was restarted.
     pub(crate) restarts: Vec<Time>,
     pub(crate) leads: Vec<Lead>,
     /// The children whose slot a request has deleted at some time.
@@ -222,7 +226,7 @@ impl StoreLog {
         })
     }
 
-    /// Returns for how long a run has saved after a stop that waits for its saves.
+    /// Returns how long a run has spent in saves since its stop began. Its shutdown timeout is suspended for that time.
     pub(crate) fn time_in_saves(&self, entry: usize, until: Time) -> Duration {
         let Some(stop) = self.own_stops.get(&entry) else { return Duration::ZERO };
         let saves = self.accesses.iter().filter(|access| access.run == entry && access.kind != AccessKind::Load);

@@ -1,4 +1,7 @@
 //! All time bounds that the checker uses, derived from the configuration, each with its reason.
+//!
+//! A fixed limit would be too tight for a slow configuration and would hide delays in a fast one. So each bound adds up the timeouts and
+//! rounds of the mechanisms that have to run.
 
 use std::time::Duration;
 

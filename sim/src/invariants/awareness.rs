@@ -55,8 +55,12 @@ impl<'a> Awareness<'a> {
                 || self.nobody_remembered(earlier, later.began)
                 || self.facts.may_know_from_store(earlier, later)
         };
-        is_cut_off() && !self.has_heard(earlier, at, later)
-            || self.knowledge.may_be_two_versions(entries, earlier, later)
+        if is_cut_off() && !self.has_heard(earlier, at, later) {
+            return true;
+        }
+
+        // Two versions may have the same logical clock and spec. Each has its own runs, but from outside they look like one version.
+        self.knowledge.may_be_two_versions(entries, earlier, later)
             || self.may_be_delayed_twin(entries, earlier, later)
             || self.may_be_applied_twice(earlier, later)
             || self.facts.may_be_demanded_twice(earlier, later)
@@ -130,9 +134,9 @@ impl<'a> Awareness<'a> {
         // After they meet, the two need some time to compare their states.
         let before = earlier.began - facts.bounds.reach;
         let knows = |by, of| {
-            facts.had_met(by, of, before)
-                || facts.life(of).is_some_and(|life| life.from >= before)
-                    && facts.had_met(by, of, later.began - facts.gossip_time())
+            // An instance that started after that time can't have been met so early. It is enough that gossip has had time since.
+            let is_new = facts.life(of).is_some_and(|life| life.from >= before);
+            facts.had_met(by, of, before) || (is_new && facts.had_met(by, of, later.began - facts.gossip_time()))
         };
         let were_strangers = || !knows(later.instance, earlier.instance) && !knows(earlier.instance, later.instance);
 

@@ -1,4 +1,7 @@
 //! The users' commands, indexed by child.
+//!
+//! A command may fail, time out or lose its node before the reply, so the checks must distinguish what it has certainly done from what it
+//! may have done. [`Entry`] derives both from the reply.
 
 use std::collections::BTreeMap;
 
@@ -70,6 +73,7 @@ impl<'a> Entry<'a> {
         let (What::Start(spec) | What::Update(spec)) = self.what else { return None };
         let refused =
             matches!(self.reply(), Some(Reply::Started(Ok(false) | Err(_)) | Reply::Updated(Ok(false) | Err(_))));
+        // This error only says that the store has not confirmed the command. The node has applied it.
         let is_in_effect = matches!(
             self.reply(),
             Some(

@@ -110,7 +110,8 @@ impl Disturbances {
     }
 }
 
-/// Whether a run has fault sites, nodes of 0.1.0, or a store that not all nodes have.
+/// Whether a run has a condition from which the nodes never catch up: fault sites, a node of 0.1.0 that is still alive, or a store that
+/// some instance did not have.
 fn is_faulty_throughout(cluster: &Cluster) -> bool {
     let lives = &cluster.history().lives;
     let has_outsider = cluster.has_store() && lives.iter().any(|life| cluster.lease_of(life.instance).is_none());

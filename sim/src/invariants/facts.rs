@@ -1,5 +1,9 @@
 //! The data that the invariants use, indexed once: each node's view of the members over time, identity renewals, and which faults
 //! affected which node when.
+//!
+//! Most excuses ask whether a fault was near, and the methods differ in how near it must be. From the widest to the narrowest:
+//! [`Facts::disturbed`] counts any fault, [`Facts::harmed`] any that retries do not overcome, [`Facts::touched`] one that affects a given
+//! node, and [`Facts::kept_apart`] one between two given nodes. A check should use the narrowest that explains the behaviour.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -85,7 +89,8 @@ impl<'a> Facts<'a> {
         stopped.any(|other| is_same_run(other, run))
     }
 
-    /// Returns by how much the saves that a stop waits for have prolonged its timeout. The node computes the rest on its own clock.
+    /// Returns by how much the saves that a stop waits for have prolonged its timeout. The node measures what remains of the timeout on its
+    /// own clock, so a slow clock prolongs it too.
     pub(super) fn timeout_extension(&self, run: &Run, timeout: Duration) -> Duration {
         let Some(cluster) = self.cluster else { return Duration::ZERO };
         let log = cluster.store_log();
@@ -393,10 +398,10 @@ impl<'a> Facts<'a> {
             [one, other].map(|instance| Vec::from_iter(self.members_of(instance, at, at).map(|life| life.node)));
         let is_cut = |a: NodeIdx, b: NodeIdx| a != b && self.is_link_faulty([a, b], at, at);
         let have_met = self.had_met(one, other, at) || self.had_met(other, one, at);
-        !have_met
-            && !ones.is_empty()
-            && !others.is_empty()
-            && ones.iter().all(|a| others.iter().all(|b| is_cut(*a, *b)))
+        if have_met || ones.is_empty() || others.is_empty() {
+            return false;
+        }
+        ones.iter().all(|a| others.iter().all(|b| is_cut(*a, *b)))
     }
 
     /// Whether two instances were in separate clusters that had not met by `at`, and the second cluster formed while a fault affected
@@ -538,16 +543,19 @@ fn is_same_run(one: &Run, other: &Run) -> bool {
     one.instance == other.instance && one.scope == other.scope && one.id == other.id && one.began == other.began
 }
 
-/// When faults were active, per node.
+/// The periods in which faults were active, indexed by what they can explain.
 #[derive(Debug, Default)]
 pub(super) struct FaultIntervals {
+    /// The faults and crashes of each node, and the faults of its links.
     nodes: BTreeMap<NodeIdx, Spans>,
-    /// Excludes faults of a single link.
+    /// The same without the faults of single links.
     whole: BTreeMap<NodeIdx, Spans>,
+    /// Conditions of all links under which a member may fail to answer within `confirm_timeout`.
     bad_weather: Spans,
     /// Network conditions under which even a live node may be declared down.
     storms: Spans,
     crashes: Spans,
+    /// All faults and crashes.
     any: Spans,
     /// All faults except network conditions that retries overcome.
     harm: Spans,

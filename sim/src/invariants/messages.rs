@@ -1,5 +1,11 @@
-//! Durable messages and alarms. A restore returns to an earlier consistent state, so each transaction is checked against the state that
-//! it has found.
+//! Checks durable messages and alarms.
+//!
+//! The simulated children are *accounts*, which send each other credits and record in their state which messages they have handled. The
+//! simulator logs the messages and states before and after each transaction. A restore of the database returns to an earlier consistent
+//! state, so each transaction is checked against the state that it has found, and not against the whole history.
+//!
+//! A restore excuses what depends on the commits that it has lost. It excuses a wrong transaction only if it is *hidden*: a token was
+//! issued twice or an old load arrived late, so that the store could not refuse an outdated run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -49,6 +55,8 @@ fn difference(one: &[usize], other: &[usize]) -> Vec<usize> {
     one.iter().copied().filter(|index| other.binary_search(index).is_err()).collect()
 }
 
+/// Checks that no transaction changes the sum of the balances that it saves and the credits in pending messages. A message that is lost or
+/// handled twice would change it. The credits that are erased with their account are left out.
 pub(super) fn money_is_conserved(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let mut cases = Cases::default();
@@ -66,6 +74,8 @@ pub(super) fn money_is_conserved(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that a message is stored once, and is removed by exactly the transaction that saves its effect. Only a cancelled alarm or a
+/// message of a deleted account may go without an effect.
 pub(super) fn messages_count_once(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
@@ -90,10 +100,12 @@ pub(super) fn messages_count_once(evidence: &Evidence<'_>) -> Checked {
 
         for index in difference(after, before) {
             let earlier = stored.insert(index, *at);
+            // A message may be stored again if a restore has undone the first time.
             if earlier.is_some_and(|first| !store.may_be_lost(first, first)) {
                 return broken(index, "was stored a second time");
             }
         }
+        // A message from outside that has left its table must have been stored, either now or as an earlier copy with the same key.
         for index in &transaction.moved {
             cases.judged += 1;
             if !stored.contains_key(index) {
@@ -104,6 +116,7 @@ pub(super) fn messages_count_once(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that an account whose rows matched its state before a transaction still has matching rows after it.
 pub(super) fn rows_match_state(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let mut cases = Cases::default();
@@ -118,6 +131,7 @@ pub(super) fn rows_match_state(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that a run reads only the rows of its own commits, and never those of a run that has replaced it.
 pub(super) fn reads_match_state(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let mut cases = Cases::default();
@@ -130,6 +144,7 @@ pub(super) fn reads_match_state(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that no message is fetched before its due time. Both times are by the store's clock, so no fault is an excuse.
 pub(super) fn nothing_is_early(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let mut cases = Cases::default();
@@ -146,6 +161,8 @@ pub(super) fn nothing_is_early(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that an alarm reaches no handler after the store has confirmed its cancellation. A run that has been replaced may still receive
+/// it, which is harmless because that run can't save.
 pub(super) fn cancels_are_final(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
@@ -163,6 +180,8 @@ pub(super) fn cancels_are_final(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that messages without a due time take effect in the order in which one sender has sent them to one receiver. A case is a handled
+/// message together with an earlier one that was still pending.
 pub(super) fn messages_keep_order(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
@@ -177,10 +196,13 @@ pub(super) fn messages_keep_order(evidence: &Evidence<'_>) -> Checked {
                     continue;
                 }
                 let mut kept_fetches = earlier.fate.fetches.iter().filter(|fetch| !fetch.is_returned);
-                let is_excused = earlier.fate.failed.is_some_and(|failed| failed <= *at)
-                    || kept_fetches.nth(1).is_some_and(|second| second.at < *at)
-                    || store.clock_steps_back.iter().any(|step| (earlier.at..=*at).contains(step))
-                    || store.may_be_lost(earlier.at, *at);
+                // A message that is retried does not hold up later ones. It is retried after a failure, or if a run has fetched it and
+                // has neither handled nor returned it.
+                let is_retried = earlier.fate.failed.is_some_and(|failed| failed <= *at)
+                    || kept_fetches.nth(1).is_some_and(|second| second.at < *at);
+                // After the store's clock was set back, the later message may have the earlier time.
+                let is_clock_set_back = store.clock_steps_back.iter().any(|step| (earlier.at..=*at).contains(step));
+                let is_excused = is_retried || is_clock_set_back || store.may_be_lost(earlier.at, *at);
                 if cases.judges(is_excused) && !applied[..place].contains(&other) {
                     let what = format!("has overtaken {}", describe(log, other));
                     return violation("messages-keep-order", *at, log, index, what);
@@ -200,8 +222,10 @@ struct Batch {
     has_others: bool,
 }
 
+/// Checks that a backlog of messages delays no alarm, and a backlog of alarms no message. For the first fetch of each, it counts the
+/// fetches of the same run just before it that could have brought it, and brought only the other sort.
 pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked {
-    /// One fetch comes before a lookahead. A run that loads again begins with another.
+    /// A run makes one plain fetch before it looks ahead for the other sort. A run that loads again begins with another plain one.
     const PASSES_MAX: usize = 3;
     let log = &evidence.view.cluster.messages;
     let mut cases = Cases::default();
@@ -243,6 +267,8 @@ pub(super) fn alarms_and_messages_take_turns(evidence: &Evidence<'_>) -> Checked
     Ok(cases)
 }
 
+/// Checks that a message that has ended a run is fetched alone from then on, so that it can't take other messages down with it. It may
+/// share a fetch again if it was also reported as failed, or if a restore has lost the count of its attempts.
 pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
@@ -258,6 +284,8 @@ pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that a stop costs a message no attempt. The attempt that the store counts for a fetch must not exceed the number of earlier
+/// fetches that were not given back, plus one.
 pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
@@ -265,7 +293,7 @@ pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {
     for (index, sent) in log.sent.iter().enumerate() {
         let mut counted = 0;
         for (earlier, fetch) in sent.fate.fetches.iter().enumerate() {
-            // A carried attempt counts once it is reported as failed.
+            // A message that came in a wake call had an attempt without a fetch. That counts once it is reported as failed.
             if sent.fate.reported.is_some_and(|(_, fetches)| fetches == earlier) {
                 counted = counted.max(1);
             }
@@ -281,6 +309,7 @@ pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that the fetch after a reported failure is at least the second attempt, even if the first came in a wake call without a fetch.
 pub(super) fn failures_count(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
@@ -296,6 +325,8 @@ pub(super) fn failures_count(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that a run takes a message from a wake call only if no run has fetched or handled it, because it could otherwise take effect
+/// twice. A run that has been replaced is excused, since it can commit nothing.
 pub(super) fn carried_are_new(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
@@ -316,7 +347,8 @@ pub(super) fn carried_are_new(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Checks the first message to each on-demand receiver whose kind answers its wake calls.
+/// Checks that a due message wakes its receiver within [`WAKE_CALL_WITHIN`], whatever the backlog of other kinds. Only the first message to
+/// each on-demand receiver is a case, because a later one may find it running and need no wake call.
 pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let store = evidence.view.cluster.store_log();
@@ -383,7 +415,8 @@ fn end_of_crash_watch(lives: &[Life], at: Time) -> Time {
     restarts.map(|life| life.from + CRASH_WATCH).max().unwrap_or(Time::ZERO)
 }
 
-/// Checks each move of messages from outside. The kind of an actor is the part of its id before the first slash.
+/// Checks that a backlog of messages from outside delays no other kind: a transaction that moves some of them into the mailboxes must move
+/// one of every kind that has any. The kind of an actor is the part of its id before the first slash.
 pub(super) fn kinds_move_apart(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let kind_of = |index: &usize| {
@@ -401,7 +434,8 @@ pub(super) fn kinds_move_apart(evidence: &Evidence<'_>) -> Checked {
     Ok(Cases::judged(moves.count()))
 }
 
-/// Checks the first run of each child that is called, against the runs of its kind and node that only messages have started.
+/// Checks that a child with a waiting caller gets room before children that only have messages. For the first run of each called child, it
+/// counts the runs of the same kind and node that began while the caller waited.
 pub(super) fn callers_go_first(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let mut cases = Cases::default();
@@ -428,6 +462,8 @@ pub(super) fn callers_go_first(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that after each transaction, the receiver of every stored message has a wake time that is early enough. Otherwise a message to a
+/// child that does not run would wait for too long. The simulator inspects the tables when it logs the transaction.
 pub(super) fn wakes_are_kept(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     for transaction in &log.transactions {
@@ -438,6 +474,7 @@ pub(super) fn wakes_are_kept(evidence: &Evidence<'_>) -> Checked {
     Ok(Cases::judged(log.transactions.len()))
 }
 
+/// Checks that no account is stopped as idle while it has taken a message and not acknowledged it.
 pub(super) fn messages_prevent_idle(evidence: &Evidence<'_>) -> Checked {
     let stops = &evidence.view.cluster.messages.idle_stops;
     let Some(IdleStop { at, id, held }) = stops.iter().find(|stop| stop.held > 0) else {
@@ -446,6 +483,7 @@ pub(super) fn messages_prevent_idle(evidence: &Evidence<'_>) -> Checked {
     Err(Violation::safety("messages-prevent-idle", *at, format!("it was stopped as idle with {held} messages")).of(id))
 }
 
+/// Checks that no node ever has more than [`WAKE_CALLS_MAX`] open wake calls for one kind.
 pub(super) fn wake_calls_are_bounded(evidence: &Evidence<'_>) -> Checked {
     let wake_calls = &evidence.view.cluster.messages.wake_calls;
     match wake_calls.iter().find(|wake_call| wake_call.open > WAKE_CALLS_MAX) {
@@ -456,6 +494,7 @@ pub(super) fn wake_calls_are_bounded(evidence: &Evidence<'_>) -> Checked {
     }
 }
 
+/// Checks that no wake call reaches a process of a release without durable messages.
 pub(super) fn wake_calls_are_understood(evidence: &Evidence<'_>) -> Checked {
     let wake_calls = &evidence.view.cluster.messages.wake_calls_received;
     match wake_calls.iter().find(|wake_call| !wake_call.is_known) {
@@ -466,6 +505,7 @@ pub(super) fn wake_calls_are_understood(evidence: &Evidence<'_>) -> Checked {
     }
 }
 
+/// Checks that no due message is left after healing. The simulator has waited for the deliveries, and has logged those that remain.
 pub(super) fn messages_arrive(evidence: &Evidence<'_>) -> Checked {
     let log = &evidence.view.cluster.messages;
     let Some(undelivered) = &log.undelivered else { return Ok(Cases::default()) };

@@ -1,5 +1,11 @@
 //! On-demand children and streams. These children start and end without a command, so the model of the desired state does not cover
 //! them.
+//!
+//! The checks in the submodules share [`Demands`], which indexes the calls and the usual excuses: faults, leaves, commands that end a
+//! child, and failures of the child itself.
+//!
+//! A *job* in these modules is a piece of work that a simulated run does, and stands for an actor's task. Elsewhere, a job is a child that
+//! ends by itself.
 
 pub(super) mod calls;
 pub(super) mod dormancy;
@@ -143,14 +149,17 @@ fn failures<'a>(cluster: &'a Cluster, bounds: &Bounds) -> BTreeMap<&'a ChildId, 
     failures
 }
 
+/// Returns when a command was answered, or `END` if it never was.
 fn answered(call: &Call) -> Time {
     call.answer.as_ref().map_or(END, |(at, _)| *at)
 }
 
+/// Returns a violation of the invariant `name` by a call.
 fn of_call(name: &'static str, ask: &Ask, what: impl std::fmt::Display) -> Violation {
     Violation::safety(name, ask.asked, format!("the call to {} {what}", ask.to.1)).on(ask.node).of(&ask.to.1)
 }
 
+/// Returns a violation of the invariant `name` by a run.
 fn of_run(name: &'static str, at: Time, run: &Run, what: impl std::fmt::Display) -> Violation {
     Violation::safety(name, at, format!("run {} of {} {what}", run.epoch, run.id)).on(run.node).of(&run.id)
 }

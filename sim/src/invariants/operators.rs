@@ -1,5 +1,8 @@
 //! What nodes tell an operator, compared with where children have really run. A statement is judged only in a cluster that has come to
 //! rest after its last change.
+//!
+//! Plans and explanations are exact only when every earlier change has taken effect. So [`Steps`] lists everything that may move children,
+//! each with the time that it may take, and the checks excuse whatever overlaps another step or a fault.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -36,6 +39,7 @@ enum Step<'a> {
 }
 
 impl Step<'_> {
+    /// Returns how long the step may take to have its full effect.
     fn takes(self) -> Duration {
         if matches!(self, Step::Joins(_) | Step::Goes) { SETTLED } else { SOON }
     }
@@ -85,6 +89,7 @@ impl<'a> Steps<'a> {
                 all.push(TimedStep { at: crashed, node: life.node, step: Step::Goes });
             }
         }
+        // A run that fails, completes or becomes idle changes where children run without any command.
         let acts_alone =
             |run: &&Run| run.spec.is_on_demand() || run.signalled.is_none() && run.ending != Some(Ending::Killed);
         for run in view.journal.runs().iter().filter(acts_alone) {
@@ -125,6 +130,7 @@ impl<'a> Steps<'a> {
         lives.map(|life| (self.view.cluster.name(life.node), life.instance))
     }
 
+    /// Returns the settings with which an instance has joined the scope.
     fn setup(&self, instance: InstanceId) -> Option<&'a ScopeSetup> {
         self.view.history.calls.iter().filter(|call| call.instance == Some(instance)).find_map(|call| {
             match &call.command {
@@ -165,7 +171,8 @@ impl<'a> Steps<'a> {
     }
 }
 
-/// Checks the stops of staying children, apart from those of a restart or on a drained node.
+/// Checks that a Temporary or staying child is never stopped in order to move it. An operator may stop one with a restart or a drain, so
+/// those runs are removed from the journal before the general check.
 pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
     let View { cluster, scope, journal, history } = evidence.view;
     let is_operators = |call: &&Call| matches!(call.command, Command::Drain { .. } | Command::Restart { .. });
@@ -188,6 +195,8 @@ pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
     supervision::temporary_stays(&Evidence { view: &view, ..*evidence })
 }
 
+/// Checks that children run where a plan has said, once the planned change has been made. It applies the moves of the plan to the places at
+/// the time of the plan, and compares the result with the journal.
 pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
     let plans = &evidence.view.cluster.operator.plans;
     let mut cases = Cases::default();
@@ -210,6 +219,7 @@ pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
                 Some(to) => {
                     expected.insert(&planned.id, to);
                 }
+                // A child that has nowhere to go keeps running on a drained node, and ends with a node that leaves.
                 None if steps.members(due).any(|(name, _)| planned.from.as_deref() == Some(name)) => {}
                 None => {
                     expected.remove(&planned.id);
@@ -226,6 +236,7 @@ pub(super) fn plans_come_true(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that a drained node lists exactly the children that still run on it, each with the reason why it can't move.
 pub(super) fn drains_name_what_stays(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let mut cases = Cases::default();
@@ -247,6 +258,8 @@ pub(super) fn drains_name_what_stays(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that an explanation lists every member, that its first eligible candidate is called the owner, and that a child that may move
+/// runs there. Without such a candidate, the child may run only on a drained node.
 pub(super) fn explanations_are_true(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let mut cases = Cases::default();
@@ -275,6 +288,8 @@ pub(super) fn explanations_are_true(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that an accepted restart raises the run number of a child by exactly one, and that a refused one changes nothing. Another restart
+/// of the child or another step at that time is an excuse, because it may begin a run too.
 pub(super) fn restarts_run_again(evidence: &Evidence<'_>) -> Checked {
     let mut steps = None;
     let mut cases = Cases::default();

@@ -1,5 +1,8 @@
-//! The promises of a store. Only two things excuse a violation of the first three: a restore that has lost commits, and a member without
-//! the store.
+//! Invariants about the store, and the excuses that they share.
+//!
+//! The promises of durability, saved state and exclusive children hold through crashes, pauses and partitions. Only two things excuse a
+//! violation of those: a *restore*, in which the database has lost commits, and a member without the store. The promises about time and
+//! progress also excuse other faults.
 
 pub(super) mod backfill;
 pub(super) mod durability;
@@ -24,7 +27,7 @@ fn has_outsider(view: &View<'_>, from: Time, to: Time) -> bool {
     view.history.lives.iter().filter(is_alive).any(|life| view.cluster.lease_of(life.instance).is_none())
 }
 
-/// Whether a fault only makes answers take up to a quarter of the lease.
+/// Whether a fault only makes answers take up to a quarter of the lease. Such a store must still count as working.
 fn is_only_slow(fault: &StoreFault, lease: Duration) -> bool {
     matches!(fault.effect, Effect::Slow(round_trip) if round_trip <= lease / 4)
 }

@@ -1,4 +1,7 @@
 //! The table of all invariants that are checked from evidence, with their names, statements and checks.
+//!
+//! The statements are what `haulout-sim list invariants` prints. The documentation of each check says how it tests its statement, and why
+//! its excuses apply.
 
 use super::children::{
     blame, failed_starts, groups, init_calls, leave_stages, node_wait, overlap, placement, rpc, start_reasons,
@@ -95,7 +98,8 @@ pub(super) const ROWS: &[Row] = &[
         "supervision",
         "done-stays-done",
         supervision::done_stays_done,
-        "a Transient child that succeeded and a Temporary child that ended never run again in that version",
+        "a Transient child that succeeded and a Temporary child that ended never run again in that version, unless a fault kept a node \
+         from learning of that",
     ),
     row!(
         Safety,
@@ -189,7 +193,8 @@ pub(super) const ROWS: &[Row] = &[
         "supervision",
         "temporary-stays",
         operators::temporary_stays,
-        "a Temporary or staying child is stopped only by a command, by a leave, by a drain or because of a duplicate, and never in order to move it",
+        "a Temporary or staying child is stopped only by a command, by a leave, by a drain, by the end of its lease or because of a \
+         duplicate, and never in order to move it",
     ),
     row!(
         Safety,
@@ -261,7 +266,8 @@ pub(super) const ROWS: &[Row] = &[
         "membership",
         "renewals-have-a-cause",
         membership::renewals_have_a_cause,
-        "a node renews its identity only after it was declared down, and at most once each time",
+        "a node renews its identity at most once for each time it was declared down, and for each identity that an earlier process had at \
+         its address",
     )
     .of_nodes(),
     row!(
@@ -269,7 +275,8 @@ pub(super) const ROWS: &[Row] = &[
         "membership",
         "no-false-alarm",
         membership::no_false_alarm,
-        "a node that has neither ended nor left is not declared down, unless a fault affected it or the observer",
+        "a node that has neither ended nor left is not declared down, unless a fault affected it or the observer, or it has just replaced \
+         another process at its address",
     ),
     row!(
         Safety,
@@ -471,7 +478,7 @@ pub(super) const ROWS: &[Row] = &[
         "called-children-start",
         init_calls::called_children_start,
         "a child that an init waits for begins to start within 3 s, however many others wait for a start slot, unless a fault, \
-         a backoff or its absent node delays it",
+         a backoff, a lock, a quarantine or its absent node delays it",
     ),
     row!(
         Safety,
@@ -543,14 +550,16 @@ pub(super) const ROWS: &[Row] = &[
         "store",
         "stops-await-the-store",
         half_working::stops_await_the_store,
-        "a run that has loaded is stopped for idleness, a move or a leave only just after its node has committed a save or a probe",
+        "a run that has loaded is stopped for idleness, a move or a leave only just after its node has committed a save or a probe, \
+         unless a leave has timed out, has waited 10 s for an actor, or stops a Brutal child",
     ),
     row!(
         Safety,
         "store",
         "stops-await-their-save",
         half_working::stops_await_their_save,
-        "the last save of such a run is not given up, unless a command, a lost lease, another run or the leave's timeout ends the wait",
+        "the last save of a run that is stopped for idleness, a move or a leave is not given up, unless a command, a lost lease, another \
+         run, a restore or a timeout ends the wait",
     ),
     row!(
         Liveness,
@@ -607,8 +616,8 @@ pub(super) const ROWS: &[Row] = &[
         "store",
         "store-rests",
         liveness::store_rests,
-        "an idle node sends only its renewals to the store: one a second with the default lease, and one claim a second with durable \
-         messages",
+        "an idle node sends only its renewals to the store: one a second with the default lease, and with durable messages one claim a \
+         second and an occasional sweep",
     ),
     row!(
         Liveness,
@@ -625,34 +634,205 @@ pub(super) const ROWS: &[Row] = &[
         liveness::locks_move,
         "without other faults, an exclusive child moves within a second, and fails over within the lease plus 2 s after a crash",
     ),
-    row!(Safety, "on demand", "ends-go-unnoticed", calls::ends_go_unnoticed, "no on-demand call fails with NotFound; except from a fault until the nodes have caught up, every call to a healthy child succeeds, unless its node \
-         leaves, the child's node is full of busy children, or TCP holds it up for a second while the child moves"),
-    row!(Safety, "on demand", "order-outlasts-runs", calls::order_outlasts_runs, "except around a fault or a change of members, the calls of a node to a child are taken in order, across its runs"),
-    row!(Safety, "on demand", "first-calls-agree", runs::first_calls_agree, "once the nodes have caught up with any fault, no on-demand run is stopped except as idle, for a move or by a command"),
-    row!(Safety, "on demand", "idle-is-not-terminated", runs::idle_is_not_terminated, "no on-demand run is told that it was terminated, unless a user has deleted its child"),
-    row!(Safety, "on demand", "idle-runs-are-idle", runs::idle_runs_are_idle, "a run that is stopped as idle has had no request for its timeout, or for 5 s in place of a move, and has no stream"),
-    row!(Safety, "on demand", "stops-await-work", jobs::stops_await_work, "a run that has work is not idle, and is stopped for a move or a leave only when its grace period or the leave has run out of time"),
-    row!(Safety, "on demand", "graces-end", jobs::graces_end, "once the nodes have caught up with any fault, work holds a stop up only for its grace period, and in the end every run may begin work"),
-    row!(Safety, "on demand", "leaves-hold-work", jobs::leaves_hold_work, "a node that leaves begins only work that running work has asked for"),
-    row!(Safety, "on demand", "awaited-work-begins", jobs::awaited_work_begins, "once the nodes have caught up with any fault, such work begins or moves while the node waits for other work"),
-    row!(Safety, "on demand", "lingering-ends", jobs::lingering_ends, "once the nodes have caught up with any fault, a node that leaves starts children only while it waits for work"),
-    row!(Safety, "on demand", "work-outlasts-outages", half_working::work_outlasts_outages, "the save of a run that has work does not fail while the store is away for all nodes"),
-    row!(Safety, "on demand", "leaves-await-commits", half_working::leaves_await_commits, "the save of an actor on a leaving node does not fail while the store is away, until the leave has run out of time"),
-    row!(Liveness, "on demand", "cut-off-work-ends", half_working::cut_off_work_ends, "such a save fails within 25 s and a lease if only its node can't save"),
-    row!(Safety, "on demand", "idle-actors-stay-dormant", dormancy::idle_actors_stay_dormant, "once the nodes have caught up with any fault, an actor that was not in use starts again only for a call or a message"),
-    row!(Safety, "on demand", "actors-are-passed-on", dormancy::actors_are_passed_on, "once the nodes have caught up with any fault, a node that leaves stops its actors without jobs at once if another node stays, and after 10 s if only the store fails"),
-    row!(Safety, "on demand", "actors-with-work-start-again", dormancy::actors_with_work_start_again, "once the nodes have caught up with any fault, an actor that is stopped with work starts again within 10 s, unless all nodes leave"),
-    row!(Safety, "on demand", "idle-stops-await-the-store", runs::idle_stops_await_the_store, "no run is stopped as idle while the store is down, unless a leave has timed out, or has waited 10 s for an actor"),
-    row!(Safety, "on demand", "nodes-keep-their-limit", runs::nodes_keep_their_limit, "a new child starts only if its node has room, of which a child that another one calls has an eighth more"),
-    row!(Safety, "on demand", "streams-are-whole", streams::streams_are_whole, "items arrive in order and within the window, and only a complete stream ends without an error"),
-    row!(Safety, "on demand", "streams-end", streams::streams_end, "once the nodes have caught up with any fault, a stream ends soon after its run, with the error that says why"),
-    row!(Liveness, "on demand", "nothing-is-left", runs::nothing_is_left, "when all calls have ended, no node keeps an idle child, a call or a stream"),
-    row!(Safety, "on demand", "kinds-do-not-mix", calls::kinds_do_not_mix, "an on-demand call is never taken by a run of another type"),
-    row!(Safety, "on demand", "deletes-are-final", calls::deletes_are_final, "after a delete has returned, no call reaches a run with the deleted state, as long as no member is lost or cut off"),
-    row!(Safety, "operators", "plans-come-true", operators::plans_come_true, "after a change of members, children run where its plan has said, and after a drain within seconds"),
-    row!(Safety, "operators", "drains-name-what-stays", operators::drains_name_what_stays, "a drained node lists exactly the children that still run on it, as unable to move"),
-    row!(Safety, "operators", "explanations-are-true", operators::explanations_are_true, "a child that may move runs on the candidate that is called its owner, and on none without one"),
-    row!(Safety, "operators", "restarts-run-again", operators::restarts_run_again, "a restart is refused, or gives one new run of the same version"),
+    row!(
+        Safety,
+        "on demand",
+        "ends-go-unnoticed",
+        calls::ends_go_unnoticed,
+        "no on-demand call fails with NotFound; except from a fault until the nodes have caught up, every call to a healthy child \
+         succeeds, unless its node leaves, the child's node is full of busy children, or TCP holds it up for a second while the child \
+         moves",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "order-outlasts-runs",
+        calls::order_outlasts_runs,
+        "except around a fault or a change of members, the calls of a node to a child are taken in order, across its runs",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "first-calls-agree",
+        runs::first_calls_agree,
+        "once the nodes have caught up with any fault, no on-demand run is stopped except as idle, for a move or a leave, by a command, \
+         or because its id has the state of another kind",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "idle-is-not-terminated",
+        runs::idle_is_not_terminated,
+        "no on-demand run is told that it was terminated, unless a user has terminated or deleted its child",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "idle-runs-are-idle",
+        runs::idle_runs_are_idle,
+        "a run that is stopped as idle has had no request for its timeout, or for 5 s in place of a move, unless its node has a limit; \
+         and it has no stream",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "stops-await-work",
+        jobs::stops_await_work,
+        "a run that has work is not idle, and is stopped for a move or a leave only when its grace period or the leave has run out of \
+         time",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "graces-end",
+        jobs::graces_end,
+        "once the nodes have caught up with any fault, work holds a stop up only for its grace period, and in the end every run may begin \
+         work",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "leaves-hold-work",
+        jobs::leaves_hold_work,
+        "a node that leaves begins only work that running work has asked for",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "awaited-work-begins",
+        jobs::awaited_work_begins,
+        "once the nodes have caught up with any fault, work that running work has asked for begins or moves while a leaving node waits \
+         for other work",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "lingering-ends",
+        jobs::lingering_ends,
+        "once the nodes have caught up with any fault, a node that leaves starts children only while it waits for work",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "work-outlasts-outages",
+        half_working::work_outlasts_outages,
+        "the save of a run that has work does not fail while the store is away for all nodes",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "leaves-await-commits",
+        half_working::leaves_await_commits,
+        "the save of an actor on a leaving node does not fail while the store is away, until the leave has run out of time",
+    ),
+    row!(
+        Liveness,
+        "on demand",
+        "cut-off-work-ends",
+        half_working::cut_off_work_ends,
+        "the save of a run that has work fails within 25 s and a lease if only its node can't save",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "idle-actors-stay-dormant",
+        dormancy::idle_actors_stay_dormant,
+        "once the nodes have caught up with any fault, an actor that was not in use starts again only for a call or a message, after a \
+         failure, or after all nodes have left",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "actors-are-passed-on",
+        dormancy::actors_are_passed_on,
+        "once the nodes have caught up with any fault, a node that leaves stops its actors without tasks at once if another node stays, \
+         and after 10 s if only the store fails",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "actors-with-work-start-again",
+        dormancy::actors_with_work_start_again,
+        "once the nodes have caught up with any fault, an actor that is stopped with work starts again within 10 s, unless all nodes \
+         leave",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "idle-stops-await-the-store",
+        runs::idle_stops_await_the_store,
+        "no run is stopped as idle while the store is down, unless a leave has timed out, or has waited 10 s for an actor",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "nodes-keep-their-limit",
+        runs::nodes_keep_their_limit,
+        "a new child or a dormant actor starts only if its node has room, of which a child that another one calls has an eighth more",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "streams-are-whole",
+        streams::streams_are_whole,
+        "items arrive in order and within the window, and only a complete stream ends without an error",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "streams-end",
+        streams::streams_end,
+        "once the nodes have caught up with any fault, a stream ends soon after its run, with the error that says why",
+    ),
+    row!(
+        Liveness,
+        "on demand",
+        "nothing-is-left",
+        runs::nothing_is_left,
+        "when all calls have ended, no node keeps an idle child, a call or a stream",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "kinds-do-not-mix",
+        calls::kinds_do_not_mix,
+        "an on-demand call is never taken by a run of another type",
+    ),
+    row!(
+        Safety,
+        "on demand",
+        "deletes-are-final",
+        calls::deletes_are_final,
+        "after a delete has returned, no call reaches a run with the deleted state, as long as no member is lost or cut off",
+    ),
+    row!(
+        Safety,
+        "operators",
+        "plans-come-true",
+        operators::plans_come_true,
+        "after a change of members, children run where its plan has said, and after a drain within seconds",
+    ),
+    row!(
+        Safety,
+        "operators",
+        "drains-name-what-stays",
+        operators::drains_name_what_stays,
+        "a drained node lists exactly the children that still run on it, as unable to move",
+    ),
+    row!(
+        Safety,
+        "operators",
+        "explanations-are-true",
+        operators::explanations_are_true,
+        "a child that may move runs on the candidate that is called its owner, and on none without one",
+    ),
+    row!(
+        Safety,
+        "operators",
+        "restarts-run-again",
+        operators::restarts_run_again,
+        "a restart is refused, or gives one new run of the same version",
+    ),
     row!(
         Safety,
         "messages",
@@ -699,7 +879,8 @@ pub(super) const ROWS: &[Row] = &[
         "messages",
         "alarms-take-turns",
         messages::alarms_and_messages_take_turns,
-        "once the nodes have caught up with any fault, a due alarm waits for at most three fetches of other messages in a row, and so does a message for alarms"
+        "once the nodes have caught up with any fault, a due alarm waits for at most three fetches of other messages in a row, and so \
+         does a message for alarms",
     ),
     row!(
         Safety,
@@ -720,7 +901,7 @@ pub(super) const ROWS: &[Row] = &[
         "messages",
         "poison-is-isolated",
         messages::poison_is_isolated,
-        "a message that has ended a run is fetched alone from then on",
+        "a message that has ended a run is fetched alone from then on, unless it was also reported as failed",
     )
     .of_nodes(),
     row!(

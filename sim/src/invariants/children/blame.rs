@@ -1,5 +1,8 @@
-//! One faulty child or host harms nothing else. These invariants judge the periods in which that is the only trouble, because any other
-//! fault may add evidence or hide it.
+//! Checks that one faulty child or host harms nothing else.
+//!
+//! Nodes infer what is to blame from the pattern of failures. A child that was on two crashed processes is a *suspect*, and is cleared by a
+//! *trial*: a run that lasts. A node that keeps going down is a *reserve*, and gets no children for a while. These invariants judge only
+//! the periods in which the faulty child or host is the only trouble, because any other fault may add evidence or hide it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,6 +42,7 @@ pub(in crate::invariants) const RESERVE_MAX: Duration = Duration::from_secs(5 * 
 /// How long the news of a reserve may take to reach a start that is under way.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
+/// Returns the instances that ended without a leave, each with the time of its end.
 fn crashes<'a>(view: &'a View<'_>) -> impl Iterator<Item = (&'a Life, Time)> + Clone {
     let ended = view.history.lives.iter().filter(|life| life.end.is_some_and(|end| end != LifeEnd::Left));
     ended.filter_map(|life| Some((life, life.to?)))
@@ -80,6 +84,7 @@ pub(in crate::invariants) fn returns_as_reserve(history: &History) -> Vec<Time> 
     returns
 }
 
+/// Returns how many processes were alive at `at`.
 fn live_at(view: &View<'_>, at: Time) -> usize {
     view.history.lives.iter().filter(|life| life.from <= at && life.to.is_none_or(|to| to > at)).count()
 }
@@ -92,7 +97,8 @@ fn is_uniform(view: &View<'_>) -> bool {
     kinds.len() == 1 && !view.journal.runs().iter().any(has_trouble)
 }
 
-/// With three nodes or more, a child that ends its process never ends the last one, and only a few in any five minutes.
+/// Checks that, with three nodes or more, a child that ends its process never ends the last one, and only a few in any five minutes. At
+/// each crash, it counts the live processes and the crashes of the last five minutes.
 pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let is_killer = |run: &&Run| word(&run.spec, "ends-process:").is_some();
@@ -103,6 +109,8 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
     let has_other_crashes = crashes(view).any(|(life, _)| !view.cluster.ended_by_children.contains(&life.instance));
     let has_leaves = view.history.lives.iter().any(|life| life.end == Some(LifeEnd::Left));
     let has_other_trouble = killers.len() > 1 || has_other_crashes || has_leaves;
+    // The bound is for one culprit. Other crashes and leaves take away the nodes on which suspects are kept apart. The evidence is two
+    // crashes, and a node must survive both, so two must be left after the first.
     if has_other_trouble || live_at(view, first) < 2 {
         return Ok(Cases::excused(1));
     }
@@ -132,7 +140,8 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
     Ok(cases)
 }
 
-/// A child whose runs keep failing on one host is tried on another, if its kind works there.
+/// Checks that a child whose runs keep failing on one host is tried on another, if its kind works there. A case is a child whose first
+/// three runs or more have failed on one instance. The last of them must begin within [`FAILING_MAX`] of the first.
 pub(in crate::invariants) fn failing_runs_move_on(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut by_child: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
@@ -152,6 +161,8 @@ pub(in crate::invariants) fn failing_runs_move_on(evidence: &Evidence<'_>) -> Ch
             let is_up = run.began <= first.began + HEARD_WITHIN && run.ended.is_none_or(|ended| ended > last.began);
             is_alike && is_up && run.instance != first.instance
         };
+        // The nodes must have caught up to know where the kind works. On-demand children are left out, because an actor moves only if it
+        // fails to start. Runs that last may count as working.
         let is_judged = faults.deadline(first.began, Duration::ZERO) <= last.began
             && !first.spec.is_on_demand()
             && runs.iter().take_while(fails_there).all(is_brief)
@@ -166,7 +177,8 @@ pub(in crate::invariants) fn failing_runs_move_on(evidence: &Evidence<'_>) -> Ch
     Ok(cases)
 }
 
-/// A child that fails on every node is tried on two, comes back to the first, and interrupts no other child.
+/// Checks that a child that fails on every node is tried on two, comes back to the first, and interrupts no other child. It looks at all
+/// runs of that child at once, so a scenario has at most one case.
 pub(in crate::invariants) fn faulty_children_stay(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let is_faulty = |run: &&Run| word(&run.spec, "fails:").is_some() && !run.spec.is_on_demand();
@@ -179,6 +191,8 @@ pub(in crate::invariants) fn faulty_children_stay(evidence: &Evidence<'_>) -> Ch
     let has_other_trouble = faulty.iter().any(|run| run.id != first.id || run.spec.restart == Restart::Temporary)
         || others.iter().any(|run| run.has_failed())
         || Disturbances::without_crashes(view.cluster, evidence.bounds).affect(first.began, last.began);
+    // Commands, changes of members and other failures may move or stop children for their own reasons. A child that has failed only briefly
+    // may still be on its second node.
     if has_changes || has_other_trouble || last.began.since(first.began) < FAILING_MAX {
         return Ok(Cases::excused(1));
     }
@@ -194,7 +208,8 @@ pub(in crate::invariants) fn faulty_children_stay(evidence: &Evidence<'_>) -> Ch
     Err(Violation::safety("faulty-children-stay", last.began, detail).of(&first.id))
 }
 
-/// Returns the times at which a node has come back after a down, each with its process.
+/// Returns the times at which a node has come back after a down, each with its instance. These are its restarts after a crash or, if it had
+/// only one process, the renewals of its identity.
 fn returns(view: &View<'_>, node: NodeIdx) -> Vec<(Time, InstanceId)> {
     let lives = view.history.lives.iter().filter(|life| life.node == node);
     let mut returns = Vec::new();
@@ -212,7 +227,11 @@ fn returns(view: &View<'_>, node: NodeIdx) -> Vec<(Time, InstanceId)> {
     returns
 }
 
-/// A node that has gone down twice starts no child for a while. That is not so if half of the nodes have gone down with it.
+/// Checks that a node that has gone down twice starts no child for a while, unless half of the nodes have gone down with it. A case is a
+/// pair of consecutive returns of the first node that went down or was paused.
+///
+/// If that node was the only one, no run may begin on it for [`RESERVE_FOR`]. If half of the nodes crashed with it, its first run must not
+/// come as late as that of a reserve.
 pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut hit: BTreeSet<NodeIdx> =
@@ -254,12 +273,12 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
         let is_new = view.history.lives.iter().any(|life| life.instance == instance && life.from == back);
         let is_early = |run: &&Run| is_new && run.began < back + RESERVE_FOR;
         let early = view.journal.runs().iter().find(began).or(first_run.filter(is_early));
-        let detail = if is_judged
-            && is_alone
-            && let Some(run) = early
-        {
+        if !is_judged {
+            continue;
+        }
+        let detail = if is_alone && let Some(run) = early {
             format!("{} has started there although the node had just gone down twice", run.id)
-        } else if is_judged && is_shared && is_idle_after(view, back) && first_run.is_some_and(is_rested) {
+        } else if is_shared && is_idle_after(view, back) && first_run.is_some_and(is_rested) {
             "it was a reserve although half of the nodes had gone down with it".to_owned()
         } else {
             continue;

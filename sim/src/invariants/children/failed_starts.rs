@@ -1,4 +1,7 @@
-//! Failed starts: a child that can't start on one host moves to one where it can.
+//! Checks that a child that can't start on one host moves to one where it can.
+//!
+//! From outside, the only proof that another host could take the child is that it runs a child with the same requirements. So a streak of
+//! failed starts is judged only while such a sibling runs elsewhere.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +14,11 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// A node may fail this many starts in a row only if no other node could take the child. They take longer than it needs to learn about
-/// the others.
+/// A node may fail this many starts in a row only if no other node could take the child. So many attempts take longer than the node needs
+/// to learn about the others.
 const FAILURES_MAX: usize = 8;
 
+/// Checks `failing-moves-on`: a child whose starts fail on one node is tried on another node that runs children of its kind.
 pub(in crate::invariants) fn failing_starts_move_on(evidence: &Evidence<'_>) -> Checked {
     what_fails_moves_on(&Facts::of(evidence.view, evidence.bounds))
 }
@@ -28,7 +32,8 @@ fn what_fails_moves_on(facts: &Facts<'_>) -> Checked {
         let (instance, failed) = failing.entry((&run.id, run.epoch.birth)).or_insert((run.instance, Vec::new()));
         let is_elsewhere = *instance != run.instance;
         if is_elsewhere || run.started.is_some() || run.ending == Some(Ending::Declined) {
-            // Later runs of this version have a history, so they are not checked.
+            // The version has been up, declined or tried elsewhere, so other rules decide where it goes. Replacing the instance makes all
+            // its later runs count as elsewhere, which skips them.
             *instance = InstanceId::LOWEST;
             continue;
         }
@@ -69,13 +74,14 @@ fn runs_its_kind<'a>(facts: &Facts<'a>, failed: &[&Run]) -> Option<&'a Run> {
         let ran = run.started.is_some_and(|started| started <= from)
             && run.signalled.is_none_or(|signalled| signalled > to)
             && run.ended.is_none_or(|ended| ended > to);
+        // A member that ends soon afterwards may have been leaving, and then takes no children.
         let stays =
             || facts.life(run.instance).is_some_and(|life| life.to.is_none_or(|end| end > to + facts.bounds.aftermath));
         let is_known = || {
             let sees = |observer, member| [from, to].iter().all(|at| facts.view(observer, member, *at) == Some(true));
             sees(first.instance, run.instance) && sees(run.instance, first.instance)
         };
-        // A node whose store fails takes no children that use it.
+        // A fault may keep the two nodes from learning about each other. A node whose store fails takes no children that use it.
         let touched = || {
             [run.node, first.node].iter().any(|node| facts.touched(*node, from, to)) || facts.has_store_failed(from, to)
         };

@@ -1,4 +1,7 @@
 //! Groups of children are spread evenly, exactly as the placement function says.
+//!
+//! The owner of a child in a group depends on the other children of that group, so the check of single children can't judge it. This one
+//! recomputes the spread of each whole group in the converged cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,6 +56,8 @@ fn groups<'a>(evidence: &Evidence<'a>, members: &[MemberInfo]) -> BTreeMap<&'a s
     groups
 }
 
+/// Checks that each member has its weighted share of a group to within one child, and that each child runs where the placement function for
+/// groups puts it. The first part does not use that function, so it also finds a bug in it.
 pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked {
     let Some(&node) = evidence.core.first() else { return Ok(Cases::default()) };
     let view = evidence.view;
@@ -69,6 +74,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
         let Some(spec) = children.values().next().map(|run| &run.spec) else { continue };
         let able = members.iter().filter(|member| member.settled && !member.draining && is_able(spec, member));
         let mut able: Vec<&MemberInfo> = able.collect();
+        // A member that waits to take the place of an older one gets children only if no other member can run them.
         if able.iter().any(|member| !member.waits_for_place) {
             able.retain(|member| !member.waits_for_place);
         }
@@ -79,6 +85,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
         };
         for member in &able {
             let has = children.values().filter(|run| run.instance == member.instance).count();
+            // Both sides are multiplied by the total weight to avoid fractions, so a difference of `weight` is one child.
             let share = children.len() * usize::from(member.weight);
             let had = has * weight;
             if share.abs_diff(had) >= weight

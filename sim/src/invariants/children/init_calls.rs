@@ -1,4 +1,7 @@
-//! Children that the `init` of another child waits for.
+//! Checks that a child starts promptly if the `init` of another child waits for it.
+//!
+//! A node limits how many children start at once. If callers held all of those slots while the child that they call waited for one, none of
+//! them would ever finish. So the called child must not have to wait for a slot.
 
 use std::time::Duration;
 
@@ -16,6 +19,7 @@ use crate::invariants::{Cases, Checked, Evidence, command_index};
 /// A called child must have begun to start within this time, which allows for some round trips and retries.
 const BEGUN_WITHIN: Duration = Duration::from_secs(3);
 
+/// Checks that the target of each call from an `init` has a run within [`BEGUN_WITHIN`], unless the call has ended by then.
 pub(in crate::invariants) fn called_children_start(evidence: &Evidence<'_>) -> Checked {
     let facts = Facts::of(evidence.view, evidence.bounds);
     let mut cases = Cases::default();
@@ -39,11 +43,12 @@ pub(in crate::invariants) fn called_children_start(evidence: &Evidence<'_>) -> C
 fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let runs = || facts.journal.of(&call.to);
     let last = runs().filter(|run| run.began <= call.from).last();
+    // A child that has failed waits for its backoff, and one with `wait_for_node` for its node, whoever calls it.
     let backs_off = last.is_some_and(|run| run.signalled.is_none() && matches!(run.ending, Some(Ending::Exited(_))));
     let awaits_node = runs().any(|run| run.spec.waits_for_node().is_some());
     // `locks-move` checks how long the lock of a dead node is waited for.
     let awaits_lock = awaits_dead_holder(facts, call, due);
-    // A command may have changed the child since its last run.
+    // Exclusive and Temporary children start only after a commit. A command may have made the child one of those since its last run.
     let needs_store = || {
         last.is_none_or(|run| {
             let commands = command_index::by_child(facts.history).remove(&call.to).unwrap_or_default();
@@ -57,22 +62,26 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
         life.to.is_some_and(|to| to <= due)
             && facts.view(call.instance, life.instance, due - BEGUN_WITHIN / 2) == Some(true)
     };
-    let is_released = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
+    // A node of 0.1.0 need not keep this promise.
+    let is_old_release = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
 
+    // After two related crashes, a child that may have caused them can be held for its trial.
     let is_suspect =
         last.is_none_or(|run| run.ending == Some(Ending::Killed)) && has_related_crashes(facts.history, due, HELD_MAX);
 
-    backs_off
-        || is_suspect
-        || awaits_node
-        || awaits_lock
-        || facts.has_store_failed(call.from - facts.bounds.reach, due) && needs_store()
-        || facts.harmed(call.from - facts.bounds.reach, due)
-        || facts.history.lives.iter().any(|life| is_missed(life) || is_released(life))
+    if backs_off || is_suspect || awaits_node || awaits_lock {
+        return true;
+    }
+
+    let since = call.from - facts.bounds.reach;
+    if facts.has_store_failed(since, due) && needs_store() {
+        return true;
+    }
+    facts.harmed(since, due) || facts.history.lives.iter().any(|life| is_missed(life) || is_old_release(life))
 }
 
-/// Whether the called child is exclusive, and its last exclusive run has ended with its process. That one's lock outlasts any versions
-/// in between that were not exclusive.
+/// Whether the called child is exclusive, and its last exclusive run has ended with its process. The lock of that run is held until its
+/// lease expires, even if versions in between were not exclusive.
 fn awaits_dead_holder(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let earlier = || facts.journal.of(&call.to).filter(|run| run.began <= call.from);
     let Some(holder) = earlier().filter(|run| run.spec.is_exclusive()).last() else { return false };

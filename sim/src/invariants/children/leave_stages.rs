@@ -1,4 +1,7 @@
-//! The order in which a leaving node drains its children.
+//! Checks the order in which a leaving node drains its children.
+//!
+//! A child of a higher stage must keep running until those of lower stages have ended. Each stage has only a share of the leave's timeout,
+//! so the order is judged only while no stage can have used up its share.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,11 +14,13 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks `leaves-in-stages`: a leaving node stops a child only after its children of lower stages have ended or timed out.
 pub(in crate::invariants) fn leaves_keep_the_order(evidence: &Evidence<'_>) -> Checked {
     // A whole node leaves, so the children of all scopes share one order.
     lower_stages_go_first(&Facts::of(evidence.view, evidence.bounds), evidence.view.cluster.journal())
 }
 
+/// Looks at each run that a leave has stopped, for a run of a lower stage that was on its node before the leave and is still alive.
 fn lower_stages_go_first(facts: &Facts<'_>, journal: &Journal) -> Checked {
     let mut cases = Cases::default();
     let runs = journal.runs();
@@ -62,7 +67,7 @@ fn leaving_since(facts: &Facts<'_>, journal: &Journal, run: &Run, at: Time) -> O
         };
         let stages: BTreeSet<i8> = journal.runs().iter().filter(was_there).map(|run| run.spec.leave_stage()).collect();
 
-        // Clocks may run a little fast, or jump.
+        // The stages follow the clock of the node. A jump ends them early, and a fast clock a little early.
         let mut faults = facts.history.faults_between(call.called, at);
         if faults.any(|fault| fault.kind == FaultKind::ClockJump(run.node)) {
             return None;

@@ -1,4 +1,7 @@
-//! Children that wait for their node to come back.
+//! Checks children that wait for their node to come back.
+//!
+//! Such a child stays down for the time in its spec when its node goes, so that a restart of the node does not move it. The check compares
+//! each pair of consecutive runs on different instances.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,6 +17,7 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks `nodes-are-awaited`: a child that waits for its node starts elsewhere only after that wait, unless the node was drained.
 pub(in crate::invariants) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
     nobody_starts_what_waits(&Facts::of(evidence.view, evidence.bounds))
 }
@@ -35,6 +39,7 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
         let ends = [before, run].map(|run| members.get(&run.instance));
         let [Some(gone), Some(next)] = ends else { continue };
         let home = |member: &MemberInfo| Candidate::new(member.name.clone(), member.weight);
+        // A child waits only for a node that would get it back: one that can run it, and ranks above the next node.
         let may_return = is_able(&run.spec, gone) && beats(hash_key(run.id.as_bytes()), &home(gone), &home(next));
         if may_return && cases.judges(is_excused(facts, before, run)) && run.began < until {
             let detail = format!(
@@ -82,13 +87,14 @@ fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
 fn is_excused(facts: &Facts<'_>, before: &Run, run: &Run) -> bool {
     let Some(ended) = before.ended else { return true };
     let since = ended - facts.bounds.reach;
-    // The end of the node is not an excuse.
+    // A crash counts as a fault of its node, but it is the very case that the child waits for. So the interval ends just before it.
     let moment = Duration::from_nanos(1);
     let until = facts.life(before.instance).and_then(|life| life.to).map_or(ended, |to| to.min(run.began)) - moment;
     let is_back = facts.history.lives.iter().any(|life| {
         life.node == before.node && life.instance != before.instance && life.from >= ended && life.from <= run.began
     });
 
+    // A child does not wait for a node on which it has not come up, or which has declined it.
     before.started.is_none()
         || is_back
         || facts.touched(before.node, since, until)

@@ -1,5 +1,9 @@
 //! Overlaps: a child never runs on two nodes that can communicate. The check uses the start and end of runs, the members that each node
 //! reported, and the injected faults. It never uses the internal state of a node.
+//!
+//! An overlap needs two things to be excused. One is a [`Cause`] that the nodes have reported, which shows that the protocol allowed the
+//! second start. The other is an injected fault that explains that cause, so that a false suspicion in a healthy cluster still fails the
+//! run.
 
 use std::collections::BTreeMap;
 
@@ -29,8 +33,11 @@ pub struct Excuses {
 /// Why two nodes may both run a child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
+    /// One node considered the other down, and so did not ask it for permission.
     DeclaredDown,
+    /// One node stopped waiting for the other's permission after `confirm_timeout`.
     Unconfirmed,
+    /// The nodes did not know each other.
     Strangers,
     /// The later node had never heard of the earlier one, which counted it as a member.
     Unintroduced,
@@ -54,14 +61,17 @@ pub fn excuses(cluster: &Cluster, bounds: &Bounds) -> Excuses {
     excuses
 }
 
+/// Checks `no-overlap`: two nodes run one child at the same time only with a recorded cause and a fault that explains it.
 pub(in crate::invariants) fn no_overlap(evidence: &Evidence<'_>) -> Checked {
     overlaps_are_excused(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `overlaps-end`: once two nodes that run one child can communicate, one of them stops it in time.
 pub(in crate::invariants) fn overlaps_end(evidence: &Evidence<'_>) -> Checked {
     overlaps_are_resolved(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Fails for the first overlap without an excuse, and otherwise counts the cases.
 fn overlaps_are_excused(facts: &Facts<'_>) -> Checked {
     let chains = chains(facts.journal.runs());
     let is_wrong = |overlap: &&Overlap| excuse_of(facts, &chains, overlap).is_none();
@@ -96,6 +106,7 @@ pub(in crate::invariants) fn chains(runs: &[Run]) -> Vec<Option<usize>> {
     chains
 }
 
+/// Whether `run` may be the local restart of `before`, which is the previous run of its child on the same instance.
 fn is_restart_in_place(before: &Run, run: &Run) -> bool {
     // A run whose saved state another run has loaded is stopped, and then restarts like one that failed.
     let may_be_superseded = [SAVES, ACCOUNT].iter().any(|word| before.spec.args.starts_with(word.as_bytes()))
@@ -121,6 +132,7 @@ fn excuse(facts: &Facts<'_>, chains: &[Option<usize>], first: usize, second: usi
     };
     let ones = chain(first);
     let others = chain(second);
+    // No fault hides a node's own run from it.
     if ones[0].instance == others[0].instance {
         return None;
     }

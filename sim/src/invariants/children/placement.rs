@@ -1,4 +1,7 @@
 //! Placement: children run where the placement function puts them, and no more of them move than necessary.
+//!
+//! Placement is a pure function of the members and the child. So the checks recompute the owner from the members that the converged cluster
+//! lists, and compare it with where the child runs. They skip children whose node also depends on history, such as those that never move.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,6 +21,7 @@ use crate::invariants::{Cases, Checked, Evidence};
 /// How long a new node may wait to take the place of an older one, plus time for the moves that follow.
 pub(crate) const PLACED_WITHIN: Duration = Duration::from_secs(40);
 
+/// Checks that each child of the converged listing runs on its owner, or is unplaced because no member can run it.
 pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<'_>) -> Checked {
     let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
     let Some(&node) = evidence.core.first() else { return Ok(Cases::default()) };
@@ -64,6 +68,8 @@ impl<'a> Members<'a> {
         Members { all, candidates, homes, share_names: names.len() < all.len() }
     }
 
+    /// Returns the member that placement chooses for a child. A member that waits to take the place of an older one is chosen only if no
+    /// other is eligible, unless the child is placed by the names of nodes.
     fn owner(
         &self,
         id: &ChildId,
@@ -83,6 +89,7 @@ impl<'a> Members<'a> {
     }
 }
 
+/// Whether a member has the kind of a spec, and the labels that it selects.
 pub(in crate::invariants) fn is_able(spec: &Spec, member: &MemberInfo) -> bool {
     member.kinds.contains(&spec.kind) && spec.selects(&member.labels)
 }
@@ -93,7 +100,8 @@ struct Runs<'a> {
     /// Whether there are nodes of 0.1.0, which run no child that has options.
     is_mixed: bool,
     asked: BTreeMap<&'a ChildId, Vec<&'a Spec>>,
-    /// Where runs of a kind have failed. Such a member takes its children back after a test, for which it stops no exclusive or staying one.
+    /// The instances on which runs of a kind have failed. Such a host takes its children back only after a test, and a test never stops an
+    /// exclusive or staying child.
     failing: BTreeSet<(InstanceId, &'a Kind)>,
     alive: BTreeMap<&'a ChildId, &'a Run>,
     declined: BTreeMap<&'a ChildId, Vec<(&'a Run, &'a MemberInfo)>>,
@@ -172,7 +180,8 @@ fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
                 members.owner(&child.id, has_home(&run.spec), &life, |member| is_able(&run.spec, member))
             };
             let owners: Vec<_> = runs.versions(run).map(owner).collect();
-            // Such an owner leaves children where they run, whichever node comes next.
+            // A host on which the kind has failed takes such a child back only when it has to start anyway, so the child may run on any
+            // other node.
             if owners.iter().flatten().any(|owner| may_refuse(owner)) {
                 return None;
             }

@@ -1,5 +1,8 @@
 //! Calls to children: each request is executed at most once, every call ends with a truthful result, and replies never go back to an
 //! older run.
+//!
+//! A call to a child is an [`Ask`]. It records which runs have *taken* the request and what the caller got, so the checks can compare the
+//! two sides.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -55,6 +58,7 @@ fn violation(name: &'static str, at: Time, ask: &Ask, detail: String) -> Violati
     Violation::safety(name, at, detail).on(ask.node).of(id)
 }
 
+/// Checks that no request is taken twice. No fault excuses that, because a node never repeats a request that may have arrived.
 pub(in crate::invariants) fn asked_once(evidence: &Evidence<'_>) -> Checked {
     are_taken_once(&Asked::of(evidence))
 }
@@ -68,6 +72,7 @@ fn are_taken_once(asked: &Asked<'_>) -> Checked {
     Ok(Cases::judged(asked.asks.iter().filter(|ask| !ask.taken.is_empty()).count()))
 }
 
+/// Checks that a request that was reported as undelivered was taken by no run, and that a reply comes from the run that took it.
 pub(in crate::invariants) fn calls_tell_the_truth(evidence: &Evidence<'_>) -> Checked {
     are_true(&Asked::of(evidence))
 }
@@ -93,6 +98,8 @@ fn are_true(asked: &Asked<'_>) -> Checked {
 /// The tolerance for deadlines. A node that is paused or has a backlog is excused.
 const ON_TIME: Duration = Duration::from_millis(1);
 
+/// Checks that each call has a result by its deadline, if its caller's process lives that long. Only a fault that affects the caller's node
+/// excuses it, because that node alone keeps the timer.
 pub(in crate::invariants) fn calls_end(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
     let facts = Facts::of(evidence.view, evidence.bounds);
@@ -109,6 +116,8 @@ pub(in crate::invariants) fn calls_end(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that the requests of one node to one child are taken in the order in which they were made. A move excuses that, because the
+/// requests then travel to different nodes.
 pub(in crate::invariants) fn asks_keep_order(evidence: &Evidence<'_>) -> Checked {
     are_in_order(&Asked::of(evidence))
 }
@@ -143,6 +152,7 @@ fn has_stayed(runs: &[Run], one: &Run, other: &Run, from: Time, to: Time) -> boo
     one.instance == other.instance && between.all(|run| run.instance == one.instance)
 }
 
+/// Checks that each reply that a node gets from a child comes from the same run as the reply before it, or from a newer one.
 pub(in crate::invariants) fn replies_never_go_back(evidence: &Evidence<'_>) -> Checked {
     never_go_back(&Asked::of(evidence))
 }
@@ -162,6 +172,7 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
         for pair in replies.windows(2) {
             let [Served { run: before, .. }, Served { ask, at, run: now }] = pair else { continue };
             cases.judged += 1;
+            // Run numbers are comparable only within a version. All versions of a start-up child have the logical clock 0.
             let is_same_version = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;
             let is_older = is_same_version && now.epoch.run < before.epoch.run;
             // Regardless of epochs, this run ended before the other one began.
@@ -175,6 +186,8 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that no call succeeds with a reply from a member that the caller's node has declared down. The simulator notes such replies when
+/// they arrive, so this only reports the first of the scope.
 pub(in crate::invariants) fn no_reply_from_the_down(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let asked = Asked::of(evidence);

@@ -1,4 +1,6 @@
-//! Start reasons: what children learn about the previous run.
+//! Checks the start reason, which tells a child what became of its previous run.
+//!
+//! Each reason is a claim about an earlier run, so the check searches the journal for a run that makes it true.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +12,7 @@ use crate::invariants::awareness::Awareness;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks `reasons-are-true`: the start reason of a run describes the previous run correctly.
 pub(in crate::invariants) fn reasons_are_true(evidence: &Evidence<'_>) -> Checked {
     starts_are_explained(&Facts::of(evidence.view, evidence.bounds))
 }
@@ -41,17 +44,20 @@ fn starts_are_explained(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// A start-up child that is listed again is a new version with the same logical clock. Its run numbers begin in a higher range.
+/// Whether two runs belong to one version. A start-up child that is listed again is a new version with the same logical clock, 0. Its run
+/// numbers begin in a higher range, so their upper bits tell the two apart.
 fn is_same_version(one: &Run, other: &Run) -> bool {
     let version = |run: &Run| (run.epoch.birth, if run.epoch.birth == 0 { run.epoch.run >> 16 } else { 0 });
     version(one) == version(other) && one.spec == other.spec
 }
 
+/// Whether the node of `run` may not have learnt of `before`: it had never seen that node, or a fault kept the news from it.
 fn may_be_unknown(facts: &Facts<'_>, awareness: &Awareness<'_>, before: &Run, run: &Run) -> bool {
     let has_met = || facts.view(run.instance, before.instance, run.began).is_some();
     before.instance != run.instance && !has_met() || awareness.may_have_missed(before, before.began, run)
 }
 
+/// Whether the start reason of a run is true. `earlier` yields the previous runs of its child, the latest first.
 fn is_explained<'a, I: Iterator<Item = &'a Run>>(
     facts: &Facts<'_>,
     awareness: &Awareness<'_>,
@@ -74,6 +80,7 @@ fn is_explained<'a, I: Iterator<Item = &'a Run>>(
         StartReason::Moved { from } => ended.any(|before| is_named(before, from)),
         StartReason::TakenOver { from, crashed } => earlier().any(|before| {
             let has_gone = || facts.life(before.instance).is_some_and(|life| life.to.is_some_and(|to| to <= run.began));
+            // During a fault, a node that is alive may be taken for crashed.
             let may_err = || facts.touched(before.node, before.began, run.began);
             is_named(before, from) && (!crashed || has_gone() || may_err())
         }),

@@ -1,4 +1,7 @@
 //! State transfer: handed-over state arrives when a child moves, and older state never does.
+//!
+//! The journal records which runs have handed over state, and whose state each run has received. The state is held only in memory and in
+//! transit, so a fault of a node that holds it excuses its loss.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +14,7 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks `states-go-along`: a child that moves, or whose start-up list changes, starts with the state that its last run handed over.
 pub(in crate::invariants) fn states_go_along(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     // Run indices refer to the journal of the whole cluster.
@@ -44,7 +48,8 @@ fn states_are_of_the_run_before(facts: &Facts<'_>, journal: &Journal, is_here: i
     Ok(cases)
 }
 
-/// Compares the run at the index `place` with the last one that started before it, at `last_place`.
+/// Compares the run at the index `place` with the last one that started before it, at `last_place`. Returns a description if it has
+/// received an older state, or none although it should have.
 fn what_is_wrong(
     facts: &Facts<'_>,
     journal: &Journal,
@@ -124,9 +129,12 @@ fn has_waited_for(facts: &Facts<'_>, last: &Run, run: &Run) -> bool {
         _ => None,
     });
     let Some((began, deadline)) = leave else { return gone.is_none() };
-    gone.unwrap_or(run.began) < deadline
-        && facts.counts_throughout(last.instance, run.instance, began, began)
-        && (gone.is_none() || life.end == Some(LifeEnd::Left) && !facts.disturbed(began, run.began))
+    let has_timed_out = gone.unwrap_or(run.began) >= deadline;
+    let knew_successor = facts.counts_throughout(last.instance, run.instance, began, began);
+    if has_timed_out || !knew_successor {
+        return false;
+    }
+    gone.is_none() || (life.end == Some(LifeEnd::Left) && !facts.disturbed(began, run.began))
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
 //! Supervision: how often children restart, how long they back off, how they are stopped, and that completed children stay completed.
+//!
+//! These checks read the journal of runs. Timeouts and backoffs follow the clock of their node, so the checks allow for its drift, jumps
+//! and pauses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -19,26 +22,32 @@ use crate::invariants::command_index::{What, by_child};
 use crate::invariants::facts::{Facts, Report, paused_within};
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks `restart-intensity`: a failing child restarts at once only `max_restarts` times per window, and then backs off.
 pub(in crate::invariants) fn restart_intensity(evidence: &Evidence<'_>) -> Checked {
     restarts_are_rare_or_late(&Facts::of(evidence.view, evidence.bounds), |node| evidence.view.cluster.drift_ppm(node))
 }
 
+/// Checks `stop-budget`: a run is stopped as its spec says, and ends within its shutdown timeout plus the time to abort.
 pub(in crate::invariants) fn stop_budget(evidence: &Evidence<'_>) -> Checked {
     stops_are_timely(&Facts::of(evidence.view, evidence.bounds), evidence.view.cluster.abort_delay_max())
 }
 
+/// Checks `leaves-let-end`: a leaving node exits only after all its children have ended.
 pub(in crate::invariants) fn leaves_let_end(evidence: &Evidence<'_>) -> Checked {
     nothing_is_left_behind(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `temporary-stays`: a Temporary or staying child is never stopped in order to move it.
 pub(in crate::invariants) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
     staying_runs_are_not_moved(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `done-stays-done`: a version that has completed does not run again on a node that must know of that.
 pub(in crate::invariants) fn done_stays_done(evidence: &Evidence<'_>) -> Checked {
     no_rerun(&Facts::of(evidence.view, evidence.bounds), Wrong::Done)
 }
 
+/// Checks `epochs-rise`: each run has a higher epoch than every earlier run of its version that its node must know of.
 pub(in crate::invariants) fn epochs_rise(evidence: &Evidence<'_>) -> Checked {
     no_rerun(&Facts::of(evidence.view, evidence.bounds), Wrong::Epoch)
 }
@@ -46,7 +55,9 @@ pub(in crate::invariants) fn epochs_rise(evidence: &Evidence<'_>) -> Checked {
 /// The restarts of one child on one node so far. This models OTP's restart intensity, with backoff instead of giving up.
 #[derive(Default)]
 struct Intensity {
+    /// When the runs ended that were restarted without a backoff, within the current window.
     at_once: VecDeque<Time>,
+    /// The number of backoffs in a row.
     pauses: u32,
 }
 
@@ -58,6 +69,7 @@ impl Intensity {
         while self.at_once.front().is_some_and(|restart| is_outside(*restart)) {
             self.at_once.pop_front();
         }
+        // A run that has lasted for a whole window resets the backoff.
         if failed.started.is_some() && is_outside(failed.began) {
             self.pauses = 0;
         }
@@ -106,13 +118,15 @@ fn restarts_are_rare_or_late(facts: &Facts<'_>, drift_ppm: impl Fn(NodeIdx) -> i
             // A node that lost a child in backoff to another node, even briefly, and got it back has reset its count.
             let may_have_moved = || {
                 (intensity.pauses > 0 || has_backed_off) && facts.disturbed(ended - facts.bounds.reach, run.began)
-                    || intensity.pauses > 0 && newcomers(facts, ended, run.began)
+                    || intensity.pauses > 0 && has_instance_come_or_gone(facts, ended, run.began)
             };
+            // A jump of the clock ends windows and backoffs early.
             let jumped = || {
                 let mut jumps = facts.history.faults_between(counted_since, run.began);
                 jumps.any(|fault| fault.kind == FaultKind::ClockJump(run.node))
             };
-            // Each start in a group may move the group's other children.
+            // The child may have belonged to another node for a moment, which resets the count. A change of members or a leave can cause
+            // that, and so can each start in its group.
             let owned_elsewhere = || {
                 facts.has_seen_members_change(run.instance, ended, run.began)
                     || has_begun_to_leave(facts, run.instance, ended, run.began)
@@ -177,12 +191,14 @@ fn has_begun_to_leave(facts: &Facts<'_>, instance: InstanceId, from: Time, to: T
     leaves.any(|call| call.instance == Some(instance) && (from..=to).contains(&call.called))
 }
 
-fn newcomers(facts: &Facts<'_>, from: Time, to: Time) -> bool {
+/// Whether any instance started or ended in this interval, or so shortly before it that the nodes may not have caught up.
+fn has_instance_come_or_gone(facts: &Facts<'_>, from: Time, to: Time) -> bool {
     let interval = from - facts.bounds.reach..=to;
     let has_changed = |life: &Life| interval.contains(&life.from) || life.to.is_some_and(|end| interval.contains(&end));
     facts.history.lives.iter().any(has_changed)
 }
 
+/// Whether `run` is the restart that directly follows the failure of `before`, and so counts towards the restart intensity.
 fn is_next_in_place(before: &Run, run: &Run) -> bool {
     let failed = matches!(before.ending, Some(Ending::Exited(_))) && before.signalled.is_none();
     let is_next = run.epoch.birth == before.epoch.birth && run.epoch.run == before.epoch.run + 1;
@@ -200,6 +216,7 @@ fn stops_are_timely(facts: &Facts<'_>, abort_delay_max: Duration) -> Checked {
         cases.judged += 1;
         let violation =
             |detail: String| Err(Violation::safety("stop-budget", signalled, detail).on(run.node).of(&run.id));
+        // An exclusive run must end with its lease, whatever its spec says.
         if let Some(shutdown) = run.shutdown
             && shutdown != run.spec.shutdown
             && !facts.has_lost_lease(run)
@@ -245,6 +262,7 @@ fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Checked {
     let calls = by_child(facts.history);
     for run in facts.journal.runs().iter().filter(|run| is_never_moved(&run.spec)) {
         let Some(stopped) = run.signalled else { continue };
+        // A second start may have replaced the version, just as an update or a terminate does.
         let asked = calls.get(&run.id).is_some_and(|entries| {
             let starts = entries.iter().filter(|entry| matches!(entry.what, What::Start(_)));
             starts.count() > 1

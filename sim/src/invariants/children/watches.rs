@@ -1,4 +1,7 @@
-//! Watches report only what has happened, and eventually report the current status.
+//! Checks that watches report only what has happened, and eventually report the current status.
+//!
+//! A watcher may lag behind, so a status is not compared with the state at its time. It must only match some run in the journal, and the
+//! last one must match the converged listing.
 
 use haulout::{ChildState, ChildStatus};
 
@@ -9,6 +12,7 @@ use crate::invariants::{Cases, Checked, Evidence};
 
 const NAME: &str = "watches-tell-the-truth";
 
+/// Checks every status that each watcher of the scope has received, and then its last one.
 pub(in crate::invariants) fn watches_tell_the_truth(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
     let cluster = evidence.view.cluster;
@@ -27,6 +31,7 @@ pub(in crate::invariants) fn watches_tell_the_truth(evidence: &Evidence<'_>) -> 
     Ok(cases)
 }
 
+/// Whether the run that a status names has started, or has completed with the reported outcome.
 fn has_happened(status: &ChildStatus, runs: &[&Run]) -> bool {
     match status {
         ChildStatus::Running(location) => runs.iter().any(|run| run.epoch == location.epoch && run.started.is_some()),

@@ -2,6 +2,10 @@
 //!
 //! The reference model ([`crate::reference`]) shows that a replica follows the rules. This module checks a run as a whole, from the
 //! commands and their replies, the runs of children and the faults.
+//!
+//! A node answers most commands by itself, and the others learn of them later. So a command binds only the instances that *must know* of
+//! it: those that have acknowledged it, or have had an undisturbed connection to one that knew. [`Knowledge`] computes that lower bound,
+//! and every check excuses the other instances.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -147,32 +151,39 @@ impl<'a> AtEnd<'a> {
     }
 }
 
+/// Checks `no-start-lost` against the converged listing: an acknowledged start persists until something ends or replaces it.
 pub(in crate::invariants) fn no_start_lost(evidence: &Evidence<'_>) -> Checked {
     let Some(end) = AtEnd::of(evidence) else { return Ok(Cases::default()) };
     acknowledged_starts_stand(&Facts::of(evidence.view, evidence.bounds), &end)
 }
 
+/// Checks `no-resurrection` against the converged listing: a child that was terminated by a node that knew it is gone.
 pub(in crate::invariants) fn no_resurrection(evidence: &Evidence<'_>) -> Checked {
     let Some(end) = AtEnd::of(evidence) else { return Ok(Cases::default()) };
     terminated_children_are_gone(&Facts::of(evidence.view, evidence.bounds), &end)
 }
 
+/// Checks `terminated-stays-terminated`: no node that must know of a terminate begins a run of the terminated version.
 pub(in crate::invariants) fn terminated_stays_terminated(evidence: &Evidence<'_>) -> Checked {
     no_run_of_a_terminated_version(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `takers-ask-anew`: a child is not taken over from a dead node if a member had already seen it terminated.
 pub(in crate::invariants) fn new_owners_ask_again(evidence: &Evidence<'_>) -> Checked {
     takers_ask_anew(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `newcomers-know`: a joining node does not accept as new a child that all other nodes already had.
 pub(in crate::invariants) fn newcomers_know_what_is_there(evidence: &Evidence<'_>) -> Checked {
     newcomers_know(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `read-your-writes`: a command sees the result of the previous command on the same node.
 pub(in crate::invariants) fn read_your_writes(evidence: &Evidence<'_>) -> Checked {
     answers_follow_from_earlier_ones(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `runs-are-asked-for` for children that are not on demand: a command, a set or a start-up list has named the spec of each run.
 pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Checked {
     specs_were_asked_for(&evidence.view.history, evidence.view.journal.runs())
 }
@@ -367,19 +378,7 @@ fn takers_ask_anew(facts: &Facts<'_>) -> Checked {
         for end in entries.iter().filter(ended_version) {
             cases.judged += 1;
             let mut runs = facts.journal.of(&dead.id);
-            let takes_over = |run: &&Run| {
-                let counts = |at| facts.view(run.instance, end.instance, at) == Some(true);
-                run.began > gone
-                    && run.epoch.birth == dead.epoch.birth
-                    && run.instance != end.instance
-                    && counts(gone)
-                    && counts(run.began)
-                    // A node that declared the host down before it died may have asked before the terminate.
-                    && !facts.held_down(run.instance, dead.instance, end.done())
-                    && !facts.is_unconfirmed_at_all(run.instance, &run.id, run.epoch)
-                    // A restart on a node where the child had failed is not a takeover.
-                    && !facts.journal.of(&dead.id).any(|other| other.instance == run.instance && other.began < run.began)
-            };
+            let takes_over = |run: &&Run| is_informed_takeover(facts, dead, gone, end, run);
             if let Some(run) = runs.find(takes_over) {
                 let detail =
                     format!("{} was taken over from {}, although its terminate was known", dead.id, dead.instance);
@@ -388,6 +387,24 @@ fn takers_ask_anew(facts: &Facts<'_>) -> Checked {
         }
     }
     Ok(cases)
+}
+
+/// Whether `run` took over the version of `dead`, whose node died at `gone`, after it must have asked the node of the terminate `end`.
+fn is_informed_takeover(facts: &Facts<'_>, dead: &Run, gone: Time, end: &Entry<'_>, run: &Run) -> bool {
+    if run.began <= gone || run.epoch.birth != dead.epoch.birth || run.instance == end.instance {
+        return false;
+    }
+    // A node asks only its members, and stops waiting for those that are silent.
+    let is_member = |at| facts.view(run.instance, end.instance, at) == Some(true);
+    if !is_member(gone) || !is_member(run.began) || facts.is_unconfirmed_at_all(run.instance, &run.id, run.epoch) {
+        return false;
+    }
+    // A node that declared the host down before it died may have asked before the terminate.
+    if facts.held_down(run.instance, dead.instance, end.done()) {
+        return false;
+    }
+    // A restart on a node where the child had failed is not a takeover.
+    !facts.journal.of(&dead.id).any(|other| other.instance == run.instance && other.began < run.began)
 }
 
 /// Checks that a joining node learns the existing children before it accepts commands: unless a fault affected it, it never accepts as
@@ -406,6 +423,7 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             };
             let before = entries.iter().enumerate().filter(|(other, entry)| came_first(*other, entry));
             let others = before.filter(|(_, entry)| entry.may_have_written());
+            // Only a child with exactly one earlier write has a state that is certain from outside.
             let [first] = others.map(|(_, entry)| entry).collect::<Vec<_>>()[..] else { continue };
             let is_permanent = first.may_have_made().is_some_and(|made| made.restart == Restart::Permanent);
             let stays = first.made() && first.done() <= life.from && is_permanent && spec.restart == Restart::Permanent;

@@ -4,6 +4,9 @@
 //! A command must precede another in that order if it was answered before the other was sent, and users may rely on that: the first is
 //! a terminate, an update, an awaited start or a reported completion, or the second is a terminate, or both were sent to the same node.
 //! No order is required where faults or membership changes may have hidden the first command.
+//!
+//! The check is a search like that for linearizability, with the weaker constraints above. It tries the orders depth first, and remembers
+//! the states that have led nowhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,6 +39,7 @@ enum Did<'a> {
     Awaited,
 }
 
+/// An answered command or a reported completion, as one step of an order.
 #[derive(Clone, Copy, Debug)]
 struct Op<'a> {
     did: Did<'a>,
@@ -94,6 +98,7 @@ impl<'a> Op<'a> {
         matches!(self.did, Did::Started(_) | Did::Updated(_) | Did::Removed)
     }
 
+    /// Whether users may rely on `later` seeing this operation, provided that the members were stable.
     fn is_before(&self, later: &Op<'_>) -> bool {
         let is_same_node = self.node == later.node && self.instance == later.instance;
         // At the same instant, the order is known only within one node.
@@ -121,6 +126,7 @@ impl<'a> Instability<'a> {
         Instability { facts, changes: facts.changes() }
     }
 
+    /// Whether the members were unstable in this interval, or so shortly before it that the nodes may not have caught up.
     pub(in crate::invariants) fn was_between(&self, from: Time, to: Time) -> bool {
         let since = from - self.facts.bounds.reach;
         let next = self.changes.partition_point(|at| *at < since);
@@ -140,6 +146,7 @@ struct Search<'a> {
     before: Vec<u128>,
     /// Whether the child exists at the end, if the operations must explain that.
     is_there: Option<bool>,
+    /// The states that were searched already: the set of ordered operations, and the one that decided the state of the child.
     tried: BTreeSet<(u128, Option<usize>)>,
 }
 
@@ -234,6 +241,7 @@ fn ends<'a>(facts: &Facts<'a>) -> impl Iterator<Item = (&'a ChildId, Op<'a>)> {
     })
 }
 
+/// Checks `calls-keep-order`: the replies to the commands about each child fit an order that respects the promised constraints.
 pub(in crate::invariants) fn calls_keep_order(evidence: &Evidence<'_>) -> Checked {
     let facts = Facts::of(evidence.view, evidence.bounds);
     let listed: Option<BTreeSet<&ChildId>> =
@@ -241,6 +249,8 @@ pub(in crate::invariants) fn calls_keep_order(evidence: &Evidence<'_>) -> Checke
     orders_exist(&facts, listed.as_ref())
 }
 
+/// Searches for an order of the commands about each child. If the members have been stable since its first command, that order must also
+/// explain whether the child is `listed` at the end.
 fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Checked {
     let mut cases = Cases::default();
     let startup = startup_specs(facts.history);
@@ -265,6 +275,7 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
 
     let unrest = Instability::new(facts);
     for (id, ops) in children {
+        // A command with an unknown result can't be placed in an order, and a start-up child comes and goes without a command.
         let ops = match ops {
             Some(ops) if !startup.contains_key(id) => ops,
             _ => {

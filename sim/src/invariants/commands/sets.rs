@@ -1,4 +1,7 @@
-//! Sets of children that users apply as a whole.
+//! Checks sets of children, which users apply as a whole.
+//!
+//! The highest revision of a set wins, in whichever order the revisions were applied. So the converged cluster must have exactly the
+//! children of that revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +30,7 @@ fn may_have_written(call: &Call) -> bool {
     !matches!(call.answer, Some((_, Reply::Applied(Err(_)))))
 }
 
+/// Checks that the children of the highest revision of each set run with their specs, and that no other child of the set exists.
 pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
     let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
@@ -50,6 +54,8 @@ pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked 
         } else {
             true
         };
+        // An apply without a reply may not have happened. If members fail or join while a revision spreads, children of another one may
+        // remain. The set is also lost with the last node that had it, and nodes of 0.1.0 do not keep this promise.
         if !cases.judges(!is_sure || is_disturbed) {
             continue;
         }

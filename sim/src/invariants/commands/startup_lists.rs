@@ -1,4 +1,7 @@
-//! Start-up children follow the lists of the members.
+//! Checks that start-up children follow the lists of the members.
+//!
+//! Each node joins with its own list, and the lists differ during a deploy. A child must run while any member lists it. Its spec, and the
+//! removal of an unlisted child, are decided only once all lists agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -61,6 +64,8 @@ fn was_removed_early(evidence: &Evidence<'_>, id: &ChildId) -> bool {
     })
 }
 
+/// Compares the converged listing with the lists of the core. A child that users have sent commands about is excused, because those may
+/// override the lists.
 pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Checked {
     let Some(converged) = evidence.converged else { return Ok(Cases::default()) };
     let view = evidence.view;
@@ -70,6 +75,7 @@ pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Chec
     let lists = lists(evidence);
     let calls = by_child(&view.history);
     let ever = startup_specs(&view.history);
+    // Beside a node of 0.1.0, lists may behave as in that release. After a recent change of members, a list may not have taken effect yet.
     if view.cluster.has_first_release() || last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN) {
         return Ok(Cases::excused(ever.len()));
     }

@@ -1,4 +1,7 @@
 //! Admission: a node that is not admitted runs nothing, and does not form a second cluster beside the existing one.
+//!
+//! A node that finds no seed may form its own cluster, because it can't know whether it is the first. So the check fails only if it can
+//! name a seed that was reachable. A *stranger* is a node that can never be admitted, for example because its key is wrong.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -18,6 +21,8 @@ use crate::invariants::{Cases, Checked, Evidence};
 /// slow name service adds some more.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
+/// Checks `runs-where-joined`: each instance had joined the scope and was rightly admitted when its first run began, and no stranger became
+/// a member.
 pub(in crate::invariants) fn runs_are_on_those_who_joined(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let facts = LazyCell::new(|| Facts::of(view, evidence.bounds));

@@ -1,4 +1,7 @@
 //! Healing: once faults are over, all nodes agree, every child runs exactly once, and nothing is pending.
+//!
+//! The cluster has converged and then been idle for a while before these checks run. Most of them repeat the test for convergence, and so
+//! show that it has lasted. They have no cases if the cluster did not converge, which is reported as `converges`.
 
 use std::collections::BTreeSet;
 
@@ -13,24 +16,28 @@ use crate::checker::time_bounds::Bounds;
 use crate::checker::verdict::Violation;
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks that each node of the core sees exactly the core as members.
 pub(in crate::invariants) fn members_agree(evidence: &Evidence<'_>) -> Checked {
     if_converged("members-agree", evidence, |evidence| {
         evidence.view.cluster.members_agree(evidence.core, evidence.view.scope)
     })
 }
 
+/// Checks that the nodes of the core have the same hash of their replicated state.
 pub(in crate::invariants) fn states_agree(evidence: &Evidence<'_>) -> Checked {
     if_converged("states-agree", evidence, |evidence| {
         evidence.view.cluster.roots_agree(evidence.core, evidence.view.scope)
     })
 }
 
+/// Checks that each child of the agreed listing runs exactly once, on the listed node, and that nothing else runs.
 pub(in crate::invariants) fn runs_once(evidence: &Evidence<'_>) -> Checked {
     let listed = evidence.converged.unwrap_or_default();
     let scope = evidence.view.scope;
     if_converged("runs-once", evidence, |evidence| evidence.view.cluster.runs_agree(evidence.core, scope, listed))
 }
 
+/// Runs one stage of the test for convergence as the invariant `name`. Each node of the core is a case.
 fn if_converged(
     name: &'static str,
     evidence: &Evidence<'_>,
@@ -43,6 +50,7 @@ fn if_converged(
     Ok(Cases::judged(evidence.core.len()))
 }
 
+/// Checks that no node of the core is still starting or stopping a child, or waiting for a start permission.
 pub(in crate::invariants) fn nothing_pending(evidence: &Evidence<'_>) -> Checked {
     if evidence.converged.is_none() {
         return Ok(Cases::default());
@@ -58,6 +66,8 @@ pub(in crate::invariants) fn nothing_pending(evidence: &Evidence<'_>) -> Checked
     }
 }
 
+/// Checks that no node's periodic audit has repaired a child. The audit is a safety net, and a repair would hide a bug from all other
+/// invariants.
 pub(in crate::invariants) fn audit_finds_nothing(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     match cluster.nodes().find(|&node| cluster.stats(node).audit_repairs > 0) {
@@ -69,6 +79,7 @@ pub(in crate::invariants) fn audit_finds_nothing(evidence: &Evidence<'_>) -> Che
     }
 }
 
+/// Checks that every command to a node that is still alive has been answered.
 pub(in crate::invariants) fn calls_are_answered(evidence: &Evidence<'_>) -> Checked {
     if evidence.converged.is_none() {
         return Ok(Cases::default());
@@ -101,10 +112,12 @@ pub fn unanswered(history: &History) -> impl Iterator<Item = &Call> {
         history.lives.iter().filter(|life| life.to.is_none()).map(|life| life.instance).collect();
     history.calls.iter().filter(move |call| {
         let waits = call.answer.is_none() && !call.cancelled && call.instance.is_some_and(|at| alive.contains(&at));
+        // A wait for a child that never runs rightly has no answer.
         waits && !matches!(call.command, Command::WaitUntilRunning { .. })
     })
 }
 
+/// Checks `rests`: no run begins or ends in a converged cluster.
 pub(in crate::invariants) fn rests(evidence: &Evidence<'_>) -> Checked {
     match evidence.converged {
         Some(_) => nothing_changes(&evidence.view.journal, evidence.core, evidence.bounds, evidence.view.cluster.now()),

@@ -1,4 +1,7 @@
 //! Membership: deaths are final, identities change only when they must, and healthy nodes are not declared down.
+//!
+//! These checks compare what nodes have reported about each other with the real lifetimes of processes and the injected faults. A node that
+//! learns that it was declared down *renews* its identity, and rejoins under the new one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,24 +15,29 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::{Facts, Report};
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks `down-is-final`: an instance that a node saw go down returns only with a new identity.
 pub(in crate::invariants) fn down_is_final(evidence: &Evidence<'_>) -> Checked {
     returns_are_renewed(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `renewals-have-a-cause`: a node renews its identity only when it must.
 pub(in crate::invariants) fn renewals_have_a_cause(evidence: &Evidence<'_>) -> Checked {
     renewals_were_forced(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `no-false-alarm`: a live node is declared down only during a fault that affects it or the observer.
 pub(in crate::invariants) fn no_false_alarm(evidence: &Evidence<'_>) -> Checked {
     deaths_are_real(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Checks `crashes-are-real`: a live process is reported as crashed only if faults make it look so to the witnesses too.
 pub(in crate::invariants) fn crashes_are_real(evidence: &Evidence<'_>) -> Checked {
     // With this many late datagrams on every link, a witness's answer may be late every time.
     let is_late = evidence.view.cluster.options().link.tail >= TAIL_THAT_SILENCES;
     crashed_processes_have_ended(&Facts::of(evidence.view, evidence.bounds), !is_late)
 }
 
+/// Checks `no-false-conflict`: a node reports another process at its address only if there has been one.
 pub(in crate::invariants) fn no_false_conflict(evidence: &Evidence<'_>) -> Checked {
     conflicts_are_real(&Facts::of(evidence.view, evidence.bounds))
 }
@@ -40,6 +48,8 @@ const TAIL_THAT_SILENCES: f64 = 0.1;
 /// With this much loss on all links, a cluster loses five probes in a row once every few hours.
 const LOSS_THAT_BLOCKS: f64 = 0.02;
 
+/// Checks `blocked-ways-are-real`: a node reports that packets do not arrive only after a fault. Links that are bad throughout the run
+/// excuse every report, because they can block a path without a recorded fault.
 pub(in crate::invariants) fn blocked_paths_are_reported_truthfully(evidence: &Evidence<'_>) -> Checked {
     let link = &evidence.view.cluster.options().link;
     // Connections that keep breaking, by resets or by damage, do not deliver either.
@@ -88,6 +98,7 @@ const REMEMBERED: Duration = Duration::from_secs(23 * 3_600);
 fn returns_are_renewed(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     for (observer, member, seen) in facts.views() {
+        // The first time that the member came up needs no renewal. Nor does a return after the observer has forgotten its death.
         let first = seen.iter().take(1).filter(|(_, up)| *up);
         let later =
             seen.windows(2).filter(|pair| matches!(pair, [(before, _), (at, true)] if at.since(*before) < REMEMBERED));

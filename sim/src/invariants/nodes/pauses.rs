@@ -1,4 +1,7 @@
 //! Pauses: a node that was declared down while paused stops the children that others have taken over.
+//!
+//! A paused node can't stop anything, so its children run twice when it resumes. It must end that as soon as it learns that it was declared
+//! down, and not wait until the duplicates are found by the usual exchange of state.
 
 use std::time::Duration;
 
@@ -12,13 +15,15 @@ use crate::checker::verdict::Violation;
 use crate::invariants::facts::{Facts, Report};
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// A later notification may have a cause other than the pause.
+/// How soon after a pause a node learns that it was declared down. A later rejoin may have a cause other than the pause.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 
+/// Checks `stale-runs-stop`: when a node rejoins after a pause, it at once stops each child that also runs on a member that it knew.
 pub(in crate::invariants) fn stale_runs_stop(evidence: &Evidence<'_>) -> Checked {
     are_stopped(&Facts::of(evidence.view, evidence.bounds))
 }
 
+/// Judges each run that has a duplicate at the moment at which its node rejoins. It must have its stop signal by then.
 fn are_stopped(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let runs = facts.journal.runs();
@@ -65,21 +70,21 @@ fn heard_after<'a>(facts: &Facts<'a>, pause: &Fault) -> Option<Report<'a>> {
 
 /// Whether a run from before the pause had a duplicate at `at`, on a member that its node knew to be able to own children.
 fn is_taken_over(facts: &Facts<'_>, stale: &Run, other: &Run, pause: &Fault, at: Time) -> bool {
-    let is_known = facts.view(stale.instance, other.instance, at) == Some(true)
-        && facts
-            .life(other.instance)
-            .is_some_and(|life| life.from + facts.bounds.settling + HEARD_WITHIN <= pause.from);
+    // An exclusive run has lost its authority before another one begins. A Temporary child is never taken over.
+    if stale.spec.is_exclusive() || stale.spec.restart == Restart::Temporary {
+        return false;
+    }
+    let is_duplicate = stale.spec == other.spec && other.ended.is_none_or(|ended| ended > at);
+    if stale.began >= pause.from || !is_duplicate {
+        return false;
+    }
+
+    let is_member = facts.view(stale.instance, other.instance, at) == Some(true);
+    let had_settled =
+        facts.life(other.instance).is_some_and(|life| life.from + facts.bounds.settling + HEARD_WITHIN <= pause.from);
     // As far as this node knows, a member that settled while it was cut off may not own anything yet.
     let before = pause.from - Duration::from_nanos(1);
-    let has_met = || !facts.are_apart([stale.node, other.node], pause.from - HEARD_WITHIN, before);
-    // An exclusive run has lost its authority before another one begins.
-    !stale.spec.is_exclusive()
-        && stale.began < pause.from
-        && other.ended.is_none_or(|ended| ended > at)
-        && is_known
-        && stale.spec == other.spec
-        && stale.spec.restart != Restart::Temporary
-        && has_met()
+    is_member && had_settled && !facts.are_apart([stale.node, other.node], pause.from - HEARD_WITHIN, before)
 }
 
 fn is_signalled_by(run: &Run, at: Time) -> bool {

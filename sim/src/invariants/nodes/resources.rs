@@ -1,4 +1,7 @@
 //! Resources: every table and queue stays within its limit, and those that hold work in progress are empty when the cluster is idle.
+//!
+//! A leak changes no behaviour in a short run, so no other invariant would find it. These checks read the sizes that each node reports for
+//! its own tables at the end of the run.
 
 use haulout::proto::Size;
 
@@ -6,6 +9,7 @@ use crate::NodeIdx;
 use crate::checker::verdict::Violation;
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks that no table or queue of a live node exceeds the limit that the node states for it.
 pub(in crate::invariants) fn limits_hold(evidence: &Evidence<'_>) -> Checked {
     sizes_are_within(evidence, |size| size.max)
 }
@@ -19,6 +23,7 @@ pub(in crate::invariants) fn sizes_are_within(evidence: &Evidence<'_>, max: fn(&
     Err(Violation::safety("limits-hold", evidence.view.cluster.now(), detail).on(node))
 }
 
+/// Checks that the tables for work in progress are empty on every node of the converged core.
 pub(in crate::invariants) fn nothing_left_over(evidence: &Evidence<'_>) -> Checked {
     if evidence.converged.is_none() {
         return Ok(Cases::default());

@@ -1,4 +1,7 @@
 //! Calls to on-demand children: they succeed, keep their order, and reach the right run.
+//!
+//! An on-demand child stops when it is idle and starts when it is called. A caller must not notice that, even if its call arrives just as a
+//! run ends.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +18,16 @@ use crate::cluster::Ask;
 use crate::invariants::disturbances::Disturbances;
 use crate::invariants::{Checked, END, Evidence};
 
+/// Checks that every on-demand call succeeds, although runs end and begin. `NotFound` has no excuse, because such a call starts its child
+/// if there is none.
 pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (_, ask, demand) in all.calls() {
             let Some((ended, result)) = &ask.ended else { continue };
-            let is_disturbed = all.disturbances.affect(ask.asked, *ended)
-                || all.is_leaving(ask.instance, *ended) && !is_lingering(all, ask.instance, *ended)
-                || all.is_being_ended(&ask.to.1, ask.asked, *ended)
-                || all.is_ambiguous(&ask.to.1, *ended)
-                || all.is_failing(&ask.to.1, ask.asked, *ended);
             let is_excused = match result {
                 Err(CallError::Undelivered(Undelivered::NotFound)) => false,
-                _ if is_disturbed => true,
-                Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => is_overtaken(all, ask, *ended),
+                _ if may_fail(all, ask, *ended) => true,
+                Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => has_stalled(all, ask, *ended),
                 Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => lacked_room(all, ask, demand),
                 _ => false,
             };
@@ -42,14 +42,28 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
     })
 }
 
-/// Whether TCP held up a connection of the caller for as long as a leaving node, or a move, waits for a silent one.
-fn is_overtaken(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
+/// Whether something other than the start or stop of a run explains any error of a call that ended at `ended`.
+fn may_fail(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
+    let (_, id) = &ask.to;
+    // A leaving node has to serve calls only while it waits for its own tasks.
+    let is_caller_leaving = all.is_leaving(ask.instance, ended) && !is_lingering(all, ask.instance, ended);
+    // The child may have been deleted, may exist as another kind, or may have failed with the request.
+    let is_child_unavailable =
+        all.is_being_ended(id, ask.asked, ended) || all.is_ambiguous(id, ended) || all.is_failing(id, ask.asked, ended);
+    all.disturbances.affect(ask.asked, ended) || is_caller_leaving || is_child_unavailable
+}
+
+/// Whether TCP held up a connection of the caller for [`LINGER`]. A move or a leave waits no longer than that for a silent connection,
+/// so the reply may be lost.
+fn has_stalled(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
     all.cluster.stalled(ask.node, ask.asked, ended) >= LINGER
 }
 
+/// Checks that the calls of one node to one child are taken in order, even by different runs. Each call is compared with the previous one
+/// that was taken.
 pub(in crate::invariants) fn order_outlasts_runs(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
-        // A child that moves may get its calls in another order.
+        // Calls that reach different runs of a moving child may overtake each other. Children move after each join and during each leave.
         let mut disturbances = Disturbances::of(all.cluster, evidence.bounds);
         for life in &all.cluster.history().lives {
             if life.from > Time::ZERO {
@@ -73,6 +87,8 @@ pub(in crate::invariants) fn order_outlasts_runs(evidence: &Evidence<'_>) -> Che
     })
 }
 
+/// Checks that a call is taken only by a run of the kind that it has named, if one id was called with several kinds. That is promised only
+/// for kinds that stand for types.
 pub(in crate::invariants) fn kinds_do_not_mix(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (_, ask, demand) in all.calls().filter(|(_, ask, _)| all.ambiguous.contains_key(&ask.to.1)) {
@@ -88,7 +104,10 @@ pub(in crate::invariants) fn kinds_do_not_mix(evidence: &Evidence<'_>) -> Checke
     })
 }
 
-/// Faults of the store excuse nothing here, except a restore.
+/// Checks that a call made after a delete has returned does not reach a run that has loaded a save from before the delete.
+///
+/// After a fault or a crash, a node may not have learnt of the delete, and its run may answer from memory. Faults of the store excuse
+/// nothing, except a restore, which may bring the state back.
 pub(in crate::invariants) fn deletes_are_final(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         let history = all.cluster.history();

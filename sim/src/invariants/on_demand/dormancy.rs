@@ -1,4 +1,7 @@
 //! Actors, which are on demand and may be dormant: they start again if they have work, and not if nothing needs them.
+//!
+//! A dormant actor has no run, and costs nothing when its node goes. An actor with a task must not become dormant, because no call may ever
+//! come to wake it. In the simulator, a *job* of a run stands for such a task.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,14 +20,14 @@ use crate::invariants::{Checked, Evidence};
 /// An actor that has had no request for this long becomes dormant in place of a move.
 pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(5);
 
-/// Returns the runs of actors, each with its index in the journal. There are none unless all nodes have actors.
+/// Returns the runs of actors that may become dormant, each with its index in the journal. There are none unless all nodes have actors.
 fn runs_of_actors<'a>(all: &Demands<'a>) -> impl Iterator<Item = (usize, &'a Run)> + use<'a> {
     let cluster = all.cluster;
     let are_actors = cluster.nodes().all(|node| cluster.actor_timeout(node).is_some());
     all.runs().filter(move |(_, run)| are_actors && !run.spec.stays() && run.spec.waits_for_node().is_none())
 }
 
-/// Returns the entries of the runs of actors that no earlier run has passed on or led to.
+/// Returns the indices of the runs that have woken an actor or created it, as opposed to those after a move, an update or a failure.
 pub(super) fn woken_actors<'a>(all: &Demands<'a>) -> impl Iterator<Item = usize> + use<'a> {
     let follows_run = |run: &Run| {
         matches!(run.reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. })
@@ -51,6 +54,8 @@ fn has_staying_node(all: &Demands<'_>, from: Time, to: Time) -> bool {
     all.cluster.history().lives.iter().any(stays)
 }
 
+/// Checks that an actor starts again only if something needs it: a call, a message, a job, a failure to retry, or a last run too recent to
+/// count as unused. A crash is no excuse, because it must not wake the idle actors of its node.
 pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         let faults = Disturbances::without_crashes(all.cluster, evidence.bounds);
@@ -79,7 +84,10 @@ pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -
     })
 }
 
-/// After a crash or a full stop, it takes the scan for tasks, which is not part of the state machine.
+/// Checks that an actor that is stopped with a running or waiting job has a new run soon, without a call.
+///
+/// Runs that die with their process are not cases. After a crash or a full stop, the runtime's scan for tasks restarts them, and that is
+/// not part of the simulated state machine.
 pub(in crate::invariants) fn actors_with_work_start_again(evidence: &Evidence<'_>) -> Checked {
     /// The time in which the run ends and the next one begins.
     const WITHIN: Duration = Duration::from_secs(10);
@@ -110,6 +118,8 @@ pub(in crate::invariants) fn actors_with_work_start_again(evidence: &Evidence<'_
     })
 }
 
+/// Checks that a leaving node stops its actors without jobs promptly, so that they do not prolong the leave. That applies only if another
+/// node stays to take them.
 pub(in crate::invariants) fn actors_are_passed_on(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         let other_faults = Disturbances::without_store(all.cluster, evidence.bounds);

@@ -1,5 +1,10 @@
-//! The work of runs that have a grace period: stops wait for it, but not for ever, and it is not held back without a stop. A node
-//! that leaves begins only awaited work, and serves for as long as it waits for work.
+//! Checks how stops and leaves treat the work of a run.
+//!
+//! A *job* here is a piece of work that a simulated run does, and stands for an actor's task. It is not a child that ends by itself, as it
+//! is elsewhere. A move or a leave waits for a running job, but only for the *grace period*, and the run begins no new job meanwhile.
+//!
+//! A leaving node *lingers* while it waits for jobs: it still serves calls and starts children, because a job may need them. It begins only
+//! *awaited* jobs, which are those that running work has asked for.
 
 use std::time::Duration;
 
@@ -37,7 +42,8 @@ fn grace_start(all: &Demands<'_>, run: &Run, told: Option<Time>) -> Option<Time>
     told.into_iter().chain(all.leaves.get(&run.instance).copied()).min()
 }
 
-/// Returns the time for the asks that a node waits for, its checks, and the turn of a stop.
+/// Returns how late a stop or a start may be without a fault. It allows for rounds of start permissions, the node's periodic checks, and
+/// the pacing of stops.
 pub(super) fn slack(evidence: &Evidence<'_>) -> Duration {
     evidence.bounds.permission * 3 + Duration::from_secs(1)
 }
@@ -56,7 +62,8 @@ fn waited_until(all: &Demands<'_>, instance: InstanceId, leave: Time, begun_by: 
     until
 }
 
-/// Whether a leaving node is sure to have waited for a job up to `at`, with more than a tenth of its timeout left.
+/// Whether a leaving node is sure to have been waiting for a job at `at`. It may stop serving in the last tenth of its timeout, so only the
+/// first 85 % count, which allows for a fast clock.
 pub(super) fn is_lingering(all: &Demands<'_>, instance: InstanceId, at: Time) -> bool {
     let Some(&leave) = all.leaves.get(&instance) else { return false };
     let calls = all.cluster.history().calls.iter().filter(|call| call.instance == Some(instance));
@@ -70,6 +77,8 @@ pub(super) fn is_lingering(all: &Demands<'_>, instance: InstanceId, at: Time) ->
     (leave..leave + lasted).contains(&at) && limits.min().is_some_and(|limit| at < limit)
 }
 
+/// Checks that a run begins no job after its node was told to leave, unless its jobs are awaited. New work would prolong the leave. A case
+/// is a run that was asked for a job after that time.
 pub(in crate::invariants) fn leaves_hold_work(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (entry, jobs) in all.cluster.jobs.iter().filter(|(_, jobs)| !jobs.is_awaited) {
@@ -79,7 +88,7 @@ pub(in crate::invariants) fn leaves_hold_work(evidence: &Evidence<'_>) -> Checke
                 continue;
             }
 
-            // Such a node handles the command late.
+            // A paused or overloaded node handles the leave late, and may begin a job before it does.
             let late = [FaultKind::Paused(run.node), FaultKind::Slow(run.node)];
             let is_late = all.cluster.history().faults_between(leave, leave).any(|fault| late.contains(&fault.kind));
             if cases.judges(is_late)
@@ -92,6 +101,8 @@ pub(in crate::invariants) fn leaves_hold_work(evidence: &Evidence<'_>) -> Checke
     })
 }
 
+/// Checks that an awaited job begins on a lingering node, or that its run is stopped so that it can begin elsewhere. Otherwise the work
+/// that waits for it would use up its grace period.
 pub(in crate::invariants) fn awaited_work_begins(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (entry, jobs) in all.cluster.jobs.iter().filter(|(_, jobs)| jobs.is_awaited) {
@@ -114,6 +125,8 @@ pub(in crate::invariants) fn awaited_work_begins(evidence: &Evidence<'_>) -> Che
     })
 }
 
+/// Checks that a leaving node starts children only while it waits for jobs. Each run that began there after the leave must have begun
+/// before the last job ended, or just after.
 pub(in crate::invariants) fn lingering_ends(evidence: &Evidence<'_>) -> Checked {
     /// The interval of the checks of a leave, with room for a start that was permitted just before.
     const NOTICED_WITHIN: Duration = Duration::from_secs(1);
@@ -130,6 +143,8 @@ pub(in crate::invariants) fn lingering_ends(evidence: &Evidence<'_>) -> Checked 
     })
 }
 
+/// Checks that no stop interrupts work early. A run with a running or waiting job is never idle. A move or a leave may stop a running job
+/// only after the grace period, or when the leave has run out of time.
 pub(in crate::invariants) fn stops_await_work(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (entry, jobs) in &all.cluster.jobs {
@@ -153,6 +168,8 @@ pub(in crate::invariants) fn stops_await_work(evidence: &Evidence<'_>) -> Checke
     })
 }
 
+/// Checks that a grace period ends: the run is stopped in time, or may begin jobs again because it no longer has to move. A run that is
+/// still held in the converged cluster would never work again.
 pub(in crate::invariants) fn graces_end(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (entry, jobs) in &all.cluster.jobs {

@@ -2,6 +2,8 @@
 //!
 //! A full node stops an idle child within milliseconds to make room, so being full explains no timeout. It does only if that very node
 //! had no idle child of the kind for much of the time that the call waited.
+//!
+//! A run is not idle while it has a stream, a call of its own or a *job*, which stands for an actor's task.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! The runs of on-demand children: why they start and stop, and how many a node has.
+//!
+//! No command starts or ends these children, so each start must be explained by a call or a message, and each stop by the reason in its
+//! stop signal.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +21,8 @@ use crate::invariants::commands::desired_state;
 use crate::invariants::store::half_working::store_wait_deadline;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// Checks the on-demand runs against the calls and durable messages, and the others against the commands.
+/// Checks that every run has a spec that was requested before it began: by a call or a durable message if it is on demand, and otherwise by
+/// a command or a list.
 pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Checked {
     let mut cases = check(evidence, |all, cases| {
         let mut calls: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -40,6 +44,7 @@ pub(in crate::invariants) fn runs_are_asked_for(evidence: &Evidence<'_>) -> Chec
         Ok(())
     })?;
 
+    // The check of the desired state would find no command for the on-demand runs, so it gets a journal without them.
     let View { cluster, scope, journal, history } = evidence.view;
     let journal = match cases.judged {
         0 => Cow::Borrowed(&**journal),
@@ -67,6 +72,8 @@ fn is_commanded(all: &Demands<'_>, run: &Run, stopped: Time) -> bool {
     all.is_being_ended(&run.id, from, stopped)
 }
 
+/// Checks that concurrent first calls agree on one run. If they did not, a run would be stopped as a duplicate or as replaced, so every
+/// stop must be for idleness, a move or a leave.
 pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (run, at, reason) in stops(all) {
@@ -101,6 +108,8 @@ fn has_met_other_kind(all: &Demands<'_>, run: &Run, stopped: Time) -> bool {
     })
 }
 
+/// Checks that a run gets the stop reason `Terminated` only after a user's terminate or delete. An idle end elsewhere must not look like
+/// one, even during a fault.
 pub(in crate::invariants) fn idle_is_not_terminated(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (run, at, reason) in stops(all) {
@@ -112,6 +121,8 @@ pub(in crate::invariants) fn idle_is_not_terminated(evidence: &Evidence<'_>) -> 
     })
 }
 
+/// Checks that a run that was stopped as idle had taken no request for its idle timeout, and had no open stream. A jump of the node's clock
+/// excuses the first, because it ends the timeout early.
 pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         let cluster = all.cluster;
@@ -125,12 +136,13 @@ pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Chec
                 continue;
             }
 
-            // A run that makes room is stopped before its timeout, which it measures by the clock of its node.
+            // A node with a limit may stop a run at any time to make room, so no timeout applies there.
             let timeout = match cluster.idle_timeout_of(&run.spec) {
                 _ if cluster.was_stopped_in_place_of_move(entry) => UNUSED_AFTER,
                 Some(timeout) if all.limit(run.instance, &run.spec.kind).is_none() => timeout,
                 _ => Duration::ZERO,
             };
+            // The node measures the timeout on its own clock.
             let rate = 1.0 + f64::from(cluster.drift_ppm(run.node)) / 1e6;
             let unused = stopped.since(taken).mul_f64(rate) + Duration::from_micros(1);
             let has_jumped =
@@ -146,6 +158,7 @@ pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Chec
     })
 }
 
+/// Checks that no run is stopped as idle during an outage of the store, in which it could not save its state.
 pub(in crate::invariants) fn idle_stops_await_the_store(evidence: &Evidence<'_>) -> Checked {
     /// An answer may be on its way when the outage begins.
     const IN_FLIGHT: Duration = Duration::from_millis(20);
@@ -155,7 +168,7 @@ pub(in crate::invariants) fn idle_stops_await_the_store(evidence: &Evidence<'_>)
         for (run, at, _) in stops(all).filter(|(.., reason)| **reason == StopReason::Idle) {
             let Some(lease) = all.cluster.lease_of(run.instance) else { continue };
             let faults = || log.faults_of(run.node, at - lease, at);
-            // The node may then handle an answer long after it was sent.
+            // A node that is paused or overloaded, or whose store answers late, may act on an answer from before the outage.
             let late = [FaultKind::Paused(run.node), FaultKind::Slow(run.node)];
             let is_late = faults().any(|fault| fault.effect != Effect::Outage)
                 || history.faults_between(at - lease, at).any(|fault| late.contains(&fault.kind));
@@ -175,7 +188,12 @@ pub(in crate::invariants) fn idle_stops_await_the_store(evidence: &Evidence<'_>)
     })
 }
 
-/// Children that have run before may exceed the limit, except for dormant actors. Those that another child calls may exceed it by an eighth.
+/// Checks `on_demand_max` whenever a new child or a dormant actor starts, by counting such runs of its kind on that instance.
+///
+/// Checks `on_demand_max` whenever a new child or a dormant actor starts, by counting such runs of its kind on that instance.
+///
+/// A child that moves or restarts may exceed the limit, so it is not counted. One that another child calls may exceed it by an eighth,
+/// because a node that is full of its callers would otherwise deadlock.
 pub(in crate::invariants) fn nodes_keep_their_limit(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         let awaited: BTreeSet<_> =
@@ -206,6 +224,8 @@ pub(in crate::invariants) fn nodes_keep_their_limit(evidence: &Evidence<'_>) -> 
     })
 }
 
+/// Checks that on-demand children leave nothing behind in the converged cluster: no child with an idle timeout is still listed, and no node
+/// keeps a call, a reply, a stream, or an inbox without a run.
 pub(in crate::invariants) fn nothing_is_left(evidence: &Evidence<'_>) -> Checked {
     let Some(listing) = evidence.converged else { return Ok(Cases::default()) };
     check(evidence, |all, cases| {

@@ -1,4 +1,6 @@
-//! Streams: their items, and how they end.
+//! Checks streams: their items, and how they end.
+//!
+//! A simulated run numbers the items that it sends, so a gap or a repeat shows in what the subscriber has received.
 
 use std::time::Duration;
 
@@ -22,6 +24,8 @@ fn opened<'a>(all: &Demands<'a>) -> impl Iterator<Item = (&'a Ask, &'a Subscript
         .filter(|(ask, _)| !ask.taken.is_empty())
 }
 
+/// Checks that items arrive in order and without gaps, that only a complete stream ends without an error, and that the sender stays within
+/// the flow control window. No fault excuses any of these.
 pub(in crate::invariants) fn streams_are_whole(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (ask, stream) in opened(all) {
@@ -42,6 +46,7 @@ pub(in crate::invariants) fn streams_are_whole(evidence: &Evidence<'_>) -> Check
     })
 }
 
+/// Checks that a stream ends soon after its run. Its error may only be `Moved`, unless something else explains it.
 pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         for (ask, stream) in opened(all) {
@@ -50,6 +55,7 @@ pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
             let over = stream.ended.as_ref().map(|(at, _)| *at).or(stream.dropped);
             let (Some(ended), Some(over)) = (run.ended, over) else { continue };
 
+            // A fault, the leave of the subscriber's node, a terminate and a failure of the run each end a stream with another error.
             let is_excused = all.disturbances.affect(over, over)
                 || all.is_leaving(ask.instance, over)
                 || all.is_being_ended(&run.id, run.began, over)
@@ -58,6 +64,7 @@ pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
                 continue;
             }
 
+            // The end arrives only after the items, so the subscriber's pauses and TCP's retransmissions delay it.
             let stalled = all.cluster.stalled(ask.node, ended, over);
             let reading = stream.plan.pause * stream.plan.items as u32;
             let due = all.disturbances.deadline(ended, reading + stalled + ENDED_WITHIN);

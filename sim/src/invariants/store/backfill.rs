@@ -1,4 +1,7 @@
 //! A store that is added to a running cluster gets the children that nodes without it have started.
+//!
+//! No command has committed those children, so nodes write them in the background. An operator needs to know when that is complete, because
+//! a stop of all nodes would lose them until then.
 
 use haulout::proto::{Command, Reply, Time};
 use haulout::{ChildId, Event, Restart, StoreStatus};
@@ -35,6 +38,7 @@ struct Promise {
     running_at: Time,
 }
 
+/// Returns the moments at which an instance has made that promise: its first report of `Durable`, and its exit if it was the last to leave.
 fn promises(view: &View<'_>, life: &Life) -> Vec<Promise> {
     let mut promises = Vec::new();
     let events = view.events(life.node).skip_while(|(before, ..)| *before < life.told_before);
@@ -55,6 +59,7 @@ fn promises(view: &View<'_>, life: &Life) -> Vec<Promise> {
     promises
 }
 
+/// Checks that at each [`Promise`], the store has had a row for every running Permanent child that was started without it.
 pub(in crate::invariants) fn old_children_are_stored(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -62,6 +67,8 @@ pub(in crate::invariants) fn old_children_are_stored(evidence: &Evidence<'_>) ->
     for life in view.history.lives.iter().filter(|life| view.cluster.lease_of(life.instance).is_some()) {
         for Promise { what, at, running_at } in promises(view, life) {
             let has_left = life.to == Some(at);
+            // A restore may have lost the row. A node can't store the children of nodes that lack the store or that it can't reach, nor any
+            // while its own store fails during its leave.
             let is_excused = log.may_be_lost(Time::ZERO, at)
                 || has_outsider(view, at, at)
                 || view.history.faults_between(at - evidence.bounds.reach, at).next().is_some()

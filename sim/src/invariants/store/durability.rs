@@ -1,5 +1,8 @@
-//! Durable children. The store, a node after a cold start and the final cluster must each have every child as some command left it that no
-//! acknowledged command has superseded. A command in doubt may take effect at any later time, and one that failed never does.
+//! Checks that acknowledged commands and completions are durable.
+//!
+//! A command in doubt may take effect at any later time, and one that failed never does. So a child has a set of allowed specs at each
+//! moment: those of all commands that no acknowledged command has superseded. [`Model`] computes that set. The store, a node after a cold
+//! start and the final cluster must each have one of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -122,6 +125,8 @@ impl<'a> Model<'a> {
             && let Some((answered, _)) = call.answer
         {
             let log = self.view.cluster.store_log();
+            // A restore may have undone the commit, and a node without the store acknowledges without one. The command then counts as in
+            // doubt.
             if log.may_be_lost(called, answered) || has_outsider(self.view, called, answered) {
                 self.excused += 1;
             } else {
@@ -143,6 +148,7 @@ impl<'a> Model<'a> {
             .filter(|effect| effect.called <= at && last_call.is_none_or(|last| effect.acknowledged >= last));
         let mut allowed: Vec<_> = current.map(|effect| effect.spec).collect();
 
+        // A child may also be gone without a command: it has completed, or it is Temporary and may have ended with its node.
         let has_completed = |spec: &&Spec| {
             let is_done = |run: &Run| run.is_done() && run.ended <= Some(at) && *run.spec == **spec;
             spec.restart == Restart::Temporary || self.view.journal.of(id).any(is_done)
@@ -195,7 +201,7 @@ fn stored_at<'a>(view: &'a View<'_>, id: &ChildId, at: Time) -> Option<(u64, &'a
     (!record.is_ended()).then(|| (record.birth, &*record.value.spec))
 }
 
-/// A start in doubt may take effect late, but not after its own version was removed.
+/// Checks that no version returns to the store after its removal. A start in doubt may take effect late, but not that late.
 fn check_removals(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
     let log = view.cluster.store_log();
     for change in rows_of(view, id) {
@@ -209,6 +215,8 @@ fn check_removals(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
     Ok(())
 }
 
+/// Checks the store against the model at every acknowledgement and every change of a row. Then it checks the converged cluster, and each
+/// node that has begun a cluster.
 pub(in crate::invariants) fn commands_are_durable(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let now = evidence.view.cluster.now();
@@ -246,6 +254,8 @@ fn versions_like(view: &View<'_>, run: &Run) -> usize {
         .count()
 }
 
+/// Checks that a node reports a completion only when the store no longer has that version, and that the version does not return. Otherwise
+/// a cold start would run the child again.
 pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -279,6 +289,8 @@ pub(in crate::invariants) fn completions_are_durable(evidence: &Evidence<'_>) ->
     Ok(cases)
 }
 
+/// Checks that a version of a Temporary child runs at most once on nodes with the store. Runs that look alike may be of different versions,
+/// so there may be as many as the store has seen such versions. A restore may lose the record of the first run.
 pub(in crate::invariants) fn temporaries_run_once(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();

@@ -1,4 +1,8 @@
 //! Exclusive children: one authorised run at a time, rising tokens, and no grant for a job that is done.
+//!
+//! A run is *authorised* from the grant of its lock until it ends, is revoked, or its lease runs out. The simulator records these periods
+//! in true time, so the checks do not depend on the clock of any node. A *job* here is a Transient child, which is done once it has
+//! succeeded.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +24,12 @@ pub(super) struct Holder<'a> {
 }
 
 impl Holder<'_> {
+    /// Returns when the authority ended, which is at the latest with the run.
     fn to(&self) -> Time {
         self.period.to.min(self.run.ended.unwrap_or(NEVER))
     }
 
+    /// Returns when the store granted the lock, or the start of the period if the grant is unknown.
     fn granted(&self) -> Time {
         self.grant.map_or(self.period.from, |grant| grant.at)
     }
@@ -43,6 +49,7 @@ pub(super) fn holders<'a>(view: &View<'a>) -> BTreeMap<&'a ChildId, Vec<Holder<'
     by_child
 }
 
+/// Checks that every exclusive run has a token, and that no two periods of authority of one child overlap.
 pub(in crate::invariants) fn one_authorised_run(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let mut cases = Cases::default();
@@ -73,6 +80,7 @@ pub(in crate::invariants) fn one_authorised_run(evidence: &Evidence<'_>) -> Chec
     Ok(cases)
 }
 
+/// Checks that each authorised run has a higher token than the one before it, so that other systems can use it for fencing.
 pub(in crate::invariants) fn tokens_rise(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -86,11 +94,13 @@ pub(in crate::invariants) fn tokens_rise(evidence: &Evidence<'_>) -> Checked {
             let knows_earlier = later
                 .grant
                 .is_some_and(|grant| grant.instance == earlier.run.instance && earlier.run.began <= grant.sent);
-            let has_lost_counter = log.clock_steps_back.iter().any(|at| *at <= later.granted()) && !knows_earlier;
+            // A restore loses the counter of tokens. They then keep rising only through the store's clock, or because the node knows the
+            // earlier token and asks for a higher one.
+            let has_no_floor = log.clock_steps_back.iter().any(|at| *at <= later.granted()) && !knows_earlier;
+            let may_repeat = has_no_floor && log.may_be_lost(Time::ZERO, later.granted());
+            // Around a restore, the run with the older grant may be authorised second.
             let is_restored = log.may_be_lost(earlier.granted().min(later.granted()), later.period.from);
-            // After a restore, only the store's clock and the floor of the node keep tokens rising.
-            let is_excused = has_lost_counter && log.may_be_lost(Time::ZERO, later.granted())
-                || is_restored && later.granted() < earlier.granted();
+            let is_excused = may_repeat || (is_restored && later.granted() < earlier.granted());
             if cases.judges(is_excused) && later.period.token <= earlier.period.token {
                 let detail = format!("its token is {}, after {}", later.period.token, earlier.period.token);
                 return Err(Violation::safety("tokens-rise", later.period.from, detail)
@@ -102,7 +112,10 @@ pub(in crate::invariants) fn tokens_rise(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
-/// A completion that the store never learns of is lost with its node's session. Until then, the lock must stay with that node.
+/// Checks that the lock of a version is not granted again after a run of it has succeeded.
+///
+/// If the node loses its session before it has stored the completion, the store never learns of it, and may rightly grant the lock again.
+/// So a grant is wrong only while that session lasts, or after the version was removed.
 pub(in crate::invariants) fn jobs_are_granted_once(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();

@@ -1,4 +1,9 @@
 //! A store that is slow, or works for only some nodes or requests, costs no state and keeps no child down.
+//!
+//! Two things could go wrong. A node could stop a child of its own accord when that child can't save, or it could keep a child that another
+//! node could serve. The checks compare each stop, load and save with the faults of the store at that time.
+//!
+//! A *job* here is a piece of work that a simulated run does, and stands for an actor's task.
 
 use std::time::Duration;
 
@@ -79,6 +84,8 @@ fn is_replaced(view: &View<'_>, run: &Run, at: Time) -> bool {
     last.is_some_and(|last| last.record.as_ref().is_none_or(is_other))
 }
 
+/// Checks that a node stops a run that has loaded for idleness, a move or a leave only just after a commit has shown that the store works.
+/// The run could otherwise lose what it has not saved.
 pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -88,6 +95,8 @@ pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> C
             continue;
         }
         let deadline = leave_deadline(view, run);
+        // A leave waits for the store only for a limited time, and not at all for a `Brutal` child, which gets no time to save. A paused or
+        // overloaded node may act on a commit long after it has learnt of it.
         let is_excused = stop.at >= store_wait_deadline(view, run)
             || deadline != NEVER && run.spec.shutdown == Shutdown::Brutal
             || is_process_disturbed(view, run.node, stop.at - COMMITTED_WITHIN, stop.at);
@@ -102,6 +111,7 @@ pub(in crate::invariants) fn stops_await_the_store(evidence: &Evidence<'_>) -> C
     Ok(cases)
 }
 
+/// Checks that the save which a run makes because of such a stop is answered, and does not fail for the store.
 pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();
@@ -132,15 +142,18 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
                 log.accesses.iter().filter(|access| access.run == *entry && access.kind == AccessKind::Load);
             loads.any(|load| load.asked <= stop.at && load.answered.is_none_or(|at| at >= stop.at + timeout))
         };
-        let is_excused = ended >= leave_deadline(view, run)
-            || was_declared_down()
-            || has_timed_out_in_load()
-            || run.ending == Some(Ending::Killed)
-            || log.lease_stops.get(entry).is_some_and(|revoked| *revoked <= ended)
-            || is_commanded(view, run, run.began, ended)
-            || is_replaced(view, run, ended)
-            || view.journal.of(&run.id).any(is_duplicate)
-            || log.may_be_lost(run.began, ended);
+        let is_out_of_time = ended >= leave_deadline(view, run) || has_timed_out_in_load();
+        // A run can't wait any longer once its process has died or its lease has ended.
+        let is_cut_short =
+            run.ending == Some(Ending::Killed) || log.lease_stops.get(entry).is_some_and(|revoked| *revoked <= ended);
+        // The stop is no longer the node's own choice if a command or another run has replaced this one.
+        let is_superseded = || {
+            was_declared_down()
+                || is_commanded(view, run, run.began, ended)
+                || is_replaced(view, run, ended)
+                || view.journal.of(&run.id).any(is_duplicate)
+        };
+        let is_excused = is_out_of_time || is_cut_short || is_superseded() || log.may_be_lost(run.began, ended);
         if cases.judges(is_excused) && (save.has_store_failed || save.answered.is_none()) {
             let detail = format!("it was stopped at {}, and its last save was given up", At(stop.at));
             return Err(Violation::safety("stops-await-their-save", ended, detail).of(&run.id).on(run.node));
@@ -149,6 +162,7 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
     Ok(cases)
 }
 
+/// Checks that an actor on a leaving node does not give up a save during an outage, until the leave times out or the lease ends.
 pub(in crate::invariants) fn leaves_await_commits(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();
@@ -176,6 +190,8 @@ pub(in crate::invariants) fn leaves_await_commits(evidence: &Evidence<'_>) -> Ch
     Ok(cases)
 }
 
+/// Checks that no load or save fails while the store is only slow. A case is one that has met a fault of the store. It is excused if a
+/// worse fault came shortly before, because a request that was lost then may still hold it up.
 pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();
@@ -205,6 +221,8 @@ pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checke
     Ok(cases)
 }
 
+/// Checks that a child whose node can't load states has loaded on another node within [`SERVES_WITHIN`]. A case is an unsuccessful load on
+/// a node that stays in that condition for so long.
 pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();
@@ -223,13 +241,11 @@ pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidenc
                 .filter(|access| access.answered.is_some_and(|at| at <= until))
                 .any(|access| is_relevant(&runs[access.run]))
         };
+        if !is_blocked || run.scope != view.scope || to > view.cluster.now() {
+            continue;
+        }
         // A run that has loaded stays, because it may hold unsaved state.
-        if !is_blocked
-            || run.scope != view.scope
-            || to > view.cluster.now()
-            || has_loaded(from, &|other| std::ptr::eq(other, run))
-            || has_ended_as_unused(view, run, to)
-        {
+        if has_loaded(from, &|other| std::ptr::eq(other, run)) || has_ended_as_unused(view, run, to) {
             continue;
         }
 
@@ -242,6 +258,8 @@ pub(in crate::invariants) fn children_run_where_they_can_save(evidence: &Evidenc
     Ok(cases)
 }
 
+/// Checks that the save of a run with a job does not fail while the store is down for all nodes. No other node could do better, so giving
+/// up would only repeat the work. A case is a save that has failed, or has waited for a whole lease.
 pub(in crate::invariants) fn work_outlasts_outages(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();
@@ -259,7 +277,7 @@ pub(in crate::invariants) fn work_outlasts_outages(evidence: &Evidence<'_>) -> C
 
         let mut faults = log.faults_of(run.node, save.asked - TIMEOUT_MAX, answered);
         let has_failed_alone = faults.any(|fault| !is_shared_by_all(view, fault, answered));
-        // The node may then take another for working that is not.
+        // After a fault of the network or of a process, the node may wrongly believe that another member can save.
         let lacks_news = view.history.faults_between(save.asked - evidence.bounds.reach, answered).next().is_some();
         if cases.judges(has_failed_alone || lacks_news) && save.has_store_failed {
             let detail = format!("it had work, and its save from {} was given up", At(save.asked));
@@ -281,6 +299,8 @@ fn is_shared_by_all(view: &View<'_>, fault: &StoreFault, until: Time) -> bool {
     fault.node.is_none() || view.history.lives.iter().all(is_shared)
 }
 
+/// Checks the converse of [`work_outlasts_outages`]: if only its own node can't save, a run with jobs gives up its save in time, so that
+/// the work can continue on another node.
 pub(in crate::invariants) fn cut_off_work_ends(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();
@@ -328,12 +348,17 @@ fn has_somewhere_to_go(evidence: &Evidence<'_>, run: &Run, from: Time, to: Time)
     let mut lives = view.history.lives.iter().filter(|life| life.from <= to && life.to.is_none_or(|end| end >= since));
     let is_healthy = |node| view.cluster.takes_part(node, run.scope) && log.faults_of(node, since, to).next().is_none();
     let is_joined = |instance| life_of(view, instance).is_some_and(|life| life.entered.is_some_and(|at| at <= from));
-    run.spec.restart == Restart::Permanent
-        && lives.clone().all(|life| life.to.is_none_or(|end| end > to) && leave_deadline(view, run) == NEVER)
-        && lives.any(|life| is_healthy(life.node) && is_joined(life.instance))
-        && log.faults.iter().all(|fault| fault.effect == Effect::NoStates || fault.to < since || fault.from > to)
-        && view.history.faults_between(since, to).next().is_none()
-        && !is_commanded(view, run, run.began, to)
-        && !has_outsider(view, since, to)
-        && !log.may_be_lost(since, to)
+    let has_healthy_node = lives.clone().any(|life| is_healthy(life.node) && is_joined(life.instance));
+    if run.spec.restart != Restart::Permanent || !has_healthy_node {
+        return false;
+    }
+
+    // Anything else that happens may delay the move, or end the child.
+    let do_members_stay = lives.all(|life| life.to.is_none_or(|end| end > to)) && leave_deadline(view, run) == NEVER;
+    let is_other_store_fault =
+        |fault: &StoreFault| fault.effect != Effect::NoStates && fault.to >= since && fault.from <= to;
+    let has_other_fault = log.faults.iter().any(is_other_store_fault)
+        || log.may_be_lost(since, to)
+        || view.history.faults_between(since, to).next().is_some();
+    do_members_stay && !has_other_fault && !is_commanded(view, run, run.began, to) && !has_outsider(view, since, to)
 }

@@ -1,5 +1,8 @@
 //! What a cluster with a store achieves in time: it agrees with the store, stays one cluster, is cheap when idle, keeps its leases, and
 //! moves its locks.
+//!
+//! Each node has a *session* in the store, which it renews to keep its lease. A *slot* holds the token and the saved state of one child.
+//! The checks read the store's tables at the end of the run, and the log of its requests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -75,6 +78,8 @@ pub(crate) fn difference(
     Some(format!("{} says: {status}", cluster.name(node)))
 }
 
+/// Checks that after healing, the store has exactly the children of the converged listing and one session for each node, and that every
+/// node reports it as working.
 pub(in crate::invariants) fn store_agrees(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let cluster = evidence.view.cluster;
@@ -88,7 +93,10 @@ pub(in crate::invariants) fn store_agrees(evidence: &Evidence<'_>) -> Checked {
     }
 }
 
-/// Only a node that knows the token of a slot deletes it. So one whose node has died, or has not received the token, stays.
+/// Checks that no slot with neither a state nor a run is left at the end. Each issued token is a case.
+///
+/// Only a node that knows the token of a slot deletes it. So the slot stays if its node has died, or if a pause, a fault of the store or a
+/// restore may have kept the token or the delete from arriving.
 pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -123,6 +131,8 @@ pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked 
     Ok(cases)
 }
 
+/// Checks that no node begins a cluster of its own while the store shows a live one: a session that was renewed regularly from the start of
+/// that node until then. A restore may have lost that session.
 pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -151,6 +161,8 @@ pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that an idle node sends the store no more than its periodic requests: renewals, claims of due messages, and sweeps. It counts the
+/// requests in the idle period at the end of the run.
 pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let rest = evidence.bounds.rest;
@@ -179,6 +191,8 @@ pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that no exclusive run is stopped for its lease without a sufficient fault in the two leases before. A lease must survive slow
+/// answers and failures of loads and saves, and one of the default length a single short outage.
 pub(in crate::invariants) fn leases_hold(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -203,6 +217,8 @@ pub(in crate::invariants) fn leases_hold(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks the downtime between two runs of an exclusive child on different nodes. After a stop the lock is released, so the next run
+/// follows at once. After a crash it must first wait for the lease.
 pub(in crate::invariants) fn locks_move(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -231,19 +247,23 @@ fn is_disturbed(evidence: &Evidence<'_>, old: &Run, new: &Run) -> bool {
     let ended = old.ended.unwrap_or(NEVER);
     let from = ended - CALM_FOR;
     let to = new.began;
+    // The end of the old node is the case under test, unless it lost power: a silent node takes longer to detect than a crashed one.
     let is_other_end = |life: &crate::history::Life| {
         let is_expected = life.instance == old.instance && life.end != Some(LifeEnd::PowerLost);
         life.to.is_some_and(|end| from <= end && end <= to) && !is_expected
     };
     let is_other_run = |run: &Run| run.began > old.began && run.began < new.began;
-    evidence.bounds.are_starts_held
-        || settled_at(view, new) > ended
-        || has_outsider(view, from, to)
+    // The new node may have had to wait for a start slot, or to settle.
+    if evidence.bounds.are_starts_held || settled_at(view, new) > ended {
+        return true;
+    }
+
+    let has_store_trouble = has_outsider(view, from, to)
         || log.may_be_lost(from, to)
-        || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to)
-        || view.history.faults_between(ended - evidence.bounds.reach, to).next().is_some()
-        || view.history.lives.iter().any(is_other_end)
-        || view.journal.of(&old.id).any(is_other_run)
+        || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to);
+    let has_fault = view.history.faults_between(ended - evidence.bounds.reach, to).next().is_some();
+    let has_other_change = view.history.lives.iter().any(is_other_end) || view.journal.of(&old.id).any(is_other_run);
+    has_store_trouble || has_fault || has_other_change
 }
 
 /// Returns when the node of a run settled.

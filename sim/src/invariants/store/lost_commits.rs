@@ -1,4 +1,7 @@
 //! What nodes do when the database has lost commits: no run goes on with what the store lacks, and the loss is reported.
+//!
+//! After a restore, a run may hold a token or a state that the store no longer has. The simulator records each such period as a [`Lead`]. A
+//! node can find the loss only by asking the store, so its time counts only while it runs and reaches the store.
 
 use std::time::Duration;
 
@@ -16,7 +19,7 @@ use crate::invariants::{Cases, Checked, Evidence};
 /// How long a node that reaches its store may take to find a loss.
 const FOUND_WITHIN: Duration = Duration::from_secs(10);
 
-/// Returns when a node has first had that long, from `from` on, without a fault of its process or of its store.
+/// Returns the end of the first [`FOUND_WITHIN`] after `from` in which a node had no fault of its process or of its store.
 fn deadline(view: &View<'_>, node: NodeIdx, mut from: Time) -> Time {
     let of_process = [FaultKind::Paused(node), FaultKind::Slow(node)];
     while from != NEVER {
@@ -42,6 +45,7 @@ fn leads<'a>(view: &'a View<'_>) -> impl Iterator<Item = &'a Lead> {
     view.cluster.store_log().leads.iter().filter(move |lead| runs[lead.run].scope == view.scope)
 }
 
+/// Checks that each run that is ahead of the store is stopped by its deadline, unless the store has caught up with it.
 pub(in crate::invariants) fn no_run_stays_ahead(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -57,7 +61,10 @@ pub(in crate::invariants) fn no_run_stays_ahead(evidence: &Evidence<'_>) -> Chec
     Ok(cases)
 }
 
-/// A run that has met an error will end or load again. Its node is the only one that knows what the store had confirmed to it.
+/// Checks that a node names a child in `CommitsLost` if a run of it was ahead of the store and has met an error.
+///
+/// Such a run will end or load again, and its node is the only one that knows what the store had confirmed to it. The node can't report a
+/// loss whose evidence was overwritten, and need not for a run that was already stopping.
 pub(in crate::invariants) fn losses_are_reported(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -79,6 +86,8 @@ pub(in crate::invariants) fn losses_are_reported(evidence: &Evidence<'_>) -> Che
     Ok(cases)
 }
 
+/// Checks that every report of lost commits follows a restore. The exception is a report about deleted states after a restart of the
+/// database, because a deleted slot looks like a lost one.
 pub(in crate::invariants) fn reported_losses_are_real(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();

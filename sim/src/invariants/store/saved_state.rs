@@ -27,6 +27,7 @@ fn violation(view: &View<'_>, access: &Access, detail: String) -> Violation {
     Violation::safety("saves-are-kept", access.answered.unwrap_or(access.asked), detail).of(&run.id).on(run.node)
 }
 
+/// Checks that no acknowledged save is lost. It orders the loads and saves of each child by the issue of their token, and replays them.
 pub(in crate::invariants) fn saves_are_kept(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();
@@ -69,10 +70,14 @@ fn may_be_deleted(view: &View<'_>, load: &Access, since: Time) -> bool {
     })
 }
 
+/// Replays the ordered accesses of one child. Each load must return a state that is possible at that point, and no access may succeed
+/// before one with an older token was asked for.
 fn check_register(view: &View<'_>, accesses: &[Placed<'_>], cases: &mut Cases) -> Result<(), Violation> {
     // The states that the next load may return; `None` if a restore has made that unknown.
     let mut possible = Some(vec![None]);
+    // The latest time at which an access was asked for that has succeeded and that no restore excuses.
     let mut last_asked = Time::ZERO;
+    // When the last access with a certain result was asked for. A delete that was over by then can't explain an empty load.
     let mut last_known = Time::ZERO;
     for &Placed { index, access, is_excused, .. } in accesses {
         let written = (access.kind == AccessKind::Save).then_some(index);
