@@ -363,7 +363,7 @@ impl Admission {
         }
     }
 
-    /// Notes that nothing listens at the address of a connection.
+    /// Notes that nothing listens at the address of a connection. Like [`note_ended`](Self::note_ended), it needs a store.
     pub(crate) fn note_closed_port(&mut self, conn: ConnId, rules: Rules) {
         let visit = self.visits.values().find(|visit| visit.conn == Some(conn));
         if let Some((seed, _)) = visit.and_then(|visit| visit.accepted) {
@@ -373,6 +373,9 @@ impl Admission {
 
     /// Notes that a process has ended. If it was a seed that had accepted this node, as in a deploy, waiting for it would only delay
     /// this node.
+    ///
+    /// Call this only if a store shows who else is there. Without one, the wait is what keeps this node from forming a second cluster beside
+    /// the other nodes that have joined that seed, which it can meet only when the seed is back.
     pub(crate) fn note_ended(&mut self, instance: InstanceId, rules: Rules) {
         if rules.lacks(Rule::GoneSeedsAreNotAwaited) {
             return;

@@ -129,7 +129,7 @@ impl Node {
                 let rules = cx.rules();
                 if matches!(event, StreamEvent::Closed) {
                     cx.admission_mut().note_broken(now, conn, rules);
-                } else {
+                } else if scopes::all_have_stores(&self.scopes) {
                     cx.admission_mut().note_closed_port(conn, rules);
                 }
                 self.joiner.handle_closed(cx, conn);

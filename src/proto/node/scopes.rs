@@ -107,6 +107,11 @@ pub(super) fn has_settled(scopes: &Scopes) -> bool {
     scopes.values().any(Scope::is_settled)
 }
 
+/// Whether this node has joined a scope, and each of its scopes has a store.
+pub(super) fn all_have_stores(scopes: &Scopes) -> bool {
+    !scopes.is_empty() && scopes.values().all(|scope| scope.table().has_store())
+}
+
 pub(super) fn roots(scopes: &Scopes) -> Roots {
     scopes.values().map(|scope| (scope.id(), scope.table().root())).collect()
 }

@@ -98,7 +98,7 @@ pub enum Rule {
     RefusalOutlastsResets,
     /// A node that has members does not start a cluster with them right after a seed that is not among them has accepted it.
     AcceptingSeedsAreAwaited,
-    /// A node stops waiting for a seed that has accepted it when that seed has left, has crashed or was replaced.
+    /// With a store, a node stops waiting for a seed that has accepted it when that seed has left, has crashed or was replaced.
     GoneSeedsAreNotAwaited,
     /// A node joins a seed only after datagrams have passed in both directions.
     DatagramsBeforeJoin,

@@ -169,7 +169,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::AcceptingSeedsAreAwaited, include_str!("../../../regressions/resets-split-a-cold-start.toml")),
     (
         Rule::GoneSeedsAreNotAwaited,
-        include_str!("../../../regressions/call-while-a-seed-that-has-left-is-awaited.toml"),
+        include_str!("../../../regressions/store-only-member-leaves-during-a-cold-start.toml"),
     ),
     (Rule::StartupRunsUseUpSerials, include_str!("../../../regressions/start-up-child-outruns-its-range.toml")),
     (Rule::PausedChildrenAreNotStuck, include_str!("../../../regressions/pause-during-a-leave.toml")),

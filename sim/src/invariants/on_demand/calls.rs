@@ -4,10 +4,11 @@
 //! run ends.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use haulout::proto::rpc::LINGER;
 use haulout::proto::{Command, Reply, Time};
-use haulout::{CallError, InDoubt, Undelivered};
+use haulout::{CallError, Event, InDoubt, Undelivered};
 
 use super::jobs::is_lingering;
 use super::room::lacked_room;
@@ -28,6 +29,7 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
                 Err(CallError::Undelivered(Undelivered::NotFound)) => false,
                 _ if may_fail(all, ask, *ended) => true,
                 Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => has_stalled(all, ask, *ended),
+                Err(CallError::Undelivered(Undelivered::NotReached)) if awaits_departed_seed(all, ask, *ended) => true,
                 Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => lacked_room(all, ask, demand),
                 _ => false,
             };
@@ -40,6 +42,23 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
         }
         Ok(())
     })
+}
+
+/// Whether the caller's node had no store and had not settled when the call ended, and may still have waited for a seed that had left.
+fn awaits_departed_seed(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
+    const AWAITED_FOR: Duration = Duration::from_secs(10);
+    let lives = &all.cluster.history().lives;
+    let Some(own) = lives.iter().find(|life| life.instance == ask.instance) else { return false };
+    if all.cluster.lease_of(ask.instance).is_some() {
+        return false;
+    }
+
+    let has_departed =
+        |life: &Life| life.to.is_some_and(|to| (own.from..=ended).contains(&to) && ask.asked <= to + AWAITED_FOR);
+    let mut seeds = lives.iter().filter(|life| life.node.0 < all.cluster.options().seed_nodes);
+    let mut events = all.cluster.events(ask.node).iter().skip(own.told_before).take_while(|(at, ..)| *at < ended);
+    seeds.any(has_departed)
+        && !events.any(|(_, scope, event)| *scope == all.cluster.scope() && *event == Event::Settled)
 }
 
 /// Whether something other than the start or stop of a run explains any error of a call that ended at `ended`.

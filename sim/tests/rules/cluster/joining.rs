@@ -37,10 +37,9 @@ fn a_node_with_a_member_still_waits_for_a_seed_that_has_accepted_it() {
     scenario_needs(Rule::AcceptingSeedsAreAwaited, "resets-split-a-cold-start");
 }
 
-/// Goal: a call through a new node succeeds, although the seed that has accepted that node has left, before or after the join.
+/// Goal: with a store, a call through a new node succeeds although the only other node has left before either had settled.
 #[test]
 fn a_seed_that_has_left_is_not_awaited() {
-    scenario_needs(Rule::GoneSeedsAreNotAwaited, "call-while-a-seed-that-has-left-is-awaited");
     scenario_needs(Rule::GoneSeedsAreNotAwaited, "store-only-member-leaves-during-a-cold-start");
 }
 

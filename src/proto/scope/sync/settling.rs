@@ -68,7 +68,7 @@ impl Settling {
     }
 
     /// Whether this node has waited long enough, has been admitted, and has an answer from every member.
-    fn has_waited(&self, cx: &Context) -> bool {
+    fn has_waited(&self, cx: &Context, has_store: bool) -> bool {
         let active = cx.membership().active();
         // A name lookup that took long restarts the wait.
         let since = match cx.admission().found_since() {
@@ -81,19 +81,21 @@ impl Settling {
         // A node that is kept out of its cluster must not settle alone, or it would run a second copy of every child.
         let is_admitted =
             cx.admission().standing(cx.now(), !active.is_empty()).is_let_in() || cx.lacks(Rule::ShutOutWaits);
-        let awaits_seed = || may_hear && cx.links().is_joining() || misses_seed(cx);
+        let awaits_seed = || may_hear && cx.links().is_joining() || misses_seed(cx, has_store);
         is_admitted && has_waited && self.answers.len() == active.len() && !awaits_seed()
     }
 }
 
 /// Whether a seed has accepted this node and has never been a member. It may be starting a cluster with other nodes.
-fn misses_seed(cx: &Context) -> bool {
+fn misses_seed(cx: &Context, has_store: bool) -> bool {
     let is_unknown = |seed: Identity| {
         cx.membership().identity_of(seed.instance).is_none() && cx.membership().presence(seed) == Presence::Unknown
     };
-    // An address at which a member is known is not visited again, so nothing else shows that its earlier process has ended.
+    // An address at which a member is known is not visited again, so nothing else shows that its earlier process has ended. But only a
+    // store would show the other nodes that have joined that process.
     let is_replaced = |seed: Identity| {
-        cx.membership().active().values().any(|member| member.addr == seed.addr)
+        has_store
+            && cx.membership().active().values().any(|member| member.addr == seed.addr)
             && !cx.lacks(Rule::GoneSeedsAreNotAwaited)
     };
     let mut acceptors = cx.admission().recent_acceptors(cx.now());
@@ -194,7 +196,7 @@ impl Syncer<'_> {
         let Some(settling) = &mut self.state.settling else { return false };
         if let Some((&settled, _)) = settling.answers.iter().find(|(_, (status, _))| *status == Status::Settled) {
             self.pull_soon(cx, settled);
-        } else if settling.has_waited(cx) {
+        } else if settling.has_waited(cx, self.table.has_store()) {
             // The first node of a cold start would otherwise run all children, and most of them would move a moment later.
             let missing = if cx.lacks(Rule::MembersAreAwaited) { 0 } else { settling.members_missing() };
             if missing == 0 {
