@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use haulout::testing::{Cluster, Host};
+use haulout::testing::{Cluster, Host, TestNode};
 use haulout::{BoxError, ChildContext, ChildSpec, LeaveError};
 
 use crate::actors::monitoring::warnings;
@@ -94,24 +94,46 @@ fn actors_with_nothing_to_save_hold_a_leave_up_for_ten_seconds() {
     }
 }
 
-#[test]
-fn a_plain_child_that_saves_at_its_stop_holds_a_leave_up_until_the_store_is_back() {
-    async fn saves_at_stop(ctx: ChildContext) -> Result<(), BoxError> {
+/// Starts a node with a plain child that saves 7 at its stop, or after `early`, and ends if that fails. Then the store goes down.
+async fn saver_in_outage(cluster: &Cluster, spec: ChildSpec, early: Option<Duration>) -> Result<(), BoxError> {
+    async fn saver(ctx: ChildContext, early: Option<Duration>) -> Result<(), BoxError> {
         ctx.load::<u8>().await?;
+        match early {
+            Some(after) => tokio::time::sleep(after).await,
+            None => _ = ctx.stopping().await,
+        }
+        ctx.save(&7_u8).await?;
         ctx.stopping().await;
-        Ok(ctx.save(&7_u8).await?)
+        Ok(())
     }
+    let service = async move |host: Host| {
+        let scope = host.scope("s").await?.actor::<Plain>();
+        Ok(scope.kind_fn("saver", move |ctx, _| saver(ctx, early)).join().await?)
+    };
+    cluster.start(1, service).await?;
+    cluster.client("s").await?.start_child(spec).await?;
+    cluster.advance(secs(1)).await;
+    cluster.store().down();
+    Ok(())
+}
+
+#[test]
+fn a_plain_child_that_saves_holds_a_leave_up_until_the_store_is_back() {
+    for early in [None, Some(secs(2))] {
+        seeds(1, async move |cluster| {
+            saver_in_outage(&cluster, ChildSpec::raw("saver", "saver", "")?, early).await?;
+            leave_during(&cluster, "saver", secs(60)).await.0?;
+            assert_eq!(cluster.store().saved::<u8>("saver")?, Some(7), "{early:?}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_leave_reports_the_save_that_an_exclusive_child_has_lost_with_its_lease() {
     seeds(1, async |cluster| {
-        let service = async |host: Host| {
-            let scope = host.scope("s").await?.actor::<Plain>();
-            Ok(scope.kind_fn("saver", |ctx, _| saves_at_stop(ctx)).join().await?)
-        };
-        cluster.start(1, service).await?;
-        cluster.client("s").await?.start_child(ChildSpec::raw("saver", "saver", "")?).await?;
-        cluster.advance(secs(1)).await;
-        cluster.store().down();
-        leave_during(&cluster, "saver", secs(60)).await.0?;
-        assert_eq!(cluster.store().saved::<u8>("saver")?, Some(7));
+        saver_in_outage(&cluster, ChildSpec::raw("saver", "saver", "")?.exclusive()?, None).await?;
+        assert_unsaved(leave_during(&cluster, "saver", secs(60)).await.0, "saver");
         Ok(())
     });
 }
@@ -147,6 +169,76 @@ fn a_leave_reports_the_commit_that_an_exclusive_actor_has_lost_with_its_lease() 
         assert!(actor.call(Order::Touch).within(secs(1)).await.is_err());
         let (result, _) = leave_during(&cluster, "exclusive/a", secs(60)).await;
         assert_unsaved(result, "exclusive/a");
+        Ok(())
+    });
+}
+
+/// Method: the store is slow when an alarm is due, so that at one of the offsets the commit waits behind the fetch of that alarm.
+#[test]
+fn a_leave_reports_a_commit_that_was_queued_behind_a_fetch() {
+    for offset in [0, 300, 600, 900] {
+        seeds(1, async move |cluster| {
+            let (client, _) = start_nodes(&cluster, 1).await?;
+            let actor = client.actor::<Exclusive>("a");
+            actor.call(Order::TouchIn(3)).await?;
+            cluster.advance(secs(2)).await;
+            cluster.store().slow(Duration::from_millis(500));
+            cluster.advance(Duration::from_millis(900 + offset)).await;
+            cluster.store().down();
+            cluster.advance(Duration::from_millis(500)).await;
+            assert!(actor.call(Order::Touch).within(Duration::from_millis(500)).await.is_err());
+            assert_unsaved(leave_during(&cluster, "exclusive/a", secs(40)).await.0, "exclusive/a");
+            Ok(())
+        });
+    }
+}
+
+/// Method: a slow store goes down at several moments after a call has started an actor, so that at one of them its first fetch is open.
+#[test]
+fn a_fetch_of_messages_does_not_hold_a_leave_up_until_its_deadline() {
+    for offset in [700, 1_200, 1_700, 2_500] {
+        seeds(1, async move |cluster| {
+            let (client, _) = start_nodes(&cluster, 1).await?;
+            client.actor::<Plain>("a").call(Order::Touch).await?;
+            cluster.leave_all().await?;
+            cluster.restart_stopped().await?;
+            cluster.advance(secs(3)).await;
+            let actor = cluster.client("s").await?.actor::<Plain>("a");
+            cluster.store().slow(Duration::from_millis(500));
+            _ = actor.call(Order::Count).within(Duration::from_millis(offset)).await;
+            cluster.store().down();
+
+            let node = cluster.nodes().into_iter().find(TestNode::is_running).unwrap();
+            let began = cluster.elapsed();
+            node.leave().await?;
+            let lasted = cluster.elapsed() - began;
+            assert!(lasted < secs(25), "at {offset} ms: {lasted:?}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn an_actor_moves_on_if_only_its_leaving_node_is_cut_off_from_the_store() {
+    seeds(1, async |cluster| {
+        let (client, _) = start_nodes(&cluster, 3).await?;
+        let actor = client.actor::<Plain>("a");
+        actor.call(Order::Touch).await?;
+        let node = cluster.node_of("s", "plain/a");
+        cluster.advance(secs(1)).await;
+        cluster.store().cut_off(&node);
+        assert!(actor.call(Order::Touch).within(secs(1)).await.is_err());
+
+        let began = cluster.elapsed();
+        let write_again = async {
+            while actor.call(Order::Touch).within(secs(1)).await.is_err() && cluster.elapsed() - began < secs(120) {
+                cluster.advance(Duration::from_millis(100)).await;
+            }
+            cluster.elapsed() - began
+        };
+        let (left, down_for) = tokio::join!(node.leave(), write_again);
+        assert_unsaved(left, "plain/a");
+        assert!(down_for < secs(25), "{down_for:?}");
         Ok(())
     });
 }

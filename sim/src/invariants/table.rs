@@ -640,8 +640,8 @@ pub(super) const ROWS: &[Row] = &[
         "ends-go-unnoticed",
         calls::ends_go_unnoticed,
         "no on-demand call fails with NotFound; except from a fault until the nodes have caught up, every call to a healthy child \
-         succeeds, unless its node leaves, the child's node is full of busy children, or TCP holds it up for a second while the child \
-         moves",
+         succeeds, unless its node leaves or has no store and waits for a seed that has left, the child's node is full of busy \
+         children, or TCP holds it up for a second while the child moves",
     ),
     row!(
         Safety,
@@ -723,7 +723,7 @@ pub(super) const ROWS: &[Row] = &[
         "on demand",
         "leaves-await-commits",
         half_working::leaves_await_commits,
-        "the save of an actor on a leaving node does not fail while the store is away, until the leave has run out of time",
+        "a save on a leaving node does not fail while the store is away for all nodes, until the leave has run out of time",
     ),
     row!(
         Liveness,

@@ -656,7 +656,7 @@ pub enum Rule {
     WorkOutlastsOutages,
     /// They fail after all if only this node can't reach the store, and another one can take the child.
     CutOffWorkEnds,
-    /// On a leaving node, the commit of an actor is repeated until the store answers or the leave has run out of time.
+    /// On a leaving node, a save or commit is repeated until the store answers or the leave has run out of time.
     LeavesAwaitCommits,
     /// After the first 10 s of a leave, an actor gets its stop signal even if the store is away.
     SavedActorsLeave,

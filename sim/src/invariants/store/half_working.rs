@@ -41,12 +41,28 @@ pub(in crate::invariants) fn leave_deadline(view: &View<'_>, run: &Run) -> Time 
     deadlines.min().unwrap_or(NEVER)
 }
 
-/// Returns when a run's node was told to leave, if the run is an actor.
-fn leave_of_actor(view: &View<'_>, run: &Run) -> Option<Time> {
-    view.cluster.actor_timeout(run.node)?;
+/// Returns when a run's node was told to leave.
+fn leave_of(view: &View<'_>, run: &Run) -> Option<Time> {
     let mut calls = view.cluster.history().calls.iter().filter(|call| call.instance == Some(run.instance));
     let leave = calls.find(|call| matches!(call.command, Command::Leave { .. }))?;
     Some(leave.called)
+}
+
+/// The same, if the run is an actor.
+fn leave_of_actor(view: &View<'_>, run: &Run) -> Option<Time> {
+    view.cluster.actor_timeout(run.node)?;
+    leave_of(view, run)
+}
+
+/// Whether a run's node may have taken itself for the only one that can't save, between the start of a save and its end. It then gives
+/// the save up, so that the child can run elsewhere.
+fn may_be_cut_off(evidence: &Evidence<'_>, run: &Run, asked: Time, answered: Time) -> bool {
+    let view = evidence.view;
+    let mut faults = view.cluster.store_log().faults_of(run.node, asked - TIMEOUT_MAX, answered);
+    let has_failed_alone = faults.any(|fault| !is_shared_by_all(view, fault, answered));
+    // After a fault of the network or of a process, the node may wrongly believe that another member can save.
+    let lacks_news = view.history.faults_between(asked - evidence.bounds.reach, answered).next().is_some();
+    has_failed_alone || lacks_news
 }
 
 /// Returns from when a leave may stop a run although the store is down, on a clock that is 5 % fast.
@@ -153,7 +169,13 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
                 || is_replaced(view, run, ended)
                 || view.journal.of(&run.id).any(is_duplicate)
         };
-        let is_excused = is_out_of_time || is_cut_short || is_superseded() || log.may_be_lost(run.began, ended);
+        // An actor does not wait on a leaving node that alone can't save, because it could run on another.
+        let moves_on = || {
+            leave_of_actor(view, run).is_some_and(|leave| leave <= ended)
+                && may_be_cut_off(evidence, run, save.asked, ended)
+        };
+        let is_excused =
+            is_out_of_time || is_cut_short || is_superseded() || moves_on() || log.may_be_lost(run.began, ended);
         if cases.judges(is_excused) && (save.has_store_failed || save.answered.is_none()) {
             let detail = format!("it was stopped at {}, and its last save was given up", At(stop.at));
             return Err(Violation::safety("stops-await-their-save", ended, detail).of(&run.id).on(run.node));
@@ -162,7 +184,8 @@ pub(in crate::invariants) fn stops_await_their_save(evidence: &Evidence<'_>) -> 
     Ok(cases)
 }
 
-/// Checks that an actor on a leaving node does not give up a save during an outage, until the leave times out or the lease ends.
+/// Checks that a run on a leaving node does not give up a save while the store is away for all nodes, until the leave times out or the
+/// lease ends.
 pub(in crate::invariants) fn leaves_await_commits(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let log = view.cluster.store_log();
@@ -173,13 +196,14 @@ pub(in crate::invariants) fn leaves_await_commits(evidence: &Evidence<'_>) -> Ch
         if run.scope != view.scope || !run.spec.args.starts_with(SAVES.as_bytes()) {
             continue;
         }
-        let Some(leave) = leave_of_actor(view, run) else { continue };
+        let Some(leave) = leave_of(view, run) else { continue };
         let Some(answered) = save.answered.filter(|answered| *answered > leave) else { continue };
 
         // Only an outage is waited for. A store that answers with an error would do so again.
         let mut faults = log.faults_of(run.node, save.asked - TIMEOUT_MAX, answered);
         let is_excused = answered >= leave_deadline(view, run)
             || faults.any(|fault| fault.effect != Effect::Outage)
+            || may_be_cut_off(evidence, run, save.asked, answered)
             || is_process_disturbed(view, run.node, leave, answered)
             || log.lease_stops.get(&save.run).is_some_and(|revoked| *revoked <= answered);
         if cases.judges(is_excused) && save.has_store_failed {
@@ -209,7 +233,11 @@ pub(in crate::invariants) fn slow_is_not_down(evidence: &Evidence<'_>) -> Checke
         }
 
         // A first load also waits for the lock of an earlier, exclusive version.
-        let is_locked = || view.journal.of(&run.id).any(|other| other.spec.is_exclusive() && other.spec != run.spec);
+        let is_locked = || {
+            view.journal
+                .of(&run.id)
+                .any(|other| other.began <= to && other.spec.is_exclusive() && other.spec != run.spec)
+        };
         let is_excused = !log.faults_of(run.node, from, to).all(|fault| is_only_slow(fault, lease))
             || is_process_disturbed(view, run.node, from, to)
             || access.kind == AccessKind::Load && is_locked();
@@ -275,11 +303,7 @@ pub(in crate::invariants) fn work_outlasts_outages(evidence: &Evidence<'_>) -> C
             continue;
         }
 
-        let mut faults = log.faults_of(run.node, save.asked - TIMEOUT_MAX, answered);
-        let has_failed_alone = faults.any(|fault| !is_shared_by_all(view, fault, answered));
-        // After a fault of the network or of a process, the node may wrongly believe that another member can save.
-        let lacks_news = view.history.faults_between(save.asked - evidence.bounds.reach, answered).next().is_some();
-        if cases.judges(has_failed_alone || lacks_news) && save.has_store_failed {
+        if cases.judges(may_be_cut_off(evidence, run, save.asked, answered)) && save.has_store_failed {
             let detail = format!("it had work, and its save from {} was given up", At(save.asked));
             return Err(Violation::safety("work-outlasts-outages", answered, detail).of(&run.id).on(run.node));
         }

@@ -63,11 +63,11 @@ impl Stops<'_> {
         if let Some(me) = self.roster.get(self.table.me()) {
             self.state.leave.actors = me.record.actor_kinds().cloned().collect();
         }
-        // An actor ends when its commit fails, so it would lose that change while its stop is still waiting for the store (P4).
+        // A child usually ends when a save fails, so it would lose that change while its stop is still waiting for the store (P4).
         if let Some(store) = &mut self.store
             && !cx.lacks(Rule::LeavesAwaitCommits)
         {
-            store.saves.set_awaited_kinds(self.state.leave.actors.clone());
+            store.saves.begin_leave(self.state.leave.actors.clone());
         }
         // The queues are otherwise looked at only when a request to the store has ended, which may take seconds.
         if self.store.is_some() && !self.state.leave.actors.is_empty() {
@@ -139,7 +139,7 @@ impl Stops<'_> {
         self.state.turns.queued.clear();
         self.state.turns.window = Window::default();
         if let Some(store) = &mut self.store {
-            store.saves.set_awaited_kinds(Vec::new());
+            store.saves.end_leave();
         }
         for run in Vec::from_iter(self.state.stops.keys().copied()) {
             self.demand(cx, run);

@@ -162,7 +162,7 @@ impl Stops<'_> {
         self.state.forget_work(run);
         self.state.turns.queued.remove(&run);
         self.state.turns.window.remove(run);
-        let mut is_unsaved = self.loses_commit_in_leave(run, key);
+        let mut is_unsaved = self.loses_commit_in_leave(run, key, is_aborted);
         if let Some(stop) = self.state.stops.remove(&run)
             && let Some(signal) = stop.signal()
         {
@@ -177,12 +177,15 @@ impl Stops<'_> {
         }
     }
 
-    /// Whether a run that ends during the leave is an actor with an unconfirmed commit. It may have ended before any planned stop: because
-    /// the store has refused the commit, or with its lease. The state of a child that was terminated is not missed.
-    fn loses_commit_in_leave(&self, run: RunId, key: &ChildKey) -> bool {
-        let actors = &self.state.leave.actors;
-        self.store.as_ref().is_some_and(|store| store.saves.is_unsaved(run))
-            && self.table.live(key).is_some_and(|record| actors.contains(&record.value.spec.kind))
+    /// Whether a run that ends during the leave has an unconfirmed save. It may have ended before any planned stop: because the store has
+    /// refused the save, or with its lease. The state of a child that was terminated is not missed.
+    fn loses_commit_in_leave(&self, run: RunId, key: &ChildKey, is_aborted: bool) -> bool {
+        let Some(store) = &self.store else { return false };
+        if self.state.leave.began.is_none() || self.table.live(key).is_none() {
+            return false;
+        }
+        // An aborted run may have had a save queued behind its fetch.
+        store.saves.is_unsaved(run) || is_aborted && store.saves.is_saving(run)
     }
 
     fn count_unsaved(&mut self, cx: &mut Context, key: &ChildKey) {

@@ -246,8 +246,11 @@ pub(crate) struct Saves {
     /// How long a load or save is repeated.
     timeout: Duration,
     users: OrdMap<RunId, User>,
-    /// The kinds whose commits are repeated for as long as the store is away, because the leave of this node waits for them (P4).
-    awaited_kinds: Vec<Kind>,
+    /// From the start of this node's leave until its timeout, the kinds that it runs as actors. Changes are then repeated for as long as
+    /// the store is away (P4).
+    leaving_actors: Option<Vec<Kind>>,
+    /// Whether this node keeps failing to save, while another member can (F2).
+    is_cut_off: bool,
     tiers: [Tier; 2],
     /// The loads and saves that the store has answered but not carried out, each with the time of its next attempt, earliest first.
     delayed: VecDeque<(Time, Pending)>,
@@ -356,9 +359,19 @@ impl Saves {
         self.users.get(&run).is_some_and(|user| user.is_unsaved)
     }
 
-    /// Sets the kinds whose commits are repeated for as long as the store is away.
-    pub(crate) fn set_awaited_kinds(&mut self, kinds: Vec<Kind>) {
-        self.awaited_kinds = kinds;
+    /// Records that this node has begun to leave, and runs these kinds as actors.
+    pub(crate) fn begin_leave(&mut self, actors: Vec<Kind>) {
+        self.leaving_actors = Some(actors);
+    }
+
+    /// Records that the leave has run out of time.
+    pub(crate) fn end_leave(&mut self) {
+        self.leaving_actors = None;
+    }
+
+    /// Sets whether this node keeps failing to save, while another member can.
+    pub(crate) fn set_cut_off(&mut self, is_cut_off: bool) {
+        self.is_cut_off = is_cut_off;
     }
 
     /// Sets whether the saves of a run are repeated without limit.

@@ -167,7 +167,7 @@ impl Kinds<'_> {
     /// Lets the saves of runs with work fail once this node has been unfit for a lease (F5). After a failover, it may only be the last
     /// to find the new server.
     fn review_work(&mut self, cx: &Context) {
-        let Some(store) = &self.store else { return };
+        let Some(store) = &mut self.store else { return };
         let fitness = &mut self.state.fitness.store;
         let gives_up = match fitness.standing {
             Standing::Unfit { since, healthy_since: None, .. } => {
@@ -175,6 +175,8 @@ impl Kinds<'_> {
             }
             _ => false,
         };
+        // A save is repeated for a lease in any case, so a leave needs no further delay.
+        store.saves.set_cut_off(matches!(fitness.standing, Standing::Unfit { healthy_since: None, .. }));
         let gave_up = std::mem::replace(&mut fitness.gives_up_work, gives_up);
         // Meanwhile it depends on the other members, which may begin to fail too.
         if gives_up || gave_up {

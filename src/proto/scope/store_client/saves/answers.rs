@@ -184,11 +184,31 @@ impl Saves {
             return false;
         }
         let Some(user) = self.users.get(&pending.run) else { return true };
-        // Failing would lose the state of a stopping run (P3) or the last change of a leaving actor (P4), or end a run and repeat its
-        // tasks (T5). None of that applies to a load.
-        let is_awaited = user.is_unsaved && pending.kind.as_ref().is_some_and(|kind| self.awaited_kinds.contains(kind));
-        let keeps_trying = user.is_patient || ((user.outlasts_outages || is_awaited) && trouble == Trouble::Outage);
-        !(user.is_saving && keeps_trying)
+        // A load has nothing to lose.
+        if !user.is_saving {
+            return true;
+        }
+        let is_outage = trouble == Trouble::Outage;
+        // Failing would end the run, and repeat its tasks (T5).
+        if user.outlasts_outages && is_outage {
+            return false;
+        }
+
+        let is_change = !pending.action.is_bookkeeping();
+        if let Some(actors) = &self.leaving_actors {
+            // An actor that waited would hold the leave up for a mere fetch, or be down although another member could run it. Its callers
+            // have had no reply, so they can repeat their requests there. A commit that is queued behind a fetch is sent next.
+            let is_actor = pending.kind.as_ref().is_some_and(|kind| actors.contains(kind));
+            if is_actor && (!is_change || self.is_cut_off) {
+                return true;
+            }
+            // Failing would end most children before their stop signal, with that change lost (P4).
+            if is_change && is_outage && !self.is_cut_off {
+                return false;
+            }
+        }
+        // Failing would lose the state of a run that is stopping (P3).
+        !user.is_patient
     }
 
     fn fail(&mut self, cx: &mut Context, pending: &Pending, error: StoreError, findings: &mut Findings) {
