@@ -60,8 +60,15 @@ impl Disturbances {
         let lease = history.lives.iter().filter_map(|life| cluster.lease_of(life.instance)).max();
         let catch_up = bounds.reach + lease.unwrap_or_default();
         let mut disturbances = Disturbances { periods: Spans::default(), catch_up };
-        if is_faulty_throughout(cluster) {
+        if has_fault_sites(cluster) {
             disturbances.add(Time::ZERO, END);
+        }
+        // A node of 0.1.0, or one without the store of the others, keeps fewer promises for as long as it lives.
+        for life in &history.lives {
+            let lacks_store = cluster.has_store() && cluster.lease_of(life.instance).is_none();
+            if lacks_store || cluster.is_first_release(life.instance) {
+                disturbances.add(life.from, life.to.unwrap_or(END));
+            }
         }
         for fault in &history.faults {
             let is_mild = matches!(fault.kind, FaultKind::Loss(loss) if loss <= MILD_LOSS);
@@ -108,14 +115,6 @@ impl Disturbances {
         }
         from + within
     }
-}
-
-/// Whether a run has a condition from which the nodes never catch up: fault sites, a node of 0.1.0 that is still alive, or a store that
-/// some instance did not have.
-fn is_faulty_throughout(cluster: &Cluster) -> bool {
-    let lives = &cluster.history().lives;
-    let has_outsider = cluster.has_store() && lives.iter().any(|life| cluster.lease_of(life.instance).is_none());
-    has_outsider || has_fault_sites(cluster) || cluster.has_first_release()
 }
 
 /// Whether the nodes of a run are made to take rare paths, such as aborting pulls.

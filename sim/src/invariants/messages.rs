@@ -275,7 +275,10 @@ pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
     for (index, sent) in log.sent.iter().enumerate() {
         for fetch in sent.fate.fetches.iter().filter(|fetch| sent.fate.ended_run.is_some_and(|at| at < fetch.at)) {
-            if cases.judges(sent.fate.failed.is_some() || store.may_be_lost(sent.at, fetch.at)) && !fetch.is_alone {
+            if cases.judges(
+                sent.fate.failed.is_some_and(|failed| failed <= fetch.at) || store.may_be_lost(sent.at, fetch.at),
+            ) && !fetch.is_alone
+            {
                 let what = "has ended a run, and shares a fetch again";
                 return violation("poison-is-isolated", fetch.at, log, index, what);
             }
@@ -376,8 +379,9 @@ pub(super) fn kinds_wake_apart(evidence: &Evidence<'_>) -> Checked {
 
         let deadline = faults.deadline(due, WAKE_CALL_WITHIN);
         // The wake calls for a kind back off after one of them has failed.
+        let recently = due - evidence.bounds.reach..=woken;
         let has_failed =
-            |call: &WakeCall| call.has_failed && call.at <= woken && call.kind.as_ref() == Some(&spec.kind);
+            |call: &WakeCall| call.has_failed && recently.contains(&call.at) && call.kind.as_ref() == Some(&spec.kind);
         // The wakes that a node has taken from the store are offered to the others only after a timeout.
         let has_crashed =
             |life: &Life| life.end != Some(LifeEnd::Left) && life.to.is_some_and(|to| (sent.at..woken).contains(&to));

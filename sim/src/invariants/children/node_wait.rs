@@ -72,7 +72,11 @@ fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
     let gone = facts.life(before.instance)?.to?;
     let mut commands =
         facts.history.calls.iter().filter(|call| call.instance == Some(before.instance) && call.called <= ended);
-    if commands.any(|call| matches!(call.command, Command::Drain { is_drained: true })) {
+    if commands.clone().any(|call| matches!(call.command, Command::Drain { is_drained: true })) {
+        return None;
+    }
+    // A node that stays may lose a child for other reasons, for example as a reserve.
+    if gone > run.began && !commands.any(|call| matches!(call.command, Command::Leave { .. })) {
         return None;
     }
 

@@ -264,7 +264,8 @@ fn staying_runs_are_not_moved(facts: &Facts<'_>) -> Checked {
         let Some(stopped) = run.signalled else { continue };
         // A second start may have replaced the version, just as an update or a terminate does.
         let asked = calls.get(&run.id).is_some_and(|entries| {
-            let starts = entries.iter().filter(|entry| matches!(entry.what, What::Start(_)));
+            let starts =
+                entries.iter().filter(|entry| matches!(entry.what, What::Start(_)) && entry.call.called <= stopped);
             starts.count() > 1
                 || entries.iter().any(|entry| !matches!(entry.what, What::Start(_)) && entry.call.called <= stopped)
         });

@@ -267,7 +267,7 @@ fn blocked_ways_are_real(facts: &Facts<'_>) -> Checked {
 /// Checks that a node reports another process at its address only if there is one.
 fn conflicts_are_real(facts: &Facts<'_>) -> Checked {
     let had_twin = |node: NodeIdx, at: Time| {
-        let mut faults = facts.history.faults.iter().filter(|fault| fault.from <= at);
+        let mut faults = facts.history.faults.iter().filter(|fault| (fault.from..=fault.end()).contains(&at));
         faults.any(|fault| matches!(fault.kind, FaultKind::Twin(one, other) if one == node || other == node))
     };
     let mut cases = Cases::default();

@@ -50,7 +50,9 @@ fn is_in_demand(all: &Demands<'_>, id: &ChildId, from: Time, to: Time) -> bool {
 /// Whether any node could take children from `from` to `to`.
 fn has_staying_node(all: &Demands<'_>, from: Time, to: Time) -> bool {
     const SETTLED_AFTER: Duration = Duration::from_secs(3);
-    let stays = |life: &Life| life.from + SETTLED_AFTER <= from && !all.is_leaving(life.instance, to);
+    let stays = |life: &Life| {
+        life.from + SETTLED_AFTER <= from && life.to.is_none_or(|end| end > to) && !all.is_leaving(life.instance, to)
+    };
     all.cluster.history().lives.iter().any(stays)
 }
 

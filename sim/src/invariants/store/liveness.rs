@@ -150,7 +150,8 @@ pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
             let lives = life_of(view, session.instance).is_some_and(|life| life.to.is_none_or(|to| to > founding.at));
             session.scope == view.scope && session.ended > founding.at && is_renewed && lives
         };
-        if cases.judges(log.may_be_lost(Time::ZERO, founding.at))
+        // A restore removes the sessions that are younger than its backup, until their nodes have opened new ones.
+        if cases.judges(log.may_be_lost(life.from - evidence.bounds.reach, founding.at))
             && let Some(session) = log.sessions.values().find(is_alive)
             && let Some(other) = life_of(view, session.instance)
         {
