@@ -81,7 +81,9 @@ fn is_full_of_busy_runs(all: &Demands<'_>, instance: InstanceId, demand: &Demand
     let Some(max) = all.limit(instance, &demand.spec.kind) else { return false };
     let is_there = |run: &Run| run.instance == instance && run.spec.kind == demand.spec.kind && is_alive(run, at);
     let busy = all.runs().filter(|(entry, run)| is_there(run) && is_busy(all, *entry, run, at));
-    busy.count() >= max
+    // A child that another one calls may exceed the limit by an eighth, or the callers could take all room and wait for ever.
+    let extra = if demand.by.is_some() { max.div_ceil(8) } else { 0 };
+    busy.count() >= max + extra
 }
 
 /// Whether a run had a stream, a job or a call of its own at `at`, or still expected its first request.
