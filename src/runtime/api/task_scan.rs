@@ -82,7 +82,7 @@ fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: LeaveTimeo
     } else if leave_timeout.is_default() && total > POD_GRACE && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
         warn!(
             target: target::SCOPE, task_type, grace_secs,
-            "a leave may wait for a task for longer than a pod gets by default; raise terminationGracePeriodSeconds, and set leave_timeout"
+            "a leave may wait for a task for longer than a pod gets by default; raise terminationGracePeriodSeconds"
         );
     }
 }
