@@ -60,7 +60,7 @@ step_store() {
   # These tests mostly wait for the database, so the example of the next step is built beside them. That step reports any errors. The
   # delay lets the tests get cargo's lock first.
   (sleep 20 && nice -n 19 cargo build --example service_monitor) >/dev/null 2>&1 &
-  .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored
+  .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored --skip ::random::
   wait $! || true
   .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
 }

@@ -10,6 +10,11 @@ step_all_tests() {
   timeout 1200 cargo test --workspace
 }
 
+step_store_random() {
+  cargo test --workspace --lib --no-run
+  .ci/postgres timeout 600 cargo test --workspace --lib ::random:: -- --ignored
+}
+
 step_operator() {
   need_operator_tools
   .ci/postgres timeout 600 cargo test --workspace --test operator -- --ignored

@@ -138,25 +138,36 @@ fn a_leave_reports_the_save_that_an_exclusive_child_has_lost_with_its_lease() {
     });
 }
 
+/// Lets the node of an actor leave while its commit waits for the store, which is back after `outage` seconds.
+fn assert_commit_is_kept_or_reported(nodes: usize, outage: u64) {
+    seeds(1, async move |cluster| {
+        let (client, _) = start_nodes(&cluster, nodes).await?;
+        let actor = client.actor::<Plain>("a");
+        actor.call(Order::Touch).await?;
+        cluster.store().down();
+        assert!(actor.call(Order::Touch).within(secs(3)).await.is_err());
+        let (result, lasted) = leave_during(&cluster, "plain/a", secs(outage)).await;
+        if outage < 100 {
+            assert_eq!((result, saved(&cluster, "plain/a").touches), (Ok(()), 2));
+        } else {
+            assert_unsaved(result, "plain/a");
+            assert!((secs(100)..secs(115)).contains(&lasted), "{lasted:?}");
+        }
+        Ok(())
+    });
+}
+
 #[test]
 fn a_leave_waits_for_the_commit_of_an_actor_or_reports_it() {
-    for (nodes, outage) in [(1, 60), (3, 60), (1, 200), (3, 200)] {
-        seeds(1, async move |cluster| {
-            let (client, _) = start_nodes(&cluster, nodes).await?;
-            let actor = client.actor::<Plain>("a");
-            actor.call(Order::Touch).await?;
-            cluster.store().down();
-            assert!(actor.call(Order::Touch).within(secs(3)).await.is_err());
-            let (result, lasted) = leave_during(&cluster, "plain/a", secs(outage)).await;
-            if outage < 100 {
-                assert_eq!((result, saved(&cluster, "plain/a").touches), (Ok(()), 2));
-            } else {
-                assert_unsaved(result, "plain/a");
-                assert!((secs(100)..secs(115)).contains(&lasted), "{lasted:?}");
-            }
-            Ok(())
-        });
-    }
+    assert_commit_is_kept_or_reported(1, 60);
+    assert_commit_is_kept_or_reported(1, 120);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_leave_waits_for_a_commit_beside_other_nodes_too() {
+    assert_commit_is_kept_or_reported(3, 60);
+    assert_commit_is_kept_or_reported(3, 200);
 }
 
 #[test]
