@@ -271,6 +271,8 @@ pub enum Rule {
     AsksAreEvidence,
     /// The member that tries a suspect sends the suspicion to all others.
     TrialsAreAnnounced,
+    /// A joining node counts a trial from the time that it was told, although it does not know the trying member yet.
+    NewcomersKeepTrials,
     /// The end of a drained node that has no run does not count as a down.
     DrainedNodesDoNotFlap,
     /// On the only live member, suspects wait for a second one.

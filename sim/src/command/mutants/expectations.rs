@@ -246,6 +246,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         include_str!("../../../regressions/only-faulty-children-are-left-for-a-test.toml"),
     ),
     (Rule::DrainedNodesDoNotFlap, include_str!("../../../regressions/drained-node-restarts-twice.toml")),
+    (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::EvidenceIsPassedOn, include_str!("../../../regressions/child-ends-its-process.toml")),

@@ -277,6 +277,7 @@ const FAULTY: &[Rule] = &[
     Rule::KillersAreQuarantined,
     Rule::AsksAreEvidence,
     Rule::TrialsAreAnnounced,
+    Rule::NewcomersKeepTrials,
     Rule::DrainedNodesDoNotFlap,
     Rule::LoneSurvivorsWait,
     Rule::EvidenceIsPassedOn,

@@ -76,3 +76,9 @@ fn a_member_that_notices_a_crash_late_learns_of_the_suspects() {
 fn a_drained_node_that_restarts_is_not_flapping() {
     scenario_needs(Rule::DrainedNodesDoNotFlap, "drained-node-restarts-twice");
 }
+
+/// Goal: a trial ends at the same time on all members. Method: the child's owner joins while it is being tried on another node.
+#[test]
+fn a_newcomer_does_not_begin_a_trial_again() {
+    scenario_needs(Rule::NewcomersKeepTrials, "node-joins-during-a-trial");
+}

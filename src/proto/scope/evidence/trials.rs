@@ -151,7 +151,7 @@ impl Evidence<'_> {
         if !self.has_quarantine(cx) {
             self.state.suspects.all.clear();
         }
-        self.clear_passed(cx.now());
+        self.clear_passed(cx);
 
         let mut plan = self.current_plan(cx.now());
         let mut trials = OrdMap::new();
@@ -182,14 +182,19 @@ impl Evidence<'_> {
     }
 
     /// Follows the runs of the suspects, and forgets those whose trial has passed or whose evidence has expired.
-    fn clear_passed(&mut self, now: Time) {
+    fn clear_passed(&mut self, cx: &Context) {
+        let now = cx.now();
         let table = &*self.table;
         let roster = &*self.roster;
+        // A joining node gets the evidence before the members' records. If it dropped a trial for that, it would count the trial from its
+        // own arrival, and disagree with the others about the owner for as long.
+        let is_joining = roster.get(table.me()).is_none_or(|me| !me.record.settled);
+        let keeps_trials = is_joining && !cx.lacks(Rule::NewcomersKeepTrials);
         self.state.suspects.all.retain(|key, suspect| {
             // An exempt child runs like any other. It is remembered so that it does not become a suspect again.
             let run = run_of(table, key).filter(|_| suspect.suspicion.release != Release::Work);
             let Some((on, state)) = run else {
-                suspect.attempt = suspect.attempt.filter(|attempt| roster.get(attempt.on).is_some());
+                suspect.attempt = suspect.attempt.filter(|attempt| keeps_trials || roster.get(attempt.on).is_some());
                 return !suspect.has_expired(now);
             };
             let is_starting = state == ClaimState::Starting;
