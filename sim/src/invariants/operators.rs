@@ -305,7 +305,10 @@ pub(super) fn restarts_run_again(evidence: &Evidence<'_>) -> Checked {
             steps.all.iter().filter(|timed| is_near(timed.at) && timed.step == Step::Restart(id)).count() == 1;
         let is_accepted = matches!(call.answer, Some((_, Reply::Restarting(Ok(())))));
         let next = steps.places(due).get(id).map(|(_, epoch)| *epoch);
-        let is_excused = !is_once || !steps.rest(called, due, |_, step| matches!(step, Step::Restart(_)));
+        // A suspect moves once more when its trial ends.
+        let has_suspects = has_related_crashes(&steps.view.history, called, TRIAL_MAX);
+        let is_excused =
+            !is_once || has_suspects || !steps.rest(called, due, |_, step| matches!(step, Step::Restart(_)));
         let expected = if is_accepted { Epoch { run: epoch.run + 1, ..epoch } } else { epoch };
         if cases.judges(is_excused) && next != Some(expected) {
             let detail = format!("run {epoch} of {id} is followed by {next:?}");

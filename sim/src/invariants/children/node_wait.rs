@@ -12,10 +12,13 @@ use haulout::{ChildId, Event, MemberInfo};
 
 use super::placement::{has_home, is_able};
 use crate::base::trace::At;
-use crate::checker::journal::Run;
+use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
+
+/// Every member knows after this time which node runs a child.
+const KNOWN_AFTER: Duration = Duration::from_secs(3);
 
 /// Checks `nodes-are-awaited`: a child that waits for its node starts elsewhere only after that wait, unless the node was drained.
 pub(in crate::invariants) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
@@ -97,9 +100,11 @@ fn is_excused(facts: &Facts<'_>, before: &Run, run: &Run) -> bool {
     let is_back = facts.history.lives.iter().any(|life| {
         life.node == before.node && life.instance != before.instance && life.from >= ended && life.from <= run.began
     });
+    // The claim of a run may be lost with a process that dies just after the start.
+    let may_be_unknown = |started: Time| before.ending == Some(Ending::Killed) && started + KNOWN_AFTER > ended;
 
     // A child does not wait for a node on which it has not come up, or which has declined it.
-    before.started.is_none()
+    before.started.is_none_or(may_be_unknown)
         || is_back
         || facts.touched(before.node, since, until)
         || facts.touched(run.node, since, run.began)
