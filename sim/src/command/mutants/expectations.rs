@@ -247,6 +247,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     ),
     (Rule::DrainedNodesDoNotFlap, include_str!("../../../regressions/drained-node-restarts-twice.toml")),
     (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
+    (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::EvidenceIsPassedOn, include_str!("../../../regressions/child-ends-its-process.toml")),

@@ -278,6 +278,7 @@ const FAULTY: &[Rule] = &[
     Rule::AsksAreEvidence,
     Rule::TrialsAreAnnounced,
     Rule::NewcomersKeepTrials,
+    Rule::StoppedSuspectsAreMerged,
     Rule::DrainedNodesDoNotFlap,
     Rule::LoneSurvivorsWait,
     Rule::EvidenceIsPassedOn,

@@ -82,3 +82,10 @@ fn a_drained_node_that_restarts_is_not_flapping() {
 fn a_newcomer_does_not_begin_a_trial_again() {
     scenario_needs(Rule::NewcomersKeepTrials, "node-joins-during-a-trial");
 }
+
+/// Goal: all members agree on the owner of a suspect that has no run. Method: it is terminated during its trial, a node joins when the
+/// trial would have ended, and the child is started again.
+#[test]
+fn a_newcomer_learns_of_a_suspect_that_has_no_run() {
+    scenario_needs(Rule::StoppedSuspectsAreMerged, "suspect-is-started-again-after-a-join");
+}

@@ -6,10 +6,10 @@ use crate::logging::{Escaped, line};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::time::Past;
 use crate::proto::context::Context;
-use crate::proto::crdt::ChildKey;
+use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::Table;
 use crate::proto::wire::evidence::{Release, SuspectReport, Suspicion};
-use crate::proto::{InstanceId, Time};
+use crate::proto::{InstanceId, Rule, Time};
 
 /// The most suspects. Further ones are treated like any child, until the first ones are cleared.
 const SUSPECTS_MAX: usize = 65_536;
@@ -49,6 +49,13 @@ pub(super) struct Attempt {
     pub(super) was_starting: bool,
 }
 
+/// Returns the member that has a run of a child, and the state of that.
+pub(super) fn run_of(table: &Table, key: &ChildKey) -> Option<(InstanceId, ClaimState)> {
+    let claimed = table.claims(key).find(|(_, claim)| claim.is_live()).map(|(member, claim)| (member, claim.state));
+    // A start that waits for the store has no claim yet.
+    claimed.or_else(|| table.run(key).map(|_| (table.me(), ClaimState::Starting)))
+}
+
 impl Suspect {
     pub(super) fn new(suspicion: Suspicion, crashed: Past) -> Self {
         Suspect { suspicion, crashed, ready: crashed, attempt: None, is_announced: false }
@@ -62,7 +69,13 @@ impl Suspect {
         }
     }
 
-    /// Whether it has been up for so long that it is cleared.
+    /// Returns the run that counts as its trial. An exempt child runs like any other, and is remembered only so that it does not become a
+    /// suspect again.
+    pub(super) fn run(&self, table: &Table, key: &ChildKey) -> Option<(InstanceId, ClaimState)> {
+        run_of(table, key).filter(|_| self.suspicion.release != Release::Work)
+    }
+
+    /// Whether its trial has begun so long ago that it is cleared, if it has a run.
     pub(super) fn has_passed(&self, now: Time) -> bool {
         self.has_been_up_for(now, self.suspicion.trial.max(TRIAL_MIN))
     }
@@ -146,7 +159,10 @@ impl Suspects {
         let mut suspect = Suspect::new(suspicion, Past::ago(cx.now(), crashed_ago));
         suspect.attempt = tried.map(|(on, age)| Attempt { on, since: Past::ago(cx.now(), age), was_starting: false });
         // One that would be cleared at once must not replace another, or the reports of two members would undo each other without end.
-        if !suspect.has_expired(cx.now()) && !suspect.has_passed(cx.now()) {
+        // Only a child that has a run is cleared. The sender keeps any other, and would wait for an owner that does not know it is one.
+        let may_pass = suspect.run(table, &key).is_some() || cx.lacks(Rule::StoppedSuspectsAreMerged);
+        let is_cleared = suspect.has_expired(cx.now()) || may_pass && suspect.has_passed(cx.now());
+        if !is_cleared {
             self.insert(cx, table, &key, suspect);
         }
     }

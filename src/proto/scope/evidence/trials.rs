@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Evidence;
 use super::downs::hash;
-use super::suspects::{Attempt, Suspect, WAIT_MAX};
+use super::suspects::{Attempt, Suspect, WAIT_MAX, run_of};
 use crate::logging::{Escaped, line};
 use crate::proto::base::hash::fmix64;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -17,7 +17,6 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
 use crate::proto::scope::placement::{Hold, Trial};
 use crate::proto::scope::roster::Member;
-use crate::proto::scope::table::Table;
 use crate::proto::wire::evidence::{Batch, Release, Suspicion};
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
 
@@ -72,13 +71,6 @@ impl Plan {
             _ => Room::Last,
         }
     }
-}
-
-/// Returns the member that has a run of a child, and the state of that.
-fn run_of(table: &Table, key: &ChildKey) -> Option<(InstanceId, ClaimState)> {
-    let claimed = table.claims(key).find(|(_, claim)| claim.is_live()).map(|(member, claim)| (member, claim.state));
-    // A start that waits for the store has no claim yet.
-    claimed.or_else(|| table.run(key).map(|_| (table.me(), ClaimState::Starting)))
 }
 
 /// Whether a member has started since the first crash. A deploy does not kill such a process, so its crash says more.
@@ -191,9 +183,7 @@ impl Evidence<'_> {
         let is_joining = roster.get(table.me()).is_none_or(|me| !me.record.settled);
         let keeps_trials = is_joining && !cx.lacks(Rule::NewcomersKeepTrials);
         self.state.suspects.all.retain(|key, suspect| {
-            // An exempt child runs like any other. It is remembered so that it does not become a suspect again.
-            let run = run_of(table, key).filter(|_| suspect.suspicion.release != Release::Work);
-            let Some((on, state)) = run else {
+            let Some((on, state)) = suspect.run(table, key) else {
                 suspect.attempt = suspect.attempt.filter(|attempt| keeps_trials || roster.get(attempt.on).is_some());
                 return !suspect.has_expired(now);
             };
