@@ -105,6 +105,8 @@ pub(in crate::cluster) enum Due {
     Unsubscribe(usize),
     WakeCall(usize, Box<Request>, Duration),
     Woken(usize, Box<Result<(), CallError>>),
+    /// The node has answered the announcement of a grace period, by the run with this index in the journal.
+    GraceAnnounced(usize),
     /// The job of the run with this index in the journal is done.
     JobEnds(usize),
 }
@@ -501,6 +503,7 @@ impl Cluster {
                     self.with_calls(at, |rpc_state, local, _| rpc_state.calls.lookup_timed_out(local, &to));
                 }
             }
+            Due::GraceAnnounced(entry) => self.allow_jobs(at, boot, entry),
             Due::JobEnds(entry) => self.end_job(at, boot, entry),
             Due::Watch(number) => self.watch_on(number),
             Due::Work(to) => self.work(at, boot, to),
@@ -656,7 +659,7 @@ impl Cluster {
         });
 
         self.open_account(entry, run);
-        self.open_jobs(at, run, entry, &spec);
+        self.open_jobs(at, boot, run, entry, &spec);
         self.begin_idle_timer(at, boot, run, &to, &spec);
         self.work(at, boot, to);
     }

@@ -27,6 +27,8 @@ pub(crate) struct Jobs {
     /// When each was asked for, including the one that waits.
     pub(crate) asked: Vec<Time>,
     pub(crate) is_awaited: bool,
+    /// Whether its node has had the time to answer the announcement of its grace period.
+    is_announced: bool,
     /// Whether its node leaves.
     is_held: bool,
     pub(crate) grace: Duration,
@@ -49,7 +51,7 @@ pub(crate) type JobLog = BTreeMap<usize, Jobs>;
 
 impl Cluster {
     /// Announces the grace period of a run that has started.
-    pub(super) fn open_jobs(&mut self, at: NodeIdx, run: RunId, entry: usize, spec: &Spec) {
+    pub(super) fn open_jobs(&mut self, at: NodeIdx, boot: u32, run: RunId, entry: usize, spec: &Spec) {
         let duration = |prefix| word(spec, prefix).and_then(|text| span::parse(text).ok());
         let (Some(length), Some(grace)) = (duration("job:"), duration("grace:")) else { return };
         let jobs = Jobs {
@@ -59,6 +61,7 @@ impl Cluster {
             ended: Vec::new(),
             asked: Vec::new(),
             is_awaited: word(spec, "awaited:").is_some(),
+            is_announced: false,
             is_held: false,
             grace,
             grace_began: None,
@@ -70,6 +73,20 @@ impl Cluster {
         };
         self.jobs.insert(entry, jobs);
         self.with_node(at, |node, local| node.handle_child(local, run, ChildEvent::HasGrace(grace)));
+        self.queue.push(self.now, Scheduled::Call(at, boot, Due::GraceAnnounced(entry)));
+    }
+
+    /// Lets a run begin jobs. An actor announces its grace period before its first load, so it hears of a leave before it can begin a
+    /// task. A run here may have no store, and gets the same order by waiting for the outputs of its node.
+    pub(super) fn allow_jobs(&mut self, at: NodeIdx, boot: u32, entry: usize) {
+        if !self.is_working(entry) {
+            return;
+        }
+        let Some(jobs) = self.jobs.get_mut(&entry) else { return };
+        jobs.is_announced = true;
+        if jobs.waiting.is_some() {
+            self.advance_jobs(at, boot, entry);
+        }
     }
 
     /// A run that uses the store has no work before its first load, like an actor. Until then, its node may pass it on at once.
@@ -139,7 +156,7 @@ impl Cluster {
 
     fn advance_jobs(&mut self, at: NodeIdx, boot: u32, entry: usize) {
         let Some(jobs) = self.jobs.get_mut(&entry) else { return };
-        let may_begin = jobs.grace_began.is_none() && (jobs.is_awaited || !jobs.is_held);
+        let may_begin = jobs.is_announced && jobs.grace_began.is_none() && (jobs.is_awaited || !jobs.is_held);
         if may_begin && jobs.running.is_none() && jobs.waiting.is_some() {
             jobs.waiting = None;
             jobs.running = Some(self.now);
