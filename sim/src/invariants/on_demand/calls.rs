@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use haulout::proto::rpc::LINGER;
 use haulout::proto::{Command, Reply, Time};
-use haulout::{CallError, Event, InDoubt, Undelivered};
+use haulout::{CallError, InDoubt, Undelivered};
 
 use super::jobs::is_lingering;
-use super::room::lacked_room;
+use super::room::{lacked_room, settled_at};
 use super::{Demands, answered, check, of_call};
 use crate::checker::history::{Life, LifeEnd};
 use crate::checker::store_log::AccessResult;
@@ -56,9 +56,7 @@ fn awaits_departed_seed(all: &Demands<'_>, ask: &Ask, ended: Time) -> bool {
     let has_departed =
         |life: &Life| life.to.is_some_and(|to| (own.from..=ended).contains(&to) && ask.asked <= to + AWAITED_FOR);
     let mut seeds = lives.iter().filter(|life| life.node.0 < all.cluster.options().seed_nodes);
-    let mut events = all.cluster.events(ask.node).iter().skip(own.told_before).take_while(|(at, ..)| *at < ended);
-    seeds.any(has_departed)
-        && !events.any(|(_, scope, event)| *scope == all.cluster.scope() && *event == Event::Settled)
+    seeds.any(has_departed) && settled_at(all, ask.instance) >= ended
 }
 
 /// Whether something other than the start or stop of a run explains any error of a call that ended at `ended`.

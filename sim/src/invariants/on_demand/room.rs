@@ -24,12 +24,25 @@ const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
 /// How long a new node may take to settle, and so to own children.
 const SETTLED_WITHIN: Duration = Duration::from_secs(3);
 
-/// Whether a call was held up by a lack of room for at least half of its wait.
+/// Whether a call was held up by a lack of room for at least half of its wait. A call on a new node first waits for that node to settle,
+/// which does not count.
 pub(super) fn lacked_room(all: &Demands<'_>, ask: &Ask, demand: &Demand) -> bool {
-    let step = ask.until.since(ask.asked) / SAMPLES;
-    let moments = (0..SAMPLES).map(|number| ask.asked + step * number);
+    let from = ask.asked.max(settled_at(all, ask.instance));
+    if from >= ask.until {
+        return false;
+    }
+    let step = ask.until.since(from) / SAMPLES;
+    let moments = (0..SAMPLES).map(|number| from + step * number);
     let blocked = moments.filter(|at| is_blocked(all, ask, demand, *at));
     blocked.count() as u32 * 2 >= SAMPLES
+}
+
+/// Returns when an instance settled, or [`END`] if it never did.
+pub(super) fn settled_at(all: &Demands<'_>, instance: InstanceId) -> Time {
+    let Some(life) = all.cluster.history().lives.iter().find(|life| life.instance == instance) else { return END };
+    let events = all.cluster.events(life.node).iter().skip(life.told_before);
+    let mut own = events.take_while(|(at, ..)| life.to.is_none_or(|to| *at <= to));
+    own.find(|(_, scope, event)| *scope == all.cluster.scope() && *event == Event::Settled).map_or(END, |(at, ..)| *at)
 }
 
 /// Whether at `at` the child of a call had no run and no room for one, or its run was waiting for a child that had none.

@@ -233,12 +233,24 @@ pub(in crate::invariants) fn locks_move(evidence: &Evidence<'_>) -> Checked {
             _ => continue,
         };
         let ended = old.ended.unwrap_or(NEVER);
-        if cases.judges(old.spec != new.spec || is_disturbed(evidence, old, new)) && new.began.since(ended) > within {
-            let detail = format!("its last run ended at {}, more than {within:?} before", At(ended));
+        let Some(needed) = needed_from(view, new, ended) else { continue };
+        if cases.judges(old.spec != new.spec || is_disturbed(evidence, old, new)) && new.began.since(needed) > within {
+            let detail = format!("it has had no run since {}, more than {within:?} before", At(needed));
             return Err(Violation::liveness("locks-move", new.began, detail).of(&new.id).on(new.node));
         }
     }
     Ok(cases)
+}
+
+/// Returns since when a child has needed the run `new`, given that the run before it ended at `ended`. An actor may be dormant until it is
+/// called, so the result is `None` if no call has waited for it.
+fn needed_from(view: &View<'_>, new: &Run, ended: Time) -> Option<Time> {
+    if !new.spec.is_on_demand() || view.cluster.actor_timeout(new.node).is_none() {
+        return Some(ended);
+    }
+    let calls = view.cluster.asks().iter().filter(|ask| ask.to.1 == new.id && ask.asked <= new.began);
+    let waiting = calls.filter(|ask| ask.ended.as_ref().is_none_or(|(answered, _)| *answered >= new.began));
+    waiting.map(|ask| ask.asked.max(ended)).min()
 }
 
 /// Whether anything but the end of one run may have delayed the next.
