@@ -54,12 +54,14 @@ impl Disturbances {
         disturbances
     }
 
+    /// Returns no periods, for a check that [adds](Self::add) the few causes that excuse it.
+    pub(super) fn none(cluster: &Cluster, bounds: &Bounds) -> Self {
+        Disturbances { periods: Spans::default(), catch_up: catch_up_time(cluster, bounds) }
+    }
+
     fn of_nodes_and_links(cluster: &Cluster, bounds: &Bounds) -> Self {
         let history = cluster.history();
-        // An exclusive child can't start before the lease of its old node has expired.
-        let lease = history.lives.iter().filter_map(|life| cluster.lease_of(life.instance)).max();
-        let catch_up = bounds.reach + lease.unwrap_or_default();
-        let mut disturbances = Disturbances { periods: Spans::default(), catch_up };
+        let mut disturbances = Disturbances::none(cluster, bounds);
         if has_fault_sites(cluster) {
             disturbances.add(Time::ZERO, END);
         }
@@ -115,6 +117,13 @@ impl Disturbances {
         }
         from + within
     }
+}
+
+/// Returns how long the nodes may take to catch up after a fault has ended.
+pub(super) fn catch_up_time(cluster: &Cluster, bounds: &Bounds) -> Duration {
+    // An exclusive child can't start before the lease of its old node has expired.
+    let lease = cluster.history().lives.iter().filter_map(|life| cluster.lease_of(life.instance)).max();
+    bounds.reach + lease.unwrap_or_default()
 }
 
 /// Whether the nodes of a run are made to take rare paths, such as aborting pulls.

@@ -8,14 +8,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use haulout::proto::{Epoch, InstanceId, Time};
+use haulout::proto::{Command, Epoch, InstanceId, ScopeId, Time};
 use haulout::{ChildId, Event, SilentMember};
 
+use super::disturbances::catch_up_time;
 use crate::NodeIdx;
-use crate::checker::history::{FaultKind, History, Life, LifeEnd};
+use crate::checker::history::{Call, FaultKind, History, Life, LifeEnd};
 use crate::checker::journal::{Journal, Run};
 use crate::checker::knowledge::Meetings;
 use crate::checker::scope_view::View;
+use crate::checker::store_log::RowChange;
 use crate::checker::time_bounds::Bounds;
 use crate::cluster::Cluster;
 use crate::network::Class;
@@ -72,6 +74,16 @@ impl<'a> Facts<'a> {
         Facts { cluster: Some(cluster), ..facts }
     }
 
+    /// Returns how long the nodes may take to catch up after a fault has ended.
+    pub(super) fn catch_up_time(&self) -> Duration {
+        self.cluster.map_or(self.bounds.reach, |cluster| catch_up_time(cluster, self.bounds))
+    }
+
+    /// Whether new nodes have this one as a seed. In synthetic evidence none is known to be.
+    pub(super) fn is_seed(&self, node: NodeIdx) -> bool {
+        self.cluster.is_some_and(|cluster| node.0 < cluster.options().seed_nodes)
+    }
+
     /// Whether nodes may have to renew the identity under which they introduced themselves to members of 0.1.0.
     pub(super) fn newcomers_present_themselves(&self) -> bool {
         self.cluster.is_some_and(Cluster::is_mixed)
@@ -116,6 +128,14 @@ impl<'a> Facts<'a> {
         let Some(cluster) = self.cluster else { return false };
         let log = cluster.store_log();
         log.may_be_lost(from, to) || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to)
+    }
+
+    /// Returns when the store lost its row of a child for good, or `None` if it still has a live one or never had any.
+    pub(super) fn row_ended(&self, scope: ScopeId, id: &ChildId) -> Option<Time> {
+        let changes = self.cluster?.store_log().rows.get(&(scope, id.clone()))?;
+        let is_live = |change: &RowChange| change.record.as_ref().is_some_and(|record| !record.is_ended());
+        let last_live = changes.iter().rposition(is_live)?;
+        changes.get(last_live + 1).map(|change| change.at)
     }
 
     /// Whether the node of `later` may know its version only from the store, which does not count runs.
@@ -448,10 +468,10 @@ impl<'a> Facts<'a> {
 
     /// Whether an instance formed its own cluster because no other seed was alive and healthy.
     fn found_no_seed(&self, instance: InstanceId) -> bool {
-        let (Some(cluster), Some(life)) = (self.cluster, self.life(instance)) else { return false };
+        let (Some(_), Some(life)) = (self.cluster, self.life(instance)) else { return false };
         let Some(entered) = life.entered else { return false };
         let is_well = |node: NodeIdx| !self.touched.whole(node, life.from, entered);
-        let is_seed = |node: NodeIdx| node.0 < cluster.options().seed_nodes && node != life.node && is_well(node);
+        let is_seed = |node: NodeIdx| self.is_seed(node) && node != life.node && is_well(node);
         let mut seeds = self.lives.values().filter(|other| is_seed(other.node));
         !seeds.any(|seed| seed.from <= entered && seed.to.is_none_or(|to| to >= life.from))
     }
@@ -671,6 +691,14 @@ impl Spans {
         let end = self.0[..before].last().map_or(from, |&(_, end)| end.max(from));
         (end != END).then_some(end)
     }
+}
+
+/// Returns when an instance that has ended began to do so: when it was told to leave, or else when it died.
+pub(super) fn began_to_end(history: &History, life: &Life) -> Option<Time> {
+    let ended = life.to?;
+    let is_its_leave =
+        |call: &&Call| call.instance == Some(life.instance) && matches!(call.command, Command::Leave { .. });
+    Some(history.calls.iter().find(is_its_leave).map_or(ended, |leave| leave.called))
 }
 
 /// Returns how long a node was paused in this interval.

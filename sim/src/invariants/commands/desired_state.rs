@@ -14,12 +14,12 @@ use haulout::{ChildId, Event, Restart, StartError, TerminateError, UpdateError};
 
 use super::sets::applied;
 use crate::NodeIdx;
-use crate::checker::history::{History, Life};
+use crate::checker::history::{History, Life, scope_of};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::knowledge;
 use crate::checker::verdict::Violation;
 use crate::invariants::command_index::{Entry, What, by_child, has_entry_changed, startup_specs};
-use crate::invariants::facts::{Facts, Report};
+use crate::invariants::facts::{Facts, Report, began_to_end};
 use crate::invariants::{Cases, Checked, END, Evidence};
 
 /// Which instances must know of which commands, and by when.
@@ -223,7 +223,7 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
             let is_excused = losses.iter().any(|report| reports_loss(report, id, start))
                 || !knowledge.survives(start, core)
                 || knowledge.may_have_lost(start, &entries, done)
-                || may_have_ended_unstarted(facts, start, &entries);
+                || may_have_ended_unstarted(facts, id, start, &entries);
             if cases.judges(is_excused) && !listed.contains(id) {
                 let detail = format!("{id} is gone, although its start was acknowledged and it was never terminated");
                 return Err(Violation::safety("no-start-lost", start.done(), detail).on(start.call.node).of(id));
@@ -233,13 +233,21 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Whether a version may be Temporary, and a fault may have kept it from starting on the node that the store has recorded for it.
-fn may_have_ended_unstarted(facts: &Facts<'_>, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
+/// Whether a version may be Temporary, and a fault may have kept it from starting on the node that the store has recorded for it. The
+/// child is then removed for good. A fault that begins after that removal can't be its cause.
+fn may_have_ended_unstarted(facts: &Facts<'_>, id: &ChildId, start: &Entry<'_>, all: &[Entry<'_>]) -> bool {
     let is_temporary =
         |entry: &&Entry<'_>| entry.may_have_made().is_some_and(|spec| spec.restart == Restart::Temporary);
+    let removed = scope_of(&start.call.command).and_then(|scope| facts.row_ended(scope, id));
+    // An earlier end is that of an earlier version, and this one has never reached the store.
+    let until = removed.filter(|removed| *removed >= start.call.called).unwrap_or(facts.now);
     let is_disturbed = |from: Time| {
-        let has_ended = facts.history.lives.iter().any(|life| life.to.is_some_and(|to| to >= from));
-        has_ended || facts.disturbed(from, facts.now) || facts.has_store_failed(from, facts.now)
+        let ends_meanwhile = |life: &Life| {
+            life.to.is_some_and(|to| to >= from) && began_to_end(facts.history, life).is_some_and(|at| at <= until)
+        };
+        facts.history.lives.iter().any(ends_meanwhile)
+            || facts.disturbed(from, until)
+            || facts.has_store_failed(from, until)
     };
     let mut temporary = all.iter().filter(|entry| !entry.precedes(start)).filter(is_temporary);
     facts.has_store() && temporary.any(|entry| is_disturbed(entry.call.called))
@@ -409,7 +417,7 @@ fn is_informed_takeover(facts: &Facts<'_>, dead: &Run, gone: Time, end: &Entry<'
 
 /// Checks that a joining node learns the existing children before it accepts commands: unless a fault affected it, it never accepts as
 /// new a child that all others must have known when it joined. No other node may have joined since the start, or it may have asked one
-/// that knew as little. No other node may be down, or it may have found no seed to ask.
+/// that knew as little. If another node is down, a seed must be up, or it may have found none to ask.
 fn newcomers_know(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
     let knowledge = Knowledge::new(facts);
@@ -428,7 +436,8 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             let is_permanent = first.may_have_made().is_some_and(|made| made.restart == Restart::Permanent);
             let stays = first.made() && first.done() <= life.from && is_permanent && spec.restart == Restart::Permanent;
 
-            let from = first.call.called;
+            // The nodes have recovered from earlier faults by the time that this one joins.
+            let from = first.call.called.max(life.from - facts.catch_up_time());
             let to = second.done();
             let others = || {
                 let lives = facts.history.lives.iter().filter(|other| other.instance != second.instance);
@@ -444,7 +453,11 @@ fn newcomers_know(facts: &Facts<'_>) -> Checked {
             let is_down = |gone: &Life| {
                 gone.node != life.node && gone.from < life.from && others().all(|other| other.node != gone.node)
             };
-            let may_lack_seed = || facts.history.lives.iter().any(is_down);
+            let is_live_seed = |other: &Life| {
+                let is_staying = began_to_end(facts.history, other).is_none_or(|at| at > to);
+                facts.is_seed(other.node) && other.from <= from && is_staying
+            };
+            let may_lack_seed = || facts.history.lives.iter().any(is_down) && !others().any(is_live_seed);
             let is_undisturbed = !facts.touched(life.node, life.from, to) && !may_lack_seed();
             if !stays || others().next().is_none() {
                 continue;
@@ -470,7 +483,7 @@ fn is_one_version(entries: &[Entry<'_>], run: &Run, knowledge: &Knowledge<'_>) -
 }
 
 /// Checks that of two consecutive commands about a child on one instance, the second sees the result of the first. A pair is checked if
-/// no other command about the child was concurrent, the instance must have known all earlier ones, the child never ends by itself, and
+/// no other command about the child was concurrent, the instance must have known all earlier ones, no version so far can end by itself, and
 /// none of its starts has lost.
 fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
     let mut cases = Cases::default();
@@ -485,6 +498,7 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
                 continue;
             }
 
+            // A command that need not have arrived yet may do so at any later time, however long ago it was sent.
             let crosses = |other: &Entry<'_>| {
                 let before = other.precedes(write)
                     && knowledge.reaches(other.instance, other.done(), write.instance, write.call.called);
@@ -494,8 +508,8 @@ fn answers_follow_from_earlier_ones(facts: &Facts<'_>) -> Checked {
                 let request = other.call.request;
                 other.may_have_written() && request != write.call.request && request != read.call.request
             });
-            let ends_itself =
-                entries.iter().filter_map(Entry::may_have_made).any(|spec| spec.restart != Restart::Permanent);
+            let so_far = entries.iter().filter(|entry| entry.call.called <= read.done());
+            let ends_itself = so_far.filter_map(Entry::may_have_made).any(|spec| spec.restart != Restart::Permanent);
             // A terminated start-up child starts again when its entry changes.
             let may_be_listed_anew = write.removed() && is_relisted;
             let is_excused = ends_itself || may_be_listed_anew || others.any(crosses);

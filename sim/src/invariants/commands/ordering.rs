@@ -11,10 +11,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use haulout::proto::{Command, InstanceId, Reply, Time};
-use haulout::{ChildId, Event, Spec, StartError, TerminateError, UpdateError};
+use haulout::{ChildId, Event, Restart, Spec, StartError, TerminateError, UpdateError};
 
 use crate::NodeIdx;
-use crate::checker::history::Call;
+use crate::checker::history::{Call, Life};
 use crate::checker::verdict::Violation;
 use crate::invariants::command_index::startup_specs;
 use crate::invariants::facts::{END, Facts};
@@ -246,12 +246,29 @@ pub(in crate::invariants) fn calls_keep_order(evidence: &Evidence<'_>) -> Checke
     let facts = Facts::of(evidence.view, evidence.bounds);
     let listed: Option<BTreeSet<&ChildId>> =
         evidence.converged.map(|listed| listed.iter().map(|child| &child.id).collect());
-    orders_exist(&facts, listed.as_ref())
+    orders_exist(&facts, listed.as_ref(), evidence.core)
 }
 
-/// Searches for an order of the commands about each child. If the members have been stable since its first command, that order must also
+/// Whether the operations on a child alone decide if the core lists it at the end.
+fn is_listing_decided(ops: &[Op<'_>], unrest: &Instability<'_>, core: &[NodeIdx]) -> bool {
+    let facts = unrest.facts;
+    let Some(first) = ops.iter().map(|op| op.called).min() else { return false };
+    if !unrest.was_between(first, facts.now) {
+        return true;
+    }
+
+    // A child that can end by itself may do so in a later fault, without a report.
+    let may_end =
+        |op: &Op<'_>| matches!(op.did, Did::Started(spec) | Did::Updated(spec) if spec.restart != Restart::Permanent);
+    // Once every member has the result, later faults can't change it as long as one of those members is left.
+    let known = ops.iter().map(|op| op.answered).fold(first, Time::max) + facts.gossip_time();
+    let keeps_result = |life: &Life| life.from < first && life.to.is_none() && core.contains(&life.node);
+    !ops.iter().any(may_end) && !unrest.was_between(first, known) && facts.history.lives.iter().any(keeps_result)
+}
+
+/// Searches for an order of the commands about each child. If the members were stable while those commands spread, that order must also
 /// explain whether the child is `listed` at the end.
-fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Checked {
+fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>, core: &[NodeIdx]) -> Checked {
     let mut cases = Cases::default();
     let startup = startup_specs(facts.history);
     let mut children: BTreeMap<&ChildId, Option<Vec<Op<'_>>>> = BTreeMap::new();
@@ -288,9 +305,11 @@ fn orders_exist(facts: &Facts<'_>, listed: Option<&BTreeSet<&ChildId>>) -> Check
             continue;
         }
 
-        let Some(first) = ops.iter().map(|op| op.called).min() else { continue };
+        if ops.is_empty() {
+            continue;
+        }
         let is_there = match listed {
-            Some(listed) if !unrest.was_between(first, facts.now) => Some(listed.contains(id)),
+            Some(listed) if is_listing_decided(&ops, &unrest, core) => Some(listed.contains(id)),
             _ => None,
         };
         let last = ops.iter().map(|op| (op.answered, op.node)).max();

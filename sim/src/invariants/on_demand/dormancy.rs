@@ -3,7 +3,7 @@
 //! A dormant actor has no run, and costs nothing when its node goes. An actor with a task must not become dormant, because no call may ever
 //! come to wake it. In the simulator, a *job* of a run stands for such a task.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use haulout::proto::Time;
@@ -13,9 +13,12 @@ use super::jobs::slack;
 use super::{Demands, check, of_run};
 use crate::checker::history::Life;
 use crate::checker::journal::Run;
+use crate::checker::message_log::{MessageLog, Transaction};
+use crate::checker::time_bounds::Bounds;
 use crate::invariants::disturbances::Disturbances;
+use crate::invariants::facts::Spans;
 use crate::invariants::store::half_working::ACTORS_AWAIT_STORE_FOR;
-use crate::invariants::{Checked, Evidence};
+use crate::invariants::{Checked, END, Evidence};
 
 /// An actor that has had no request for this long becomes dormant in place of a move.
 pub(super) const UNUSED_AFTER: Duration = Duration::from_secs(5);
@@ -28,23 +31,59 @@ fn runs_of_actors<'a>(all: &Demands<'a>) -> impl Iterator<Item = (usize, &'a Run
 }
 
 /// Returns the indices of the runs that have woken an actor or created it, as opposed to those after a move, an update or a failure.
-pub(super) fn woken_actors<'a>(all: &Demands<'a>) -> impl Iterator<Item = usize> + use<'a> {
-    let follows_run = |run: &Run| {
-        matches!(run.reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. })
-    };
+pub(super) fn woken_actors(all: &Demands<'_>, bounds: &Bounds) -> BTreeSet<usize> {
     // Beside a node of 0.1.0 no actor is dormant.
-    let may_be_dormant = !all.cluster.is_mixed();
-    runs_of_actors(all).filter(move |(_, run)| may_be_dormant && !follows_run(run)).map(|(entry, _)| entry)
+    let mut old_nodes = Disturbances::none(all.cluster, bounds);
+    for life in all.cluster.history().lives.iter().filter(|life| all.cluster.is_first_release(life.instance)) {
+        old_nodes.add(life.from, life.to.unwrap_or(END));
+    }
+
+    let mut woken = BTreeSet::new();
+    let mut last_ends = BTreeMap::new();
+    for (entry, run) in runs_of_actors(all) {
+        let last_end = last_ends.insert(&run.id, run.ended).flatten().map_or(run.began, |ended| ended.min(run.began));
+        let follows_run =
+            matches!(run.reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. });
+        if !follows_run && !old_nodes.affect(last_end, run.began) {
+            woken.insert(entry);
+        }
+    }
+    woken
 }
 
-/// Whether a call to a child was open at any time from `from` to `to`, or a message was sent to it before.
-fn is_in_demand(all: &Demands<'_>, id: &ChildId, from: Time, to: Time) -> bool {
+/// Whether a call or a stream to a child was open at any time from `from` to `to`.
+fn is_called(all: &Demands<'_>, id: &ChildId, from: Time, to: Time) -> bool {
     let mut calls = all.calls().filter(|(_, ask, _)| ask.to.1 == *id && ask.asked <= to);
-    let is_called = calls.any(|(number, ask, _)| {
+    calls.any(|(number, ask, _)| {
         let ended = ask.ended.as_ref().map_or(ask.until, |(at, _)| *at);
-        ended >= from || all.cluster.subscriptions().contains_key(&number)
-    });
-    is_called || all.cluster.messages.sent.iter().any(|sent| sent.to == *id && sent.at <= to)
+        let stream = all.cluster.subscriptions().get(&number);
+        let is_streaming = stream.is_some_and(|stream| {
+            let over = stream.ended.as_ref().map(|(at, _)| *at).or(stream.dropped);
+            over.is_none_or(|over| over >= from)
+        });
+        ended >= from || is_streaming
+    })
+}
+
+/// Returns, for each child, the periods in which it had messages: from the sending of each until the store no longer had it.
+fn periods_with_messages(log: &MessageLog) -> BTreeMap<&ChildId, Spans> {
+    let mut gone: Vec<Time> = log.sent.iter().map(|sent| sent.at).collect();
+    for (place, Transaction { at, pending: [before, after], .. }) in log.transactions.iter().enumerate() {
+        for &index in before {
+            gone[index] = *at;
+        }
+        // An operator or a restore may remove a message between two transactions.
+        let next = log.transactions.get(place + 1).map_or(END, |next| next.at);
+        for &index in after {
+            gone[index] = next;
+        }
+    }
+
+    let mut periods: BTreeMap<_, Spans> = BTreeMap::new();
+    for (sent, gone) in log.sent.iter().zip(gone) {
+        periods.entry(&sent.to).or_default().insert(sent.at, gone);
+    }
+    periods
 }
 
 /// Whether any node could take children from `from` to `to`.
@@ -61,6 +100,7 @@ fn has_staying_node(all: &Demands<'_>, from: Time, to: Time) -> bool {
 pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         let faults = Disturbances::without_crashes(all.cluster, evidence.bounds);
+        let messages = periods_with_messages(&all.cluster.messages);
         let mut last_runs = BTreeMap::new();
         for (entry, run) in runs_of_actors(all) {
             let Some((last_entry, last)) = last_runs.insert(&run.id, (entry, run)) else { continue };
@@ -76,7 +116,8 @@ pub(in crate::invariants) fn idle_actors_stay_dormant(evidence: &Evidence<'_>) -
                 || has_worked
                 || is_stranded
                 || all.is_failing(&run.id, last.began, run.began)
-                || is_in_demand(all, &run.id, unused_from, run.began);
+                || messages.get(&run.id).is_some_and(|periods| periods.meets(unused_from, run.began))
+                || is_called(all, &run.id, unused_from, run.began);
 
             if cases.judges(faults.affect(run.began, run.began)) && !is_needed {
                 return Err(of_run("idle-actors-stay-dormant", run.began, run, "began although nothing needed it"));
@@ -141,4 +182,38 @@ pub(in crate::invariants) fn actors_are_passed_on(evidence: &Evidence<'_>) -> Ch
         }
         Ok(())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checker::message_log::{Fate, Sent};
+    use crate::invariants::testing::{at, spec};
+
+    /// Goal: a message explains a start only while the store has it. Method: one that is handled, one that is never stored, and one that
+    /// stays.
+    #[test]
+    fn a_message_counts_until_it_is_gone() {
+        let ids = ["handled", "unsent", "left"].map(|id| spec(id).id().clone());
+        let mut log = MessageLog::default();
+        for id in &ids {
+            log.sent.push(Sent {
+                at: at(10),
+                from: id.clone(),
+                to: id.clone(),
+                spec: None,
+                cents: 0,
+                alarm: None,
+                due: None,
+                delay: Duration::ZERO,
+                fate: Fate::default(),
+            });
+        }
+        log.transactions.push(Transaction { at: at(11), pending: [vec![], vec![0, 2]], ..Transaction::default() });
+        log.transactions.push(Transaction { at: at(20), pending: [vec![0, 2], vec![2]], ..Transaction::default() });
+
+        let periods = periods_with_messages(&log);
+        let are_waiting = |second| ids.each_ref().map(|id| periods[id].meets(at(second), at(second)));
+        assert_eq!([9, 20, 21].map(are_waiting), [[false; 3], [true, false, true], [false, false, true]]);
+    }
 }

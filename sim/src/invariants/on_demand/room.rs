@@ -1,15 +1,16 @@
-//! Decides whether a call may have timed out because the node of its child was at `on_demand_max`.
+//! Decides whether `on_demand_max` explains that a call has timed out, or that a run was stopped before its idle timeout.
 //!
 //! A full node stops an idle child within milliseconds to make room, so being full explains no timeout. It does only if that very node
 //! had no idle child of the kind for much of the time that the call waited.
 //!
 //! A run is not idle while it has a stream, a call of its own or a *job*, which stands for an actor's task.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use haulout::proto::placement::{Candidate, beats, hash_key};
 use haulout::proto::{InstanceId, Time};
-use haulout::{Event, MemberInfo};
+use haulout::{Event, MemberInfo, StopReason};
 
 use super::Demands;
 use crate::checker::history::Life;
@@ -23,6 +24,52 @@ const SAMPLES: u32 = 20;
 const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
 /// How long a new node may take to settle, and so to own children.
 const SETTLED_WITHIN: Duration = Duration::from_secs(3);
+/// How long a new child waits for room before it is removed.
+const ROOM_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Whether the node of a run may have had more children of its kind than its limit allows at `at`, so that it had to stop an idle one.
+///
+/// A child that waits for room has no run yet. So this also counts those that start there soon afterwards, and those without a run that
+/// something had just asked for.
+pub(super) fn may_need_room(all: &Demands<'_>, run: &Run, at: Time) -> bool {
+    let kind = &run.spec.kind;
+    let Some(max) = all.limit(run.instance, kind) else { return false };
+    // After a fault, a child may hold room or wait for it long after it was asked for, and never start.
+    if all.disturbances.affect(at, at) {
+        return true;
+    }
+
+    let since = at - ROOM_WAIT_MAX;
+    let mut here = BTreeSet::new();
+    let mut elsewhere = BTreeSet::new();
+    let mut wanted = BTreeSet::new();
+    for (entry, other) in all.runs().filter(|(_, other)| other.spec.kind == *kind) {
+        let ended = other.ended.unwrap_or(END);
+        if other.instance == run.instance && other.began <= at + ROOM_WAIT_MAX && ended >= at {
+            here.insert(&other.id);
+        } else if is_alive(other, at) {
+            elsewhere.insert(&other.id);
+        }
+        // A child that has moved or failed starts again without a call.
+        let has_just_ended = (since..=at).contains(&ended) && all.cluster.stop_reason(entry) != Some(&StopReason::Idle);
+        if has_just_ended || all.is_failing(&other.id, since, at) {
+            wanted.insert(&other.id);
+        }
+    }
+    for (_, ask, demand) in all.calls() {
+        let was_open = ask.asked <= at && ask.ended.as_ref().is_none_or(|(ended, _)| *ended >= since);
+        if demand.spec.kind == *kind && was_open && ask.taken.first().is_none_or(|(taken, _)| *taken >= at) {
+            wanted.insert(&ask.to.1);
+        }
+    }
+    for call in &all.cluster.messages.wake_calls {
+        if call.kind.as_ref() == Some(kind) && (since..=at).contains(&call.at) {
+            wanted.insert(&call.to);
+        }
+    }
+    here.extend(wanted.difference(&elsewhere));
+    here.len() > max
+}
 
 /// Whether a call was held up by a lack of room for at least half of its wait. A call on a new node first waits for that node to settle,
 /// which does not count.

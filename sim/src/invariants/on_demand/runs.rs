@@ -11,6 +11,7 @@ use haulout::proto::Time;
 use haulout::{StopReason, StreamError};
 
 use super::dormancy::{UNUSED_AFTER, woken_actors};
+use super::room::may_need_room;
 use super::{Demands, check, of_call, of_run};
 use crate::checker::history::FaultKind;
 use crate::checker::journal::Run;
@@ -122,12 +123,13 @@ pub(in crate::invariants) fn idle_is_not_terminated(evidence: &Evidence<'_>) -> 
 }
 
 /// Checks that a run that was stopped as idle had taken no request for its idle timeout, and had no open stream. A jump of the node's clock
-/// excuses the first, because it ends the timeout early.
+/// excuses the first, because it ends the timeout early, and so does a node that needs the room.
 pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Checked {
     check(evidence, |all, cases| {
         let cluster = all.cluster;
         let jumps = cluster.history().faults.iter().filter(|fault| matches!(fault.kind, FaultKind::ClockJump(_)));
         let jumps: Vec<_> = jumps.collect();
+        let mut crowded = BTreeMap::new();
         for (number, ask, _) in all.calls() {
             let Some(&(taken, entry)) = ask.taken.first() else { continue };
             let run = &cluster.journal().runs()[entry];
@@ -136,12 +138,10 @@ pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Chec
                 continue;
             }
 
-            // A node with a limit may stop a run at any time to make room, so no timeout applies there.
-            let timeout = match cluster.idle_timeout_of(&run.spec) {
-                _ if cluster.was_stopped_in_place_of_move(entry) => UNUSED_AFTER,
-                Some(timeout) if all.limit(run.instance, &run.spec.kind).is_none() => timeout,
-                _ => Duration::ZERO,
-            };
+            let is_unused = cluster.was_stopped_in_place_of_move(entry);
+            let timeout = if is_unused { UNUSED_AFTER } else { cluster.idle_timeout_of(&run.spec).unwrap_or_default() };
+            let may_be_evicted =
+                !is_unused && *crowded.entry(entry).or_insert_with(|| may_need_room(all, run, stopped));
             // The node measures the timeout on its own clock.
             let rate = 1.0 + f64::from(cluster.drift_ppm(run.node)) / 1e6;
             let unused = stopped.since(taken).mul_f64(rate) + Duration::from_micros(1);
@@ -149,7 +149,7 @@ pub(in crate::invariants) fn idle_runs_are_idle(evidence: &Evidence<'_>) -> Chec
                 jumps.iter().any(|fault| fault.touches(run.node) && (taken..=stopped).contains(&fault.from));
             let ended = cluster.subscriptions().get(&number).and_then(|stream| stream.ended.as_ref());
             let had_stream = matches!(ended, Some((_, Some(StreamError::Stopped(_)))));
-            let is_early = cases.judges(has_jumped) && unused < timeout;
+            let is_early = cases.judges(has_jumped || may_be_evicted) && unused < timeout;
             if is_early || had_stream {
                 return Err(of_call("idle-runs-are-idle", ask, "did not keep its run from being idle"));
             }
@@ -190,8 +190,6 @@ pub(in crate::invariants) fn idle_stops_await_the_store(evidence: &Evidence<'_>)
 
 /// Checks `on_demand_max` whenever a new child or a dormant actor starts, by counting such runs of its kind on that instance.
 ///
-/// Checks `on_demand_max` whenever a new child or a dormant actor starts, by counting such runs of its kind on that instance.
-///
 /// A child that moves or restarts may exceed the limit, so it is not counted. One that another child calls may exceed it by an eighth,
 /// because a node that is full of its callers would otherwise deadlock.
 pub(in crate::invariants) fn nodes_keep_their_limit(evidence: &Evidence<'_>) -> Checked {
@@ -199,7 +197,7 @@ pub(in crate::invariants) fn nodes_keep_their_limit(evidence: &Evidence<'_>) -> 
         let awaited: BTreeSet<_> =
             all.calls().filter(|(.., demand)| demand.by.is_some()).map(|(_, ask, _)| &ask.to.1).collect();
         let mut alive: BTreeMap<_, Vec<&Run>> = BTreeMap::new();
-        let woken: BTreeSet<usize> = woken_actors(all).collect();
+        let woken = woken_actors(all, evidence.bounds);
         for (_, run) in all.runs().filter(|(entry, run)| run.epoch.run == 1 || woken.contains(entry)) {
             let Some(max) = all.limit(run.instance, &run.spec.kind) else { continue };
             let others = alive.entry((run.instance, &run.spec.kind)).or_default();

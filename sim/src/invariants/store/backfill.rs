@@ -12,6 +12,7 @@ use crate::checker::journal::Run;
 use crate::checker::scope_view::View;
 use crate::checker::store_log::NEVER;
 use crate::checker::verdict::Violation;
+use crate::invariants::disturbances::Disturbances;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Whether a node without the store has started a child before `at`, and no command until then could have ended or replaced it.
@@ -64,12 +65,18 @@ pub(in crate::invariants) fn old_children_are_stored(evidence: &Evidence<'_>) ->
     let view = evidence.view;
     let mut cases = Cases::default();
     let log = view.cluster.store_log();
+    let mut restores = Disturbances::none(view.cluster, evidence.bounds);
+    for restore in &log.restores {
+        restores.add(restore.at, restore.at);
+    }
+
     for life in view.history.lives.iter().filter(|life| view.cluster.lease_of(life.instance).is_some()) {
         for Promise { what, at, running_at } in promises(view, life) {
             let has_left = life.to == Some(at);
-            // A restore may have lost the row. A node can't store the children of nodes that lack the store or that it can't reach, nor any
-            // while its own store fails during its leave.
-            let is_excused = log.may_be_lost(Time::ZERO, at)
+            // A row that a restore has lost still counts as written, so a restore matters only until the nodes have caught up. A node
+            // can't store the children of nodes that lack the store or that it can't reach, nor any while its own store fails during its
+            // leave.
+            let is_excused = restores.affect(running_at, at)
                 || has_outsider(view, at, at)
                 || view.history.faults_between(at - evidence.bounds.reach, at).next().is_some()
                 || has_left && log.faults_of(life.node, running_at, at).next().is_some();

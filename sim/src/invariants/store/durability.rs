@@ -305,7 +305,9 @@ pub(in crate::invariants) fn temporaries_run_once(evidence: &Evidence<'_>) -> Ch
             |other: &&&Run| other.id == run.id && other.epoch.birth == run.epoch.birth && other.spec == run.spec;
         let earlier: Vec<_> = runs[..place].iter().filter(is_same).collect();
         let first_stored = rows_of(view, &run.id).first().map_or(Time::ZERO, |change| change.at);
-        let is_excused = !earlier.is_empty() && view.cluster.store_log().may_be_lost(first_stored, run.began);
+        // A run is recorded before it begins, so a backup from after that has the record. One that is lost stays lost.
+        let is_record_lost = |last: &&&Run| view.cluster.store_log().may_be_lost(first_stored, last.began);
+        let is_excused = earlier.last().is_some_and(is_record_lost);
         if cases.judges(is_excused) && earlier.len() >= versions_like(view, run).max(1) {
             let detail = format!("its version has run on {} before", view.cluster.name(earlier[0].node));
             return Err(Violation::safety("temporaries-run-once", run.began, detail).of(&run.id).on(run.node));

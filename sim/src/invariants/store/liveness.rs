@@ -14,12 +14,13 @@ use super::exclusive::holders;
 use super::{has_outsider, is_only_slow, is_process_disturbed, life_of};
 use crate::NodeIdx;
 use crate::base::trace::At;
-use crate::checker::history::{FaultKind, LifeEnd};
+use crate::checker::history::{FaultKind, Life, LifeEnd};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
-use crate::checker::store_log::{Effect, NEVER, SessionLog};
+use crate::checker::store_log::{Effect, Issue, NEVER, SessionLog};
 use crate::checker::verdict::Violation;
 use crate::cluster::Cluster;
+use crate::invariants::disturbances::{Disturbances, catch_up_time};
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// A session is alive for a new node if it is renewed at least this often.
@@ -31,6 +32,8 @@ const MOVED_WITHIN: Duration = Duration::from_millis(900);
 const FAILED_OVER_WITHIN: Duration = Duration::from_secs(2);
 /// Those limits apply if nothing else has happened for this long, which exceeds the usual leases.
 const CALM_FOR: Duration = Duration::from_secs(13);
+/// How soon after the end of a run its node has released the lock. It does so with a renewal, which it sends at least once a second.
+const RELEASED_WITHIN: Duration = Duration::from_secs(3);
 
 /// Returns how the store differs from the nodes in `core`, which agree on `children`.
 pub(crate) fn difference(
@@ -96,7 +99,8 @@ pub(in crate::invariants) fn store_agrees(evidence: &Evidence<'_>) -> Checked {
 /// Checks that no slot with neither a state nor a run is left at the end. Each issued token is a case.
 ///
 /// Only a node that knows the token of a slot deletes it. So the slot stays if its node has died, or if a pause, a fault of the store or a
-/// restore may have kept the token or the delete from arriving.
+/// restore may have kept the token or the delete from arriving. Nothing deletes it later, so that excuse lasts, but only for the slots that
+/// the node was using at the time.
 pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked {
     let view = evidence.view;
     let mut cases = Cases::default();
@@ -109,26 +113,55 @@ pub(in crate::invariants) fn empty_slots_go(evidence: &Evidence<'_>) -> Checked 
     let stored = cluster.stored(view.scope);
     for issue in log.issues.iter().filter(|issue| issue.scope == view.scope) {
         let Some(life) = life_of(view, issue.instance) else { continue };
-        // A node discards the grants of the renewal that shows it a restore.
-        let session = issue.grant.and_then(|(_, session)| log.sessions.get(&session));
-        let renewed = session.and_then(|session| session.renewals.iter().copied().rfind(|at| *at < issue.at));
-        let is_disturbed = log.faults_of(life.node, issue.sent, NEVER).next().is_some()
-            || log.may_be_lost(renewed.unwrap_or(issue.at), NEVER);
-        let is_paused =
-            view.history.faults_between(issue.sent, NEVER).any(|fault| fault.kind == FaultKind::Paused(life.node));
         let is_left = stored.slots.iter().any(|(key, (slot, state))| {
             *key.id() == issue.id
                 && slot.token == issue.token
                 && state.is_none()
                 && !view.journal.of(&issue.id).any(Run::is_alive)
         });
-        let has_died = life.end.is_some_and(|end| end != LifeEnd::Left);
-        if cases.judges(is_disturbed || is_paused || has_died) && is_left {
+        if cases.judges(may_stay_empty(evidence, issue, life)) && is_left {
             let detail = format!("its slot from {} has neither a run nor a state", At(issue.at));
             return Err(Violation::liveness("empty-slots-go", cluster.now(), detail).of(&issue.id).on(life.node));
         }
     }
     Ok(cases)
+}
+
+/// Whether a fault may have kept the node that got a token from deleting the slot.
+fn may_stay_empty(evidence: &Evidence<'_>, issue: &Issue, life: &Life) -> bool {
+    let view = evidence.view;
+    let log = view.cluster.store_log();
+    // A run begins after the grant of its lock, but before its first load.
+    let mut own_runs = view.journal.of(&issue.id).filter(|run| run.instance == issue.instance);
+    let holder = match issue.grant {
+        Some(_) => own_runs.find(|run| run.began >= issue.at),
+        None => own_runs.filter(|run| run.began <= issue.at).last(),
+    };
+    let used_until = holder.map_or(issue.at, |run| run.ended.unwrap_or(NEVER).max(issue.at));
+
+    let mut faults = Disturbances::none(view.cluster, evidence.bounds);
+    for fault in log.faults_of(life.node, issue.sent, NEVER) {
+        faults.add(fault.from, fault.to);
+    }
+    for pause in
+        view.history.faults_between(issue.sent, NEVER).filter(|fault| fault.kind == FaultKind::Paused(life.node))
+    {
+        faults.add(pause.from, pause.end());
+    }
+    // The node may never get the token, be wrong about whether there is a state, or lose the lock before it has released it.
+    if faults.affect(issue.sent, used_until + RELEASED_WITHIN) {
+        return true;
+    }
+
+    // The node repeats a delete that fails, so a later fault matters only if the node does not outlive it. By this time the delete is
+    // committed, and in every later backup.
+    let due = faults.deadline(used_until, catch_up_time(view.cluster, evidence.bounds));
+    let is_cut_short =
+        |ended: Time| ended <= due && (life.end != Some(LifeEnd::Left) || faults.affect(used_until, ended));
+    // A node discards the grants of the renewal that shows it a restore.
+    let session = issue.grant.and_then(|(_, session)| log.sessions.get(&session));
+    let renewed = session.and_then(|session| session.renewals.iter().copied().rfind(|at| *at < issue.at));
+    life.to.is_some_and(is_cut_short) || log.may_be_lost(renewed.unwrap_or(issue.at), due)
 }
 
 /// Checks that no node begins a cluster of its own while the store shows a live one: a session that was renewed regularly from the start of

@@ -10,7 +10,7 @@ use crate::{Cluster, Options};
 fn is_broken(fixture: &Fixture, listed: Option<&[&str]>) -> bool {
     let ids: Vec<_> = listed.unwrap_or_default().iter().map(|id| spec(id)).collect();
     let ids: BTreeSet<&ChildId> = ids.iter().map(|spec| spec.id()).collect();
-    orders_exist(&fixture.facts(), listed.map(|_| &ids)).is_err()
+    orders_exist(&fixture.facts(), listed.map(|_| &ids), &[NodeIdx(0)]).is_err()
 }
 
 /// Returns a reply with a location, which only a real node can construct.
@@ -53,6 +53,16 @@ fn starts_may_cross_and_a_terminate_ends_all() {
     assert!(!is_broken(&fixture, Some(&["x"])) && is_broken(&fixture, Some(&[])));
     fixture.terminate(2, "x", 510);
     assert!(is_broken(&fixture, Some(&["x"])) && !is_broken(&fixture, Some(&[])));
+}
+
+/// Goal: a fault excuses the final listing only if it can have lost the commands. Method: a started child is missing after a cut, and
+/// after the crash of the only node in the core.
+#[test]
+fn a_later_fault_does_not_excuse_the_final_listing() {
+    let is_missed = |fixture: &Fixture| is_broken(fixture, Some(&[]));
+    assert!(is_missed(Fixture::new(3).start(0, "x", 500).cut(0, 1, 600, 700)));
+    assert!(!is_missed(Fixture::new(3).start(0, "x", 500).cut(0, 1, 502, 700)), "the start was still spreading");
+    assert!(!is_missed(Fixture::new(3).start(0, "x", 500).crash(0, 600)), "no member from then is left");
 }
 
 /// Goal: every node sees an awaited start, but not necessarily a plain one. Method: a second start on another node succeeds as new,
@@ -111,7 +121,7 @@ fn a_search_that_gives_up_counts_the_case_as_undecided() {
         for node in 0..starts {
             fixture.start(node, "x", 500);
         }
-        orders_exist(&fixture.facts(), Some(&BTreeSet::new())).map(|cases| (cases.judged, cases.undecided))
+        orders_exist(&fixture.facts(), Some(&BTreeSet::new()), &[]).map(|cases| (cases.judged, cases.undecided))
     };
     assert!(cases(3).is_err());
     assert_eq!([cases(20), cases(CALLS_MAX + 1)], [Ok((0, 1)), Ok((0, 1))]);
