@@ -114,6 +114,7 @@ const SWARM: &[Rule] = &[
     Rule::OlderRunsAreSilent,
     Rule::NodesAreAwaited,
     Rule::AbsencesAreTold,
+    Rule::OldDeclinesAreNoLastRun,
     Rule::ClaimsWakeWatchers,
     Rule::EndsAreAsked,
     Rule::NewLifeEndsOutcome,

@@ -508,6 +508,13 @@ fn new_nodes_learn_which_nodes_are_absent() {
     });
 }
 
+/// Goal: a new node lets a child wait for the node of its last run, and not for one that has declined it before. Method: it joins while
+/// such children wait.
+#[test]
+fn an_old_decline_does_not_end_a_wait() {
+    scenario_needs(Rule::OldDeclinesAreNoLastRun, "node-joins-while-declined-children-wait");
+}
+
 /// Goal: a completed child never runs again. Method: a Transient child succeeds.
 #[test]
 fn a_completed_child_is_done() {
