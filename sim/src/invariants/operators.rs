@@ -12,7 +12,9 @@ use haulout::admin::Verdict;
 use haulout::proto::{Command, InstanceId, Reply, ScopeSetup, Time};
 use haulout::{ChildId, Epoch};
 
-use super::children::blame::{RESERVE_MAX, TRIAL_MAX, has_related_crashes, returns_as_reserve};
+use super::children::blame::RESERVE_MAX;
+use super::children::blame::flapping::returns_as_reserve;
+use super::children::blame::killers::{TRIAL_MAX, has_related_crashes};
 use super::children::supervision;
 use super::disturbances::Disturbances;
 use super::{Cases, Checked, Evidence};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use haulout::Restart;
 use haulout::proto::Time;
 
-use super::blame::{HELD_MAX, has_related_crashes};
+use super::blame::killers::{HELD_MAX, has_related_crashes};
 use crate::checker::history::Life;
 use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;

@@ -1,0 +1,101 @@
+//! Checks that a child that ends its process is found after a few crashes, and says when other invariants must expect suspects.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use haulout::ChildId;
+use haulout::proto::Time;
+
+use super::{crashes, is_alive_between, is_killed};
+use crate::NodeIdx;
+use crate::checker::history::{History, Life, LifeEnd};
+use crate::checker::journal::Run;
+use crate::checker::scope_view::View;
+use crate::checker::verdict::Violation;
+use crate::children::{down_for, word};
+use crate::invariants::disturbances::Disturbances;
+use crate::invariants::facts::began_to_end;
+use crate::invariants::{Cases, Checked, Evidence};
+
+/// The period in which crashes are counted, and how many it may have beside 50 children.
+const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
+const CRASHES_MAX: usize = 10;
+/// How long a suspect waits while a deploy may be the cause.
+const PATIENCE: Duration = Duration::from_secs(12);
+/// The longest time between two crashes that makes suspects, with the time to notice the first.
+const RELATED_WITHIN: Duration = Duration::from_secs(75);
+/// How long a suspect may wait for its trial, and how long that may take.
+pub(in crate::invariants) const HELD_MAX: Duration = Duration::from_secs(10 * 60);
+pub(in crate::invariants) const TRIAL_MAX: Duration = Duration::from_secs(120);
+
+/// Whether the second of two crashes that make suspects was at most `within` before `until`.
+pub(in crate::invariants) fn has_related_crashes(history: &History, until: Time, within: Duration) -> bool {
+    let crashed = history.lives.iter().filter(|life| life.end.is_some_and(|end| end != LifeEnd::Left));
+    let crashed = crashed.filter_map(|life| Some((life.node, life.to.filter(|to| *to <= until)?)));
+    crashed.clone().any(|(node, at)| {
+        let mut before = crashed.clone().filter(|(other, earlier)| *other != node && *earlier < at);
+        until.since(at) <= within && before.any(|(_, earlier)| at.since(earlier) <= RELATED_WITHIN)
+    })
+}
+
+/// Returns how many processes were alive at `at`.
+fn live_at(view: &View<'_>, at: Time) -> usize {
+    view.history.lives.iter().filter(|life| life.from <= at && life.to.is_none_or(|to| to > at)).count()
+}
+
+/// Returns how many nodes a child that ends its process had to spread over at `at`: the live ones, and those that it has ended, which come
+/// back.
+fn nodes_at(view: &View<'_>, at: Time) -> usize {
+    let begun = view.history.lives.iter().filter(|life| life.from <= at);
+    let latest: BTreeMap<NodeIdx, &Life> = begun.map(|life| (life.node, life)).collect();
+    latest.values().filter(|life| life.to.is_none_or(|to| to > at) || is_killed(view, life)).count()
+}
+
+/// Checks that, with three nodes or more, a child that ends its process never ends the last one, and only a few in any five minutes. At
+/// each crash, it counts the live processes and the crashes of the last five minutes.
+pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let is_killer = |run: &&Run| word(&run.spec, "ends-process:").is_some();
+    let killer_runs: Vec<&Run> = view.journal.runs().iter().filter(is_killer).collect();
+    if killer_runs.is_empty() {
+        return Ok(Cases::default());
+    }
+
+    let children: BTreeSet<&ChildId> = view.journal.runs().iter().map(|run| &run.id).collect();
+    // Each crash halves the suspects at least.
+    let for_size = children.len().div_ceil(51).next_power_of_two().ilog2() as usize;
+    // Until the first process is back, a deploy may be the cause, and no suspect waits for long.
+    let down_for = down_for(view.journal.runs().iter().map(|run| &*run.spec));
+    let allowed = CRASHES_MAX + for_size + down_for.div_duration_f64(PATIENCE) as usize;
+    let mut trouble = Disturbances::without_crashes(view.cluster, evidence.bounds);
+    for life in &view.history.lives {
+        let (Some(began), Some(ended)) = (began_to_end(&view.history, life), life.to) else { continue };
+        // Other crashes and leaves take away a node on which suspects are kept apart, and a crash adds suspects of its own. The evidence
+        // is two crashes, and a third node must survive both.
+        if !is_killed(view, life) || nodes_at(view, ended) < 3 {
+            trouble.add(began, ended + TRIAL_MAX);
+        }
+    }
+
+    let mut cases = Cases::default();
+    for (life, at) in crashes(view).filter(|(life, _)| is_killed(view, life)) {
+        let since = at - CRASH_WINDOW;
+        let recent_runs = killer_runs.iter().filter(|run| is_alive_between(run, since, at));
+        let killers: BTreeSet<&ChildId> = recent_runs.map(|run| &run.id).collect();
+        let Some(killer) = killers.first() else { continue };
+        // The bound is for one culprit.
+        if !cases.judges(killers.len() > 1 || trouble.affect(since, at)) {
+            continue;
+        }
+        let recent = crashes(view).filter(|(_, other)| *other <= at && at.since(*other) < CRASH_WINDOW).count();
+        let detail = if live_at(view, at) == 0 {
+            format!("{killer} has ended the last process")
+        } else if recent > allowed {
+            format!("{killer} has ended {recent} processes in five minutes")
+        } else {
+            continue;
+        };
+        return Err(Violation::safety("killers-are-contained", at, detail).on(life.node).of(killer));
+    }
+    Ok(cases)
+}
