@@ -271,11 +271,12 @@ impl Scope {
         // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
         let is_of_run = |claim: &Claim| claim.is_live() && !claim.is_waiting_to_start();
         let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), is_of_run);
-        // A decline outlasts the runs that follow on other members, so a node that joins may learn of it after those have ended.
-        let is_later = |child: &Record<Desired>| child.birth == claim.epoch.birth && child.value.run > claim.epoch.run;
-        let is_outdated = || self.table.record(child).is_some_and(is_later) && !cx.lacks(Rule::OldDeclinesAreNoLastRun);
-        if had_run && !claim.is_live() && !is_outdated() {
-            self.table.set_previous_run(child, claim.version, self.roster.ended_run(cx, key.instance()));
+        if had_run && !claim.is_live() {
+            self.table.set_previous_run(
+                child,
+                claim.version,
+                self.roster.ended_run(cx, key.instance(), claim.epoch.run),
+            );
         }
 
         let is_marked = self.writer().claim_changed(cx, key, child, claim);

@@ -241,8 +241,8 @@ pub enum Rule {
     NodesAreAwaited,
     /// A joining node learns which nodes are absent.
     AbsencesAreTold,
-    /// A run that was declined does not count as the last one if a later run is known.
-    OldDeclinesAreNoLastRun,
+    /// A child waits for the node of its last run, also on a member that has seen only an earlier one.
+    LastRunIsAwaited,
 
     // Failed starts
 

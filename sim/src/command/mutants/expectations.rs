@@ -246,7 +246,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         include_str!("../../../regressions/only-faulty-children-are-left-for-a-test.toml"),
     ),
     (Rule::DrainedNodesDoNotFlap, include_str!("../../../regressions/drained-node-restarts-twice.toml")),
-    (Rule::OldDeclinesAreNoLastRun, include_str!("../../../regressions/node-joins-while-declined-children-wait.toml")),
+    (Rule::LastRunIsAwaited, include_str!("../../../regressions/node-joins-while-declined-children-wait.toml")),
     (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
     (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),

@@ -114,7 +114,7 @@ const SWARM: &[Rule] = &[
     Rule::OlderRunsAreSilent,
     Rule::NodesAreAwaited,
     Rule::AbsencesAreTold,
-    Rule::OldDeclinesAreNoLastRun,
+    Rule::LastRunIsAwaited,
     Rule::ClaimsWakeWatchers,
     Rule::EndsAreAsked,
     Rule::NewLifeEndsOutcome,

@@ -512,7 +512,7 @@ fn new_nodes_learn_which_nodes_are_absent() {
 /// such children wait.
 #[test]
 fn an_old_decline_does_not_end_a_wait() {
-    scenario_needs(Rule::OldDeclinesAreNoLastRun, "node-joins-while-declined-children-wait");
+    scenario_needs(Rule::LastRunIsAwaited, "node-joins-while-declined-children-wait");
 }
 
 /// Goal: a completed child never runs again. Method: a Transient child succeeds.

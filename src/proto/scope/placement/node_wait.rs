@@ -17,7 +17,7 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, MemberRecord, Record};
 use crate::proto::placement::{self as rendezvous, Candidate};
 use crate::proto::scope::roster::{Member, Roster, by_name};
-use crate::proto::scope::table::{Table, has_run};
+use crate::proto::scope::table::{PreviousRun, Table, has_run};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Identity, InstanceId, Rule, ScopeId, Time, Wakeup};
 use crate::spec::NODE_WAIT_MAX;
@@ -135,7 +135,7 @@ impl<'a> Owners<'a> {
                 Some(member) => leaving(member),
                 None => waits.absent.get(&self.roster.display_name(last)).and_then(absent),
             },
-            // This node joined later, so it assumes that the child ran on its owner.
+            // This node has not seen the last run, so it assumes that the child ran on its owner.
             None => {
                 let leaving = self.roster.iter().filter_map(|(_, member)| leaving(member));
                 let all = waits.absent.values().filter_map(absent).chain(leaving);
@@ -147,7 +147,12 @@ impl<'a> Owners<'a> {
 
     /// Returns the node that a child without a run waits for, and the end of the wait.
     pub(crate) fn awaited(self, now: Time, key: &ChildKey) -> Option<(Arc<str>, Time)> {
-        self.awaited_after(now, key, self.table.previous_run(key).map(|previous| previous.node))
+        // This node may know a later run only by its number: if it has joined since, or the run was too short for its claim to arrive.
+        let latest = self.table.record(key).map_or(0, |record| record.value.run);
+        let is_last =
+            |previous: &PreviousRun| previous.run >= latest || self.placement.rules.lacks(Rule::LastRunIsAwaited);
+        let last = self.table.previous_run(key).filter(is_last);
+        self.awaited_after(now, key, last.map(|previous| previous.node))
     }
 
     /// Whether a child has ended on this leaving node, and will wait for it.

@@ -52,12 +52,12 @@ impl Roster {
     }
 
     /// Returns how a run ended whose claim has just disappeared from another member.
-    pub(crate) fn ended_run(&self, cx: &Context, node: InstanceId) -> PreviousRun {
+    pub(crate) fn ended_run(&self, cx: &Context, node: InstanceId, run: u32) -> PreviousRun {
         let end = match cx.membership().identity_of(node) {
             Some(_) => RunEnd::Stopped,
             None => self.end_of(node).unwrap_or(RunEnd::Silent),
         };
-        PreviousRun { node, end }
+        PreviousRun { node, run, end }
     }
 
     /// Returns the name of a current or recent member, or its instance id if the name is unknown.

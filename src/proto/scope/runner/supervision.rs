@@ -189,7 +189,7 @@ impl Runner<'_> {
 
         // If the child starts here again, its start reason says that this node has stopped it.
         if was_stopped {
-            let previous = PreviousRun { node: self.table.me(), end: RunEnd::Stopped };
+            let previous = PreviousRun { node: self.table.me(), run: run.epoch().run, end: RunEnd::Stopped };
             self.table.set_previous_run(key, run.version(), previous);
         }
         if let Some(lasted) = run.duplicate_since().map(|since| cx.now().since(since)) {

@@ -17,6 +17,8 @@ use crate::status::reasons::StartReason;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PreviousRun {
     pub(crate) node: InstanceId,
+    /// Its number in the epoch.
+    pub(crate) run: u32,
     pub(crate) end: RunEnd,
 }
 
