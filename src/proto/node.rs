@@ -778,8 +778,10 @@ impl Node {
     }
 
     /// Whether blame on a child or on this node is about to end or to be tested, so that children may move although nothing else happens.
-    pub fn has_pending_blame(&self) -> bool {
-        self.scopes.values().any(Scope::has_pending_blame)
+    /// `calm_for` is how long no child and no member has changed.
+    pub fn has_pending_blame(&self, calm_for: Duration) -> bool {
+        let calm_since = self.cx.now() - calm_for;
+        self.scopes.values().any(|scope| scope.has_pending_blame(calm_since))
     }
 
     /// Whether a child does not run because it may end its process.

@@ -539,8 +539,8 @@ impl Scope {
     }
 
     /// Whether blame is about to end or to be tested, so that children may move although nothing else happens.
-    pub(crate) fn has_pending_blame(&self) -> bool {
-        self.evidence.is_pending(&self.placement) || self.runner.has_pending_test()
+    pub(crate) fn has_pending_blame(&self, calm_since: Time) -> bool {
+        self.evidence.is_pending(&self.placement) || self.runner.has_pending_test(calm_since)
     }
 
     /// Returns how far this node's version of the service has come in a rolling update, before the children are looked at.

@@ -121,7 +121,7 @@ impl Cluster {
     /// Returns what was still pending.
     pub fn converge_core(&mut self, core: &[NodeIdx], bounds: &Bounds) -> Result<Listings, Pending> {
         // A suspect may be held for minutes, which is no lack of progress.
-        self.run_while_any(core, Node::holds_suspects);
+        self.run_while_any(core, |node, _| node.holds_suspects());
         let from = self.now();
         let mut best = None;
         let mut progressed = from;
@@ -156,10 +156,15 @@ impl Cluster {
         self.now() > from
     }
 
-    /// Runs while the condition holds for a node of the core, for at most [`BLAME_MAX`].
-    fn run_while_any(&mut self, core: &[NodeIdx], condition: fn(&Node) -> bool) {
-        let deadline = self.now() + BLAME_MAX;
-        while self.now() < deadline && core.iter().any(|&node| self.node(node).is_some_and(condition)) {
+    /// Runs while the condition holds for a node of the core, for at most [`BLAME_MAX`]. The condition also gets the time waited so far.
+    fn run_while_any(&mut self, core: &[NodeIdx], condition: fn(&Node, Duration) -> bool) {
+        let from = self.now();
+        loop {
+            let waited = self.now().since(from);
+            let mut nodes = core.iter().filter_map(|&node| self.node(node));
+            if waited >= BLAME_MAX || !nodes.any(|node| condition(node, waited)) {
+                return;
+            }
             self.run_for(CHECK_INTERVAL);
         }
     }

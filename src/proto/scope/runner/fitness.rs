@@ -31,7 +31,7 @@ mod store_failures;
 mod takeovers;
 mod witnesses;
 
-use record::{Blame, Cause, Record};
+use record::{Blame, Cause, Record, Tests, WORKS_AFTER};
 use store_failures::StoreFitness;
 #[cfg(test)]
 pub(super) use takeovers::TRIED_MAX;
@@ -81,9 +81,11 @@ impl RunnerState {
         std::mem::take(&mut self.fitness.has_blame_changed)
     }
 
-    /// Whether this node is about to take a child back, to test whether it has recovered.
-    pub(crate) fn has_pending_test(&self) -> bool {
-        self.fitness.kinds.values().any(|record| record.needs_tests() && !record.tests.lacks_subject)
+    /// Whether this node may yet take a child back to test whether it has recovered, given that nothing has changed since `calm_since`.
+    pub(crate) fn has_pending_test(&self, calm_since: Time) -> bool {
+        // A child is fit for a test only when it has worked for a while, so an earlier search that found none says nothing.
+        let has_none = |tests: &Tests| tests.lacks_subject && tests.last >= calm_since + WORKS_AFTER;
+        self.fitness.kinds.values().any(|record| record.needs_tests() && !has_none(&record.tests))
     }
 }
 
