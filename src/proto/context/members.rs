@@ -43,7 +43,7 @@ pub(super) struct Members {
     /// The members that were found to have crashed, until the scopes are notified that they are down.
     crashed: OrdSet<InstanceId>,
     /// The members that went down after their watch connections had closed, for as long.
-    hung_up: OrdSet<InstanceId>,
+    hung_up: OrdMap<InstanceId, Time>,
     admission: Admission,
     standing: Standing,
     last_refusal: Option<Event>,
@@ -59,7 +59,7 @@ impl Members {
             unanswered: Silence::default(),
             round_trip: RoundTrip::default(),
             crashed: OrdSet::new(),
-            hung_up: OrdSet::new(),
+            hung_up: OrdMap::new(),
             admission,
             standing: Standing::Looking,
             last_refusal: None,
@@ -125,8 +125,8 @@ impl Context {
     /// Drops what was tracked about a member that is down.
     pub(crate) fn member_down(&mut self, member: InstanceId) {
         let hung_up = self.members.peers.remove(&member).and_then(|peer| peer.hung_up);
-        if hung_up.is_some_and(|at| self.now().since(at) <= DOWN_AFTER_HANG_UP) {
-            self.members.hung_up.insert(member);
+        if let Some(at) = hung_up.filter(|at| self.now().since(*at) <= DOWN_AFTER_HANG_UP) {
+            self.members.hung_up.insert(member, at);
         }
         self.members.unanswered.forget(member);
         self.outbox().readers.remove(&member);
@@ -144,7 +144,12 @@ impl Context {
     /// Whether a member that has just gone down had closed its watch connection. Its process has then probably ended, even if its port
     /// does not refuse: the network of a container disappears with it.
     pub(crate) fn has_hung_up(&self, member: InstanceId) -> bool {
-        self.members.hung_up.contains(&member)
+        self.hung_up_at(member).is_some()
+    }
+
+    /// Returns when a member that has just gone down had closed its watch connection.
+    pub(crate) fn hung_up_at(&self, member: InstanceId) -> Option<Time> {
+        self.members.hung_up.get(&member).copied()
     }
 
     pub(crate) fn clear_crashed(&mut self) {

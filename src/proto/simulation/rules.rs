@@ -271,6 +271,8 @@ pub enum Rule {
     KillersAreQuarantined,
     /// A start that was only asked for counts as a run on the process that ends.
     AsksAreEvidence,
+    /// That includes the asks before a member closed its watch connection, however late it is declared down.
+    AsksCountFromHangUp,
     /// The member that tries a suspect sends the suspicion to all others.
     TrialsAreAnnounced,
     /// A joining node counts a trial from the time that it was told, although it does not know the trying member yet.

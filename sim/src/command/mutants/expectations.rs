@@ -250,6 +250,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
     (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
+    (Rule::AsksCountFromHangUp, include_str!("../../../regressions/second-crash-is-noticed-late.toml")),
     (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::EvidenceIsPassedOn, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::FlappingNodesAreReserves, include_str!("../../../regressions/node-keeps-crashing.toml")),

@@ -277,6 +277,7 @@ const FAULTY: &[Rule] = &[
     Rule::DeclinesMoveNoSibling,
     Rule::KillersAreQuarantined,
     Rule::AsksAreEvidence,
+    Rule::AsksCountFromHangUp,
     Rule::TrialsAreAnnounced,
     Rule::NewcomersKeepTrials,
     Rule::StoppedSuspectsAreMerged,

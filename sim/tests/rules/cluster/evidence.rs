@@ -17,6 +17,13 @@ fn a_start_that_was_only_asked_for_counts() {
     scenario_needs(Rule::AsksAreEvidence, "child-ends-its-process");
 }
 
+/// Goal: an ask counts although the crash is noticed seconds later. Method: two of three nodes crash before the last has noticed the
+/// first crash, so it has no witness for the second.
+#[test]
+fn an_ask_counts_for_a_crash_that_is_noticed_late() {
+    scenario_needs(Rule::AsksCountFromHangUp, "second-crash-is-noticed-late");
+}
+
 /// Goal: it does not end the last process. Method: as above.
 #[test]
 fn suspects_wait_for_a_second_node() {

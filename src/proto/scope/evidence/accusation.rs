@@ -107,8 +107,10 @@ impl Evidence<'_> {
         let mut children = Vec::new();
         if !was_leaving && self.may_have_ended(cx, instance) {
             children.extend(runs.iter().filter(|(runner, _)| *runner == instance).map(|(_, child)| *child));
+            // If its port does not refuse, or no witness is left, the down comes many seconds after the process has ended.
+            let hung_up = cx.hung_up_at(instance).filter(|_| !cx.lacks(Rule::AsksCountFromHangUp));
             let within = cx.config().profile.ask_ttl() + NOTICED_WITHIN;
-            children.extend(self.state.asks.of(cx.now(), instance, within));
+            children.extend(self.state.asks.of(instance, hung_up.unwrap_or(cx.now()) - within));
             children.sort_unstable();
         }
         Down {

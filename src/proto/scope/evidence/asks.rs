@@ -4,7 +4,6 @@
 //! child was there.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use crate::proto::crdt::ChildKey;
 use crate::proto::{InstanceId, Time};
@@ -32,9 +31,9 @@ impl RecentAsks {
         self.0.push_back(NotedAsk { at: now, from, child: key.hash() });
     }
 
-    /// Returns the hashes of the children for which a member has asked within this time.
-    pub(super) fn of(&self, now: Time, member: InstanceId, within: Duration) -> impl Iterator<Item = u64> {
-        let recent = self.0.iter().rev().take_while(move |ask| now.since(ask.at) <= within);
+    /// Returns the hashes of the children for which a member has asked since this time.
+    pub(super) fn of(&self, member: InstanceId, since: Time) -> impl Iterator<Item = u64> {
+        let recent = self.0.iter().rev().take_while(move |ask| ask.at >= since);
         recent.filter(move |ask| ask.from == member).map(|ask| ask.child)
     }
 }
