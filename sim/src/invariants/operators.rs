@@ -14,7 +14,7 @@ use haulout::{ChildId, Epoch};
 
 use super::children::blame::RESERVE_MAX;
 use super::children::blame::flapping::returns_as_reserve;
-use super::children::blame::killers::{TRIAL_MAX, has_related_crashes};
+use super::children::blame::killers::has_suspects;
 use super::children::supervision;
 use super::disturbances::Disturbances;
 use super::{Cases, Checked, Evidence};
@@ -159,7 +159,7 @@ impl<'a> Steps<'a> {
         let is_alone = self.all.iter().filter(|other| other.at == at).count() == 1;
         let is_made = is_planned && is_alone && self.view.cluster.name(node) == name;
         // Suspects are placed apart, wherever placement would put them.
-        let has_suspects = [plan.at, due].iter().any(|at| has_related_crashes(&self.view.history, *at, TRIAL_MAX));
+        let has_suspects = [plan.at, due].iter().any(|at| has_suspects(self.view, *at));
         (is_made && !has_suspects && self.rest(plan.at, due, |other, _| other == at)).then_some(due)
     }
 
@@ -308,7 +308,7 @@ pub(super) fn restarts_run_again(evidence: &Evidence<'_>) -> Checked {
         let is_accepted = matches!(call.answer, Some((_, Reply::Restarting(Ok(())))));
         let next = steps.places(due).get(id).map(|(_, epoch)| *epoch);
         // A suspect moves once more when its trial ends.
-        let has_suspects = has_related_crashes(&steps.view.history, called, TRIAL_MAX);
+        let has_suspects = has_suspects(steps.view, called);
         let is_excused =
             !is_once || has_suspects || !steps.rest(called, due, |_, step| matches!(step, Step::Restart(_)));
         let expected = if is_accepted { Epoch { run: epoch.run + 1, ..epoch } } else { epoch };

@@ -277,6 +277,8 @@ pub enum Rule {
     TrialsAreAnnounced,
     /// A joining node counts a trial from the time that it was told, although it does not know the trying member yet.
     NewcomersKeepTrials,
+    /// A suspect that is stopped just before the end of its trial has passed it, because another member may have ended the trial already.
+    TrialsEndTogether,
     /// A node accepts the report of a suspect that has no run, however long ago its trial began.
     StoppedSuspectsAreMerged,
     /// The end of a drained node that has no run does not count as a down.

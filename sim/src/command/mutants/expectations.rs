@@ -248,6 +248,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::DrainedNodesDoNotFlap, include_str!("../../../regressions/drained-node-restarts-twice.toml")),
     (Rule::LastRunIsAwaited, include_str!("../../../regressions/node-joins-while-declined-children-wait.toml")),
     (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
+    (Rule::TrialsEndTogether, include_str!("../../../regressions/suspects-move-when-their-trials-end.toml")),
     (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::AsksCountFromHangUp, include_str!("../../../regressions/second-crash-is-noticed-late.toml")),

@@ -280,6 +280,7 @@ const FAULTY: &[Rule] = &[
     Rule::AsksCountFromHangUp,
     Rule::TrialsAreAnnounced,
     Rule::NewcomersKeepTrials,
+    Rule::TrialsEndTogether,
     Rule::StoppedSuspectsAreMerged,
     Rule::DrainedNodesDoNotFlap,
     Rule::LoneSurvivorsWait,

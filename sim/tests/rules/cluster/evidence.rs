@@ -90,6 +90,12 @@ fn a_newcomer_does_not_begin_a_trial_again() {
     scenario_needs(Rule::NewcomersKeepTrials, "node-joins-during-a-trial");
 }
 
+/// Goal: a trial ends on all members. Method: another member ends it first and takes the child, and then a newcomer becomes the owner.
+#[test]
+fn a_move_at_the_end_of_a_trial_begins_no_new_one() {
+    scenario_needs(Rule::TrialsEndTogether, "suspects-move-when-their-trials-end");
+}
+
 /// Goal: all members agree on the owner of a suspect that has no run. Method: it is terminated during its trial, a node joins when the
 /// trial would have ended, and the child is started again.
 #[test]

@@ -47,6 +47,14 @@ pub(super) struct Attempt {
     pub(super) since: Past,
     /// Whether the child was still starting at that time. Its trial then begins again when it is up.
     pub(super) was_starting: bool,
+    /// Whether it was about to pass when its run was last seen.
+    pub(super) is_nearly_over: bool,
+}
+
+impl Attempt {
+    pub(super) fn new(on: InstanceId, since: Past, was_starting: bool) -> Self {
+        Attempt { on, since, was_starting, is_nearly_over: false }
+    }
 }
 
 /// Returns the member that has a run of a child, and the state of that.
@@ -157,7 +165,7 @@ impl Suspects {
         }
 
         let mut suspect = Suspect::new(suspicion, Past::ago(cx.now(), crashed_ago));
-        suspect.attempt = tried.map(|(on, age)| Attempt { on, since: Past::ago(cx.now(), age), was_starting: false });
+        suspect.attempt = tried.map(|(on, age)| Attempt::new(on, Past::ago(cx.now(), age), false));
         // One that would be cleared at once must not replace another, or the reports of two members would undo each other without end.
         // Only a child that has a run is cleared. The sender keeps any other, and would wait for an owner that does not know it is one.
         let may_pass = suspect.run(table, &key).is_some() || cx.lacks(Rule::StoppedSuspectsAreMerged);

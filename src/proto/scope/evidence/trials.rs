@@ -17,11 +17,14 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, ClaimState, Desired, Record};
 use crate::proto::scope::placement::{Hold, Trial};
 use crate::proto::scope::roster::Member;
+use crate::proto::scope::table::Table;
 use crate::proto::wire::evidence::{Batch, Release, Suspicion};
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
 
 /// How often the trials are reviewed while there are suspects.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+/// How much earlier another member may end a trial: it has learnt of the run a little sooner, and reviews at other times.
+const ENDS_EARLIER_BY: Duration = Duration::from_secs(2);
 /// How long a suspect waits for a suitable process while a deploy may be the cause. Orchestrators usually restart a process within
 /// 10 s, and with the interval above no child is down for 15 s.
 const PATIENCE: Duration = Duration::from_secs(12);
@@ -89,6 +92,16 @@ fn is_quarantined(suspicion: &Suspicion, record: &Record<Desired>, member: &Memb
         && suspicion.release == Release::None
         && suspicion.version == record.dot
         && !is_untried(suspicion, member)
+}
+
+fn log_passed(table: &Table, key: &ChildKey, suspect: &Suspect) {
+    if suspect.suspicion.convictions > 0 {
+        line!(
+            SCOPE,
+            [scope = table.scope_name(), id = key.id().clone()],
+            info!(scope = &*scope, child = %Escaped(&id), "child has passed its trial, and is not quarantined any more")
+        );
+    }
 }
 
 impl Evidence<'_> {
@@ -183,23 +196,32 @@ impl Evidence<'_> {
         let is_joining = roster.get(table.me()).is_none_or(|me| !me.record.settled);
         let keeps_trials = is_joining && !cx.lacks(Rule::NewcomersKeepTrials);
         self.state.suspects.all.retain(|key, suspect| {
-            let Some((on, state)) = suspect.run(table, key) else {
+            let run = suspect.run(table, key);
+            // Each member times a trial by itself, and the first to end it moves the child to its usual owner. That is no new trial.
+            let has_moved_on = |attempt: Attempt| {
+                let has_stopped = run.is_none_or(|(on, _)| on != attempt.on) && roster.get(attempt.on).is_some();
+                attempt.is_nearly_over && has_stopped && !cx.lacks(Rule::TrialsEndTogether)
+            };
+            if suspect.attempt.is_some_and(has_moved_on) {
+                log_passed(table, key, suspect);
+                return false;
+            }
+
+            let Some((on, state)) = run else {
                 suspect.attempt = suspect.attempt.filter(|attempt| keeps_trials || roster.get(attempt.on).is_some());
                 return !suspect.has_expired(now);
             };
             let is_starting = state == ClaimState::Starting;
             let continues = |attempt: &Attempt| attempt.on == on && (is_starting || !attempt.was_starting);
-            let new = Attempt { on, since: Past::at(now), was_starting: is_starting };
+            let new = Attempt::new(on, Past::at(now), is_starting);
             let attempt = suspect.attempt.filter(continues).unwrap_or(new);
             suspect.attempt = Some(attempt);
+            let is_nearly_over = suspect.has_passed(now + ENDS_EARLIER_BY);
+            suspect.attempt = Some(Attempt { is_nearly_over, ..attempt });
 
             let has_passed = suspect.has_passed(now);
-            if has_passed && suspect.suspicion.convictions > 0 {
-                line!(
-                    SCOPE,
-                    [scope = table.scope_name(), id = key.id().clone()],
-                    info!(scope = &*scope, child = %Escaped(&id), "child has passed its trial, and is not quarantined any more")
-                );
+            if has_passed {
+                log_passed(table, key, suspect);
             }
             !has_passed && !suspect.has_expired(now)
         });

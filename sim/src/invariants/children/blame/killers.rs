@@ -9,7 +9,7 @@ use haulout::proto::Time;
 use super::{crashes, is_alive_between, is_killed};
 use crate::NodeIdx;
 use crate::checker::history::{History, Life, LifeEnd};
-use crate::checker::journal::Run;
+use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
 use crate::checker::verdict::Violation;
 use crate::children::{down_for, word};
@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(12);
 const RELATED_WITHIN: Duration = Duration::from_secs(75);
 /// How long a suspect may wait for its trial, and how long that may take.
 pub(in crate::invariants) const HELD_MAX: Duration = Duration::from_secs(10 * 60);
-pub(in crate::invariants) const TRIAL_MAX: Duration = Duration::from_secs(120);
+const TRIAL_MAX: Duration = Duration::from_secs(120);
 
 /// Whether the second of two crashes that make suspects was at most `within` before `until`.
 pub(in crate::invariants) fn has_related_crashes(history: &History, until: Time, within: Duration) -> bool {
@@ -36,6 +36,29 @@ pub(in crate::invariants) fn has_related_crashes(history: &History, until: Time,
         let mut before = crashed.clone().filter(|(other, earlier)| *other != node && *earlier < at);
         until.since(at) <= within && before.any(|(_, earlier)| at.since(earlier) <= RELATED_WITHIN)
     })
+}
+
+/// Whether a child may be a suspect at `at`. A trial begins again with each move, so it may outlast the crashes by much more than its length.
+pub(in crate::invariants) fn has_suspects(view: &View<'_>, at: Time) -> bool {
+    if has_related_crashes(&view.history, at, TRIAL_MAX) {
+        return true;
+    }
+
+    let mut last_crashes: BTreeMap<&ChildId, Time> = BTreeMap::new();
+    let mut suspects = BTreeSet::new();
+    for run in view.journal.runs().iter().take_while(|run| run.began <= at) {
+        let ended = run.ended.filter(|ended| *ended <= at);
+        if ended.unwrap_or(at).since(run.began) >= TRIAL_MAX {
+            suspects.remove(&run.id);
+        }
+        if let Some(crashed) = ended.filter(|_| run.ending == Some(Ending::Killed)) {
+            let earlier = last_crashes.insert(&run.id, crashed);
+            if earlier.is_some_and(|earlier| crashed.since(earlier) <= RELATED_WITHIN) {
+                suspects.insert(&run.id);
+            }
+        }
+    }
+    !suspects.is_empty()
 }
 
 /// Returns how many processes were alive at `at`.
