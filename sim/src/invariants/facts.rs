@@ -79,6 +79,11 @@ impl<'a> Facts<'a> {
         self.cluster.map_or(self.bounds.reach, |cluster| catch_up_time(cluster, self.bounds))
     }
 
+    /// Returns for how long TCP held up the traffic between a node and one of its peers in this interval.
+    pub(super) fn stalled(&self, node: NodeIdx, from: Time, to: Time) -> Duration {
+        self.cluster.map_or(Duration::ZERO, |cluster| cluster.stalled(node, from, to))
+    }
+
     /// Whether new nodes have this one as a seed. In synthetic evidence none is known to be.
     pub(super) fn is_seed(&self, node: NodeIdx) -> bool {
         self.cluster.is_some_and(|cluster| node.0 < cluster.options().seed_nodes)

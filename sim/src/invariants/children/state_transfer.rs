@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use haulout::proto::{Command, Time};
+use haulout::proto::{Command, STATE_TIMEOUT, Time};
 use haulout::{ChildId, StartReason, StateStatus};
 
 use crate::checker::history::LifeEnd;
@@ -104,7 +104,9 @@ fn what_is_wrong(
         return None;
     }
 
-    if has_waited_for(facts, holder, run) {
+    // Even mild loss can hit one segment several times. The wait for a state is counted in asks, so it may end a little early.
+    let has_stalled = facts.stalled(run.node, ended, run.began) >= STATE_TIMEOUT * 3 / 4;
+    if has_waited_for(facts, holder, run) && !has_stalled {
         return Some(format!("began {} without the state of {}", run.epoch, last.epoch));
     }
     let is_silent = journal.state_status(place) == StateStatus::NoState && !facts.disturbed(ended, run.began);
