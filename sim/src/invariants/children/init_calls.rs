@@ -65,9 +65,10 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     // A node of 0.1.0 need not keep this promise.
     let is_old_release = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
 
-    // After two related crashes, a child that may have caused them can be held for its trial.
-    let is_suspect =
-        last.is_none_or(|run| run.ending == Some(Ending::Killed)) && has_related_crashes(facts.history, due, HELD_MAX);
+    // After two related crashes, a child that may have caused them can be held for its trial. A decline does not end that.
+    let last_tried = runs().filter(|run| run.began <= call.from && run.ending != Some(Ending::Declined)).last();
+    let is_suspect = last_tried.is_none_or(|run| run.ending == Some(Ending::Killed))
+        && has_related_crashes(facts.history, due, HELD_MAX);
 
     if backs_off || is_suspect || awaits_node || awaits_lock {
         return true;
