@@ -148,7 +148,7 @@ impl Draw {
             network: self.network(&faults),
             kinds,
             end: self.end(&plan),
-            expect: self.expect(),
+            expect: self.expect(&plan),
             events,
         };
 
@@ -162,9 +162,9 @@ impl Draw {
     }
 
     /// Returns the expectations. In a gentle run without added faults, no child may run twice, even where the invariants would excuse
-    /// it.
-    fn expect(&self) -> Expect {
-        let is_gentle = self.profile == Profile::Gentle && self.faults.is_empty();
+    /// it. A time without any seed is not gentle.
+    fn expect(&self, plan: &nodes::Nodes) -> Expect {
+        let is_gentle = self.profile == Profile::Gentle && self.faults.is_empty() && !plan.may_start_without_seed();
         Expect { duplicate_max: is_gentle.then_some(Duration::ZERO), ..Expect::default() }
     }
 
@@ -607,6 +607,18 @@ mod tests {
             assert!(struck >= network, "seed {seed}: every fault of the network strikes");
             assert!(of(Family::Link).count() + network >= FAULTS_MIN, "seed {seed}: {faults:?}");
         }
+    }
+
+    /// Goal: a gentle run may have overlaps only in the rare case that all seeds are down. Method: count such runs, and draw a known one.
+    #[test]
+    fn nearly_all_gentle_runs_forbid_overlaps() {
+        let allows_overlaps = |seed: &u64| {
+            let draw = Draw { profile: Profile::Gentle, ..Draw::seeded(*seed) };
+            draw.scenario().expect.duplicate_max.is_none()
+        };
+        let allowing = (0..200).filter(allows_overlaps).count();
+        assert!(allowing <= 10, "{allowing} of 200");
+        assert!(allows_overlaps(&890_001_905));
     }
 
     #[test]

@@ -43,6 +43,8 @@ struct Absence {
     node: usize,
     from: Duration,
     to: Duration,
+    /// Whether this is a rolling restart, in which the node is down for only a part of the time.
+    is_rolling: bool,
 }
 
 /// A fault that is kept only if it leaves enough nodes.
@@ -104,6 +106,19 @@ impl Nodes {
         up.map(|(_, plan)| plan.name.as_str()).collect()
     }
 
+    /// Whether a process may start while all seeds are away, and so form its own cluster. The seeds of a run are the nodes that start
+    /// first, which need not be those that [`may_go`](Self::may_go) keeps up.
+    pub(super) fn may_start_without_seed(&self) -> bool {
+        let mut seeds: Vec<usize> = (0..self.plans.len()).collect();
+        seeds.sort_by_key(|&node| self.plans[node].at);
+        seeds.truncate(self.seeds);
+        let downs = || self.away.iter().filter(|away| !away.is_rolling);
+        let is_down = |node: usize, at| downs().any(|away| away.node == node && away.from <= at && at < away.to);
+        let are_all_down = |at| seeds.iter().all(|&seed| is_down(seed, at));
+        // The first seed to return would itself start without one.
+        downs().map(|away| away.from).any(are_all_down)
+    }
+
     /// Adds a node that joins at `at`, and returns its name.
     pub(super) fn newcomer(&mut self, draw: &Draw, faults: &BTreeMap<String, f64>, name: &str, at: Duration) -> String {
         let mut plan = plan(draw, faults, &format!("newcomer-{name}"), self.plans.len());
@@ -119,7 +134,7 @@ impl Nodes {
         if !self.may_go(node, from, to) {
             return false;
         }
-        self.away.push(Absence { node, from, to });
+        self.away.push(Absence { node, from, to, is_rolling: false });
         true
     }
 
@@ -176,9 +191,10 @@ impl Nodes {
             }
 
             if hits_all {
-                self.away.extend((0..self.plans.len()).map(|node| Absence { node, from: at, to: until }));
+                let is_rolling = matches!(act, Act::Rolling { .. });
+                self.away.extend((0..self.plans.len()).map(|node| Absence { node, from: at, to: until, is_rolling }));
             } else if until > at {
-                self.away.push(Absence { node, from: at, to: until });
+                self.away.push(Absence { node, from: at, to: until, is_rolling: false });
             }
             if let Some(version) = version {
                 self.events.push(Timed::new(at, Act::List { version }));
