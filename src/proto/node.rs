@@ -768,10 +768,12 @@ impl Node {
         self.scopes.get(&scope).map(|scope| scope.table().records_root())
     }
 
-    /// Whether this node is idle: no start round, stop, backoff or healthy period is pending in any scope, and no address conflict mutes it.
+    /// Whether this node is idle: no start round, stop, backoff, healthy period or review of owners is pending in any scope, and no address
+    /// conflict mutes it.
     pub fn is_quiet(&self) -> bool {
         !self.cx.membership().is_muted(self.cx.now())
             && self.scopes.values().all(|scope| scope.is_settled() && scope.table().unstable_len() == 0)
+            && !self.scopes.values().any(Scope::is_reviewing_owners)
             && self.scopes.values().all(|scope| !scope.runner_state().is_unfit_for_store())
             && self.scopes.values().all(|scope| !scope.stops_state().has_queued_actors())
             && self.scopes.values().all(|scope| !scope.runner_state().has_open_offers())

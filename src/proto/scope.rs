@@ -538,6 +538,11 @@ impl Scope {
         self.placement.trials().filter(|(_, trial)| trial.is_quarantined).map(|(key, _)| key.id())
     }
 
+    /// Whether some children have yet to be placed after a change of members.
+    pub(crate) fn is_reviewing_owners(&self) -> bool {
+        self.placement.is_reviewing()
+    }
+
     /// Whether blame is about to end or to be tested, so that children may move although nothing else happens.
     pub(crate) fn has_pending_blame(&self, calm_since: Time) -> bool {
         self.evidence.is_pending(&self.placement) || self.runner.has_pending_test(calm_since)

@@ -4,8 +4,9 @@
 //! failed starts is judged only while such a sibling runs elsewhere.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use haulout::proto::InstanceId;
+use haulout::proto::{InstanceId, Time};
 use haulout::{ChildId, Restart};
 
 use crate::base::trace::At;
@@ -17,6 +18,10 @@ use crate::invariants::{Cases, Checked, Evidence};
 /// A node may fail this many starts in a row only if no other node could take the child. So many attempts take longer than the node needs
 /// to learn about the others.
 const FAILURES_MAX: usize = 8;
+/// How long the claim on a run may take to reach the failing node.
+const CLAIMED_WITHIN: Duration = Duration::from_secs(1);
+/// How long a node that has found no working run waits before a failure makes it look again.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Checks `failing-moves-on`: a child whose starts fail on one node is tried on another node that runs children of its kind.
 pub(in crate::invariants) fn failing_starts_move_on(evidence: &Evidence<'_>) -> Checked {
@@ -69,9 +74,12 @@ fn runs_its_kind<'a>(facts: &Facts<'a>, failed: &[&Run]) -> Option<&'a Run> {
     let last = failed.last()?;
     let from = first.began;
     let to = last.began;
+    // One failure finds a working run, the next sees that it has stayed up, and only the run after that is one too many.
+    let may_have_searched_again = failed.iter().rev().nth(2).is_some_and(|run| run.began >= from + SEARCH_INTERVAL);
     facts.journal.runs().iter().find(|run| {
         let is_alike = run.spec.kind == first.spec.kind && run.spec.node_selector == first.spec.node_selector;
-        let ran = run.started.is_some_and(|started| started <= from)
+        let was_found = |started: Time| started + CLAIMED_WITHIN <= from || started <= from && may_have_searched_again;
+        let ran = run.started.is_some_and(was_found)
             && run.signalled.is_none_or(|signalled| signalled > to)
             && run.ended.is_none_or(|ended| ended > to);
         // A member that ends soon afterwards may have been leaving, and then takes no children.

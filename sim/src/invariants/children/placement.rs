@@ -259,15 +259,16 @@ pub fn minimum_moves(before: &Snapshot, after: &Snapshot) -> Result<(), Violatio
         // A child that did not run can't move.
         let (Some(is), Some(spec)) = (now.get(&was.id), before.specs.get(&was.id)) else { continue };
         let is_able = |member: &MemberInfo| is_able(spec, member);
-        let owners = [&members, &later]
-            .map(|members| members.owner(&was.id, has_home(spec), &[], is_able).map(|owner| owner.instance));
+        let owners = [&members, &later].map(|members| members.owner(&was.id, has_home(spec), &[], is_able));
+        let [old_owner, new_owner] = owners.map(|owner| owner.map(|owner| owner.instance));
         let has_moved = was.node != is.node;
         let was_restarted = !has_moved && was.epoch != is.epoch && was.restarts == is.restarts;
-        let wrong = match owners[0] == owners[1] {
+        let wrong = match old_owner == new_owner {
             true if has_moved => format!("{} moved from {:?} to {:?} unnecessarily", was.id, was.node, is.node),
             true if was_restarted => format!("{} restarted on {:?} unnecessarily", was.id, is.node),
-            false if !has_moved && owners[1].is_some() && was.state == ChildState::Running => {
-                format!("{} stayed on {:?}, but now belongs elsewhere", was.id, was.node)
+            false if !has_moved && new_owner.is_some() && was.state == ChildState::Running => {
+                let [old, new] = owners.map(|owner| owner.map(|owner| &owner.name));
+                format!("{} stayed on {:?}, although its owner changed from {old:?} to {new:?}", was.id, was.node)
             }
             _ => continue,
         };

@@ -74,7 +74,7 @@ fn a_planned_change_moves_exactly_the_children_whose_owner_it_changes() {
     let taken = after.children.iter().position(|child| moved(&child)).expect("the newcomer owns some");
     let mut tampered = after.clone();
     tampered.children[taken].node = before.children[taken].node.clone();
-    assert!(minimum_moves(&before, &tampered).expect_err("it stayed").detail.contains("belongs elsewhere"));
+    assert!(minimum_moves(&before, &tampered).expect_err("it stayed").detail.contains("its owner changed"));
     let kept = after.children.iter().position(|child| !moved(&child)).expect("some stayed");
     let mut tampered = after.clone();
     tampered.children[kept].node = Some("d".into());
