@@ -272,11 +272,8 @@ impl Scope {
         let is_of_run = |claim: &Claim| claim.is_live() && !claim.is_waiting_to_start();
         let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), is_of_run);
         if had_run && !claim.is_live() {
-            self.table.set_previous_run(
-                child,
-                claim.version,
-                self.roster.ended_run(cx, key.instance(), claim.epoch.run),
-            );
+            let ended = self.roster.ended_run(cx, key.instance(), claim.epoch.run);
+            self.table.set_previous_run(child, claim.version, ended);
         }
 
         let is_marked = self.writer().claim_changed(cx, key, child, claim);

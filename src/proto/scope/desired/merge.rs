@@ -153,11 +153,8 @@ impl Writer<'_> {
         if was_declined {
             self.placement.place(self.table, self.roster, child);
         } else if !claim.is_waiting_to_start() {
-            self.table.set_previous_run(
-                child,
-                claim.version,
-                self.roster.ended_run(cx, key.instance(), claim.epoch.run),
-            );
+            let ended = self.roster.ended_run(cx, key.instance(), claim.epoch.run);
+            self.table.set_previous_run(child, claim.version, ended);
         }
     }
 
