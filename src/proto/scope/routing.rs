@@ -111,7 +111,7 @@ impl Scope {
                 let is_settled = self.is_settled();
                 self.evidence().merge_downs(cx, reports, is_settled);
             }
-            ScopeMessage::Suspects(reports) => self.evidence().merge_suspects(cx, reports),
+            ScopeMessage::Suspects(reports) => self.evidence().merge_suspects(cx, sender, reports),
         }
     }
 

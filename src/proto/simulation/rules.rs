@@ -281,6 +281,8 @@ pub enum Rule {
     TrialsEndTogether,
     /// A node accepts the report of a suspect that has no run, however long ago its trial began.
     StoppedSuspectsAreMerged,
+    /// A node answers the report of a suspect with its own suspicion, if that ranks higher.
+    OutrankedReportsAreAnswered,
     /// The end of a drained node that has no run does not count as a down.
     DrainedNodesDoNotFlap,
     /// On the only live member, suspects wait for a second one.
@@ -490,6 +492,8 @@ pub enum Rule {
     RepliesAwaitCommit,
     /// A temporary child starts only after the store has recorded its node.
     TemporaryRunsAreRecorded,
+    /// If its permission has expired by then, its start still reports the members that were silent.
+    RecordedStartsStayUnconfirmed,
     /// A node reads all children from the store before it settles alone.
     ColdStartLoads,
     /// One member compares its children with the store's when their checksums differ.

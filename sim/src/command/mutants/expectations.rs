@@ -250,6 +250,11 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
     (Rule::TrialsEndTogether, include_str!("../../../regressions/suspects-move-when-their-trials-end.toml")),
     (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
+    (
+        Rule::OutrankedReportsAreAnswered,
+        include_str!("../../../regressions/owner-misses-that-a-suspect-is-exempt.toml"),
+    ),
+    (Rule::RecordedStartsStayUnconfirmed, include_str!("../../../regressions/temporary-start-waits-into-a-leave.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::AsksCountFromHangUp, include_str!("../../../regressions/second-crash-is-noticed-late.toml")),
     (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),

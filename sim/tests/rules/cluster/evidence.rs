@@ -102,3 +102,9 @@ fn a_move_at_the_end_of_a_trial_begins_no_new_one() {
 fn a_newcomer_learns_of_a_suspect_that_has_no_run() {
     scenario_needs(Rule::StoppedSuspectsAreMerged, "suspect-is-started-again-after-a-join");
 }
+
+/// Goal: all members agree on the owner of a suspect that is exempt. Method: its usual owner is cut off while that is announced.
+#[test]
+fn a_member_that_has_missed_an_exemption_is_told() {
+    scenario_needs(Rule::OutrankedReportsAreAnswered, "owner-misses-that-a-suspect-is-exempt");
+}

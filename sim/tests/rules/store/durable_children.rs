@@ -5,7 +5,7 @@ use haulout::proto::Rule;
 use haulout_sim::Treatment;
 
 use super::support::{cluster, cold_start, holds, of_a, treat_writes};
-use crate::support::{A, B, SOON, accepted, is_gone, needs, run_child, runs, secs, spec};
+use crate::support::{A, B, SOON, accepted, is_gone, needs, run_child, runs, scenario_needs, secs, spec};
 
 /// Goal: a terminated child stays terminated. Method: the write of its start reaches the store after that of its terminate.
 #[test]
@@ -105,6 +105,13 @@ fn a_temporary_child_does_not_run_again_after_a_cold_start() {
         cold_start(&mut cluster);
         (runs(&cluster, &of_a()).len() == 1).then_some(()).ok_or("it ran twice".into())
     });
+}
+
+/// Goal: a start beside a silent member is reported. Method: the store records a temporary child's node so late that the permission has
+/// expired, and the node is leaving.
+#[test]
+fn a_recorded_start_reports_the_silent_members() {
+    scenario_needs(Rule::RecordedStartsStayUnconfirmed, "temporary-start-waits-into-a-leave");
 }
 
 /// Goal: a node knows the durable children as soon as it answers. Method: list them when it has settled after a cold start.

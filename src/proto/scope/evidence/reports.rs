@@ -160,10 +160,20 @@ impl Evidence<'_> {
         }
     }
 
-    /// Merges the suspects that a member reports.
-    pub(crate) fn merge_suspects(&mut self, cx: &mut Context, reports: Vec<SuspectReport>) {
+    /// Merges the suspects that a member reports, and answers with the suspicions that rank higher here.
+    ///
+    /// The sender would otherwise keep its own, and might wait for this node to start a child that this node leaves to another. The
+    /// exchange ends, because each answer ranks higher than the report before it.
+    pub(crate) fn merge_suspects(&mut self, cx: &mut Context, from: InstanceId, reports: Vec<SuspectReport>) {
+        let mut answers = Vec::new();
         for report in reports {
-            self.state.suspects.merge(cx, self.table, report);
+            match self.state.suspects.outranking(&report) {
+                Some(known) => answers.push(known.report(cx.now(), &report.key)),
+                None => self.state.suspects.merge(cx, self.table, report),
+            }
+        }
+        if !cx.lacks(Rule::OutrankedReportsAreAnswered) {
+            self.send_suspects(cx, from, &answers);
         }
     }
 }

@@ -152,6 +152,12 @@ impl Suspects {
         self.is_dirty = true;
     }
 
+    /// Returns what is known about a reported child, if that ranks higher than the report.
+    pub(super) fn outranking(&self, report: &SuspectReport) -> Option<&Suspect> {
+        let known = self.all.get(&report.key)?;
+        (rank(&known.suspicion) > rank(&report.suspicion)).then_some(known)
+    }
+
     /// Merges what another member reports. Both keep the suspicion that ranks higher, so they agree once each has had the other's.
     pub(super) fn merge(&mut self, cx: &mut Context, table: &Table, report: SuspectReport) {
         let SuspectReport { key, mut suspicion, crashed_ago, tried } = report;

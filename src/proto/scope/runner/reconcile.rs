@@ -122,7 +122,7 @@ impl Runner<'_> {
                 }
                 self.begin_round(cx, key);
             }
-            Action::StartRecorded => self.start_run(cx, key, Vec::new()),
+            Action::StartRecorded => self.start_recorded(cx, key),
             Action::Stop(reason) => self.stop_run(cx, key, reason),
             Action::Adopt(version) => {
                 if let Some(run) = self.table.run_mut(key) {

@@ -29,6 +29,20 @@ impl Runner<'_> {
         is_expired
     }
 
+    /// Starts a temporary child whose permission has expired, on a node that is not its owner any more.
+    ///
+    /// It does not ask again, because the store lets no other node run this version. A member that was silent when it asked may still run
+    /// an earlier version, so the start is as unconfirmed as it was then.
+    pub(super) fn start_recorded(&mut self, cx: &mut Context, key: &ChildKey) {
+        let suspended = self.table.round_mut(key).and_then(|round| round.suspended.as_mut());
+        let expired = suspended.and_then(|run| run.start_wait_mut()?.permission.take());
+        let silent = match expired {
+            Some(permission) if !cx.lacks(Rule::RecordedStartsStayUnconfirmed) => permission.silent,
+            _ => Vec::new(),
+        };
+        self.start_run(cx, key, silent);
+    }
+
     /// Gives up the claim, the lock and the room of a run that will not start.
     pub(super) fn release_run(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
         self.claims().release_claim(cx, key);
