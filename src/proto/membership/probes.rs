@@ -137,11 +137,9 @@ impl Membership {
                     self.health.note_lateness(now, now - took / 2);
                 }
 
-                let is_answer = self.probes.answered(now, header.src, number, stats);
-                if is_answer {
-                    self.reachability.answered(header.src.instance);
-                }
-                is_answer
+                // A late answer too shows that the link is slow, and not blocked.
+                self.reachability.answered(header.src.instance);
+                self.probes.answered(now, header.src, number, stats)
             }
             Message::ForwardedAck { origin, probe_number } => {
                 let is_only_indirect = self.probes.answered_indirectly(origin, probe_number);

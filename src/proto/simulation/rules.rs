@@ -169,6 +169,8 @@ pub enum Rule {
     Challenge,
     /// A run yields to a later run that is known to be running.
     YieldToLaterRun,
+    /// The claim of a member that has permitted a start is not taken for a duplicate of that run.
+    EndedRunsAreNoDuplicates,
     /// A running Temporary child is not stopped just because another node wants to run it.
     TemporaryStays,
     /// A child that is configured to stay is not moved while its node can run it.
@@ -442,6 +444,8 @@ pub enum Rule {
     StaleRunsRemoveNothing,
     /// A run whose child may have been removed as idle is not told that it was terminated.
     IdleIsNoTerminate,
+    /// Such a removal does not end the wait for the last save of a run that is stopping.
+    IdleEndsKeepLastSaves,
     /// A new on-demand child waits for room on its node.
     OnDemandIsLimited,
     /// When a waiting child gets room, the search for the next idle child is no longer delayed by earlier searches that found none.

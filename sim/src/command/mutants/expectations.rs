@@ -250,6 +250,11 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
     (Rule::TrialsEndTogether, include_str!("../../../regressions/suspects-move-when-their-trials-end.toml")),
     (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
+    (Rule::IdleEndsKeepLastSaves, include_str!("../../../regressions/actor-is-removed-during-its-last-save.toml")),
+    (
+        Rule::EndedRunsAreNoDuplicates,
+        include_str!("../../../regressions/actor-returns-before-its-release-arrives.toml"),
+    ),
     (
         Rule::OutrankedReportsAreAnswered,
         include_str!("../../../regressions/owner-misses-that-a-suspect-is-exempt.toml"),

@@ -223,6 +223,8 @@ const ON_DEMAND: &[Rule] = &[
     Rule::IdleStopsAwaitStore,
     Rule::StaleRunsRemoveNothing,
     Rule::IdleIsNoTerminate,
+    Rule::IdleEndsKeepLastSaves,
+    Rule::EndedRunsAreNoDuplicates,
     Rule::OnDemandIsLimited,
     Rule::StreamsNeedCredit,
     Rule::StreamsEndWithRun,

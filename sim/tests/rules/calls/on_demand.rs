@@ -293,3 +293,16 @@ fn a_child_that_no_member_can_run_is_replaced() {
     let has_succeeded: Vec<_> = cluster.asks().iter().map(|ask| ask.ended.as_ref().map(|(_, it)| it.is_ok())).collect();
     assert_eq!((has_succeeded, runs_once(&mut cluster, &id(), "new")), (vec![Some(false), Some(true)], Ok(())));
 }
+
+/// Goal: a last save is given up only for another run or a command. Method: during an outage, a node beyond a partition removes the record
+/// as dormant.
+#[test]
+fn a_removal_as_dormant_does_not_end_a_last_save() {
+    scenario_needs(Rule::IdleEndsKeepLastSaves, "actor-is-removed-during-its-last-save");
+}
+
+/// Goal: a run that moves back is not stopped as a duplicate. Method: it returns before gossip has brought the release of its first claim.
+#[test]
+fn a_claim_that_outlasts_its_run_is_no_duplicate() {
+    scenario_needs(Rule::EndedRunsAreNoDuplicates, "actor-returns-before-its-release-arrives");
+}

@@ -419,3 +419,16 @@ fn a_partly_reachable_member_is_reported_with_what_is_blocked() {
     converge_to(&mut cluster, RECOVERY, &wanted);
     assert_no_overlap(&cluster);
 }
+
+/// Goal: a slow link is not reported as blocked. Method: every direct answer to a probe arrives after the next probe has been sent.
+#[test]
+fn a_slow_link_is_not_reported_as_blocked() {
+    let mut cluster = cluster(5, 4);
+    start_many(&mut cluster, 12);
+    cluster.set_link_between(A, B, Some(link(0.0, 0.0, (1_500, 1_500))));
+    cluster.run_for(secs(240));
+    for node in [A, B] {
+        let report = cluster.events(node).iter().find(|(.., event)| matches!(event, Event::MemberUnreached { .. }));
+        assert_eq!(report, None);
+    }
+}

@@ -155,17 +155,19 @@ impl Runner<'_> {
 
     /// Decides which run stays if another member claims a child that runs here.
     fn resolve_duplicate(&mut self, cx: &mut Context, key: &ChildKey) {
-        let since_ms = self.table.foreign_claims(key).map(|(_, claim)| claim.since_ms).min();
-        let Some(since_ms) = since_ms else {
+        if !self.table.is_claimed_elsewhere(key) {
             if let Some(history) = self.table.run_mut(key).and_then(|run| run.past_mut()) {
                 history.duplicate_since = None;
             }
             return;
-        };
+        }
 
         let is_owner = self.table.is_owner(key);
+        let since_ms = self.table.duplicate_claims(key).map(|(_, claim)| claim.since_ms).min();
         let Some(run) = self.table.run_mut(key) else { return };
-        if run.duplicate_since().is_none() {
+        if let Some(since_ms) = since_ms
+            && run.duplicate_since().is_none()
+        {
             if is_owner {
                 cx.count().claim_conflicts += 1;
             }
@@ -209,6 +211,10 @@ impl Decisions<'_> {
         let (record, run) = match (record, child.local()) {
             // The removal may be the idle end of a duplicate. A run that is told it was terminated may delete its state.
             (None, Local::Active(run)) if run.may_have_ended_elsewhere() => {
+                // It does not prove that there was one, so a stop keeps waiting for its save. If one has loaded, the store refuses that.
+                if run.phase() == Phase::Stopping && !cx.lacks(Rule::IdleEndsKeepLastSaves) {
+                    return Action::Wait;
+                }
                 return Action::Stop(StopReason::Superseded { by: None });
             }
             (None, Local::Active(_)) => return Action::Stop(StopReason::Terminated),
