@@ -233,12 +233,6 @@ impl Table {
         self.claims(key).filter(|(instance, claim)| *instance != self.me && claim.is_live())
     }
 
-    /// Returns those of the [`foreign_claims`](Self::foreign_claims) whose runs may exist beside the one here.
-    pub(super) fn duplicate_claims(&self, key: &ChildKey) -> impl Iterator<Item = (InstanceId, &Claim)> + use<'_> {
-        let ended = self.run(key).and_then(|run| run.past()?.ended_run);
-        self.foreign_claims(key).filter(move |(instance, claim)| ended != Some((*instance, claim.epoch)))
-    }
-
     /// Whether another member has a live claim on a child.
     pub(super) fn is_claimed_elsewhere(&self, key: &ChildKey) -> bool {
         self.foreign_claims(key).next().is_some()

@@ -169,7 +169,7 @@ pub enum Rule {
     Challenge,
     /// A run yields to a later run that is known to be running.
     YieldToLaterRun,
-    /// The claim of a member that has permitted a start is not taken for a duplicate of that run.
+    /// A late claim of the run that a node has taken over from does not count as a duplicate.
     EndedRunsAreNoDuplicates,
     /// A running Temporary child is not stopped just because another node wants to run it.
     TemporaryStays,

@@ -163,7 +163,7 @@ impl Runner<'_> {
         }
 
         let is_owner = self.table.is_owner(key);
-        let since_ms = self.table.duplicate_claims(key).map(|(_, claim)| claim.since_ms).min();
+        let since_ms = self.decisions().duplicate_claims(cx, key).map(|(_, claim)| claim.since_ms).min();
         let Some(run) = self.table.run_mut(key) else { return };
         if let Some(since_ms) = since_ms
             && run.duplicate_since().is_none()
@@ -260,6 +260,19 @@ impl Decisions<'_> {
             _ if self.lacks_demand(cx, key, record) => Action::Yield(Yield::NotWanted),
             _ => Action::TakeOver,
         }
+    }
+
+    /// Returns the claims of other members whose runs may exist beside the one here.
+    ///
+    /// The member that this run has taken over from had ended its own when it gave permission. Gossip may bring its last claim only
+    /// after that, and before the release.
+    pub(super) fn duplicate_claims(&self, cx: &Context, key: &ChildKey) -> impl Iterator<Item = (InstanceId, &Claim)> {
+        let run = self.table.run(key).filter(|_| !cx.lacks(Rule::EndedRunsAreNoDuplicates));
+        self.table.foreign_claims(key).filter(move |(instance, claim)| {
+            let is_taken_over =
+                run.is_some_and(|run| run.predecessor() == Some(*instance) && claim.epoch < run.epoch());
+            !is_taken_over || claim.state != ClaimState::Stopping
+        })
     }
 
     /// Whether a child is an actor that has run before, and that no call waits for and no member has offered.

@@ -59,18 +59,13 @@ impl Runner<'_> {
         let version = record.dot;
         self.permissions().end_round(cx, key);
         let reason = start_reason(self.table, self.roster, key);
-        let claimed = self.table.foreign_claims(key).next().map(|(instance, claim)| (instance, claim.epoch));
         let Some(round) = self.table.round_mut(key) else { return };
-        let ended_run = claimed.filter(|(instance, _)| round.free_until(*instance).is_some());
         // Without other members there is no answer that could expire, and the permission lasts as long as one would.
         let until = round.first_expiry().unwrap_or(cx.now() + cx.config().profile.ask_ttl());
         // A start that has had to ask again continues as the same run, which may hold room or a lock already.
         let mut run = round.suspended.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
         // The run remembers which member has sent its state. If that one is leaving, it waits for the claim of this run.
         run.take_over(round, self.states.source(key), !silent.is_empty());
-        if ended_run.is_some() && !cx.lacks(Rule::EndedRunsAreNoDuplicates) {
-            run.history().ended_run = ended_run;
-        }
         self.state.downtimes.begin(run.downtime_mut(), cx.now());
         self.table.set_run(key, run);
 

@@ -189,8 +189,6 @@ pub(crate) struct History {
     pub(crate) is_return_reported: bool,
     /// Since when a run on another node may have existed beside this one.
     pub(crate) duplicate_since: Option<Time>,
-    /// A run that a member still claimed when it permitted this start. It has ended, and gossip has not brought the release yet.
-    pub(crate) ended_run: Option<(InstanceId, Epoch)>,
     pub(crate) start_wait: Option<Box<StartWait>>,
     /// Whether the current run was told to stop because a newer one has loaded its state.
     pub(crate) is_superseded: bool,

@@ -73,7 +73,7 @@ impl Runner<'_> {
             return Verdict::Busy;
         }
         // If the asker has a run too, this one is a duplicate. Its stop is demanded, and waits for nothing.
-        let runs_there = self.table.duplicate_claims(key).any(|(claimer, _)| claimer == asker.instance);
+        let runs_there = self.decisions().duplicate_claims(cx, key).any(|(claimer, _)| claimer == asker.instance);
         let purpose = Purpose::Move(cx.now());
         if !runs_there && !self.stops().may_stop(cx, key, purpose) {
             return Verdict::Busy;
