@@ -120,12 +120,20 @@ impl Cluster {
     /// # Errors
     /// Returns what was still pending.
     pub fn converge_core(&mut self, core: &[NodeIdx], bounds: &Bounds) -> Result<Listings, Pending> {
-        // A suspect may be held for minutes, which is no lack of progress.
-        self.run_while_any(core, |node, _| node.holds_suspects());
-        let from = self.now();
+        let began = self.now();
+        let mut from = began;
         let mut best = None;
         let mut progressed = from;
         loop {
+            // A suspect may be held for minutes, which is no lack of progress. The last crashes may be noticed only during healing.
+            let holds_suspects = core.iter().filter_map(|&node| self.node(node)).any(Node::holds_suspects);
+            if holds_suspects && self.now().since(began) < BLAME_MAX {
+                self.run_for(CHECK_INTERVAL);
+                from = self.now();
+                best = None;
+                continue;
+            }
+
             let staying: Vec<NodeIdx> =
                 core.iter().copied().filter(|&node| self.state(node) == NodeState::Up).collect();
             let pending = match self.settled_core(&staying) {
@@ -152,18 +160,11 @@ impl Cluster {
     /// these ends. Returns whether any was still to come.
     pub(crate) fn await_end_of_blame(&mut self, core: &[NodeIdx]) -> bool {
         let from = self.now();
-        self.run_while_any(core, Node::has_pending_blame);
-        self.now() > from
-    }
-
-    /// Runs while the condition holds for a node of the core, for at most [`BLAME_MAX`]. The condition also gets the time waited so far.
-    fn run_while_any(&mut self, core: &[NodeIdx], condition: fn(&Node, Duration) -> bool) {
-        let from = self.now();
         loop {
             let waited = self.now().since(from);
             let mut nodes = core.iter().filter_map(|&node| self.node(node));
-            if waited >= BLAME_MAX || !nodes.any(|node| condition(node, waited)) {
-                return;
+            if waited >= BLAME_MAX || !nodes.any(|node| node.has_pending_blame(waited)) {
+                return self.now() > from;
             }
             self.run_for(CHECK_INTERVAL);
         }
