@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use haulout::ChildId;
 use haulout::proto::{ChildSet, Command, Epoch, InstanceId, Time};
-use haulout::{ChildId, Event};
 
 use super::children::overlap::chains;
 use super::command_index::{Entry, What, by_child};
@@ -24,8 +24,6 @@ pub(super) struct Awareness<'a> {
     calls: BTreeMap<&'a ChildId, Vec<Entry<'a>>>,
     /// Runs that may be restarts in place, which need no start permission.
     restarts: BTreeSet<(InstanceId, &'a ChildId, Epoch)>,
-    /// When each instance settled in the scope.
-    settled: BTreeMap<InstanceId, Time>,
     /// When each instance was told to leave.
     leaves: BTreeMap<InstanceId, Time>,
 }
@@ -34,14 +32,12 @@ impl<'a> Awareness<'a> {
     pub(super) fn new(facts: &'a Facts<'a>) -> Self {
         let runs = facts.journal.runs();
         let restarts = runs.iter().zip(chains(runs)).filter(|(_, before)| before.is_some());
-        let settled = facts.reports.iter().filter(|report| *report.event == Event::Settled);
         let leaves = facts.history.calls.iter().filter(|call| matches!(call.command, Command::Leave { .. }));
         Awareness {
             facts,
             knowledge: Knowledge::new(facts),
             calls: by_child(facts.history),
             restarts: restarts.map(|(run, _)| (run.instance, &run.id, run.epoch)).collect(),
-            settled: settled.map(|report| (report.by, report.at)).collect(),
             leaves: leaves.filter_map(|call| Some((call.instance?, call.called))).collect(),
         }
     }
@@ -183,7 +179,7 @@ impl<'a> Awareness<'a> {
         let (Some(a), Some(b)) = (facts.life(one), facts.life(other)) else { return false };
         let is_there = |life: &Life| {
             life.to.is_none_or(|end| end > to)
-                && self.settled.get(&life.instance).is_none_or(|settled| *settled <= from)
+                && self.facts.settled.get(&life.instance).is_none_or(|settled| *settled <= from)
         };
         is_there(a)
             && is_there(b)
@@ -207,7 +203,7 @@ impl<'a> Awareness<'a> {
         let lives = &self.facts.history.lives;
         let settling = self.facts.bounds.settling;
         let remembers = |life: &Life, at: Time| {
-            let has_settled = self.settled.get(&life.instance).is_none_or(|settled| *settled <= at);
+            let has_settled = self.facts.settled.get(&life.instance).is_none_or(|settled| *settled <= at);
             let is_cut_off = |at: Time| self.facts.are_apart([life.node, run.node], at, at);
             let is_leaving = self.leaves.get(&life.instance).is_some_and(|since| *since <= at);
             let has_missed_run = life.instance != run.instance && (is_leaving || is_cut_off(from) && is_cut_off(at));

@@ -56,6 +56,8 @@ pub(crate) struct Facts<'a> {
     renewals: BTreeMap<InstanceId, Vec<Time>>,
     /// Runs that began without the permission of silent members. After a partition, two runs on one node may have the same epoch.
     unconfirmed: BTreeMap<(InstanceId, &'a ChildId, Epoch), Vec<&'a SilentMember>>,
+    /// When each instance settled in the scope.
+    pub(super) settled: BTreeMap<InstanceId, Time>,
     lives: BTreeMap<InstanceId, &'a Life>,
     touched: FaultIntervals,
     /// Supplies the names of nodes. `None` for synthetic evidence.
@@ -241,6 +243,7 @@ impl<'a> Facts<'a> {
             views: BTreeMap::new(),
             renewals: BTreeMap::new(),
             unconfirmed: BTreeMap::new(),
+            settled: BTreeMap::new(),
             lives: history.lives.iter().map(|life| (life.instance, life)).collect(),
             touched,
             cluster: None,
@@ -261,6 +264,9 @@ impl<'a> Facts<'a> {
             Event::MemberDown(member) => self.views.entry((by, member.instance)).or_default().push((at, false)),
             Event::StartedUnconfirmed { id, epoch, silent } => {
                 self.unconfirmed.entry((by, id, *epoch)).or_default().extend(silent.iter());
+            }
+            Event::Settled => {
+                self.settled.insert(by, at);
             }
             _ => {}
         }

@@ -718,7 +718,8 @@ pub struct StartChild {
 }
 
 impl StartChild {
-    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Members
+    /// that are still joining don't count. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self
@@ -796,7 +797,8 @@ pub struct UpdateChild {
 }
 
 impl UpdateChild {
-    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Members
+    /// that are still joining don't count. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self
@@ -848,7 +850,8 @@ pub struct TerminateChild {
 }
 
 impl TerminateChild {
-    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Members
+    /// that are still joining don't count. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self

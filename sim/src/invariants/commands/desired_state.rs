@@ -58,7 +58,16 @@ impl<'a> Knowledge<'a> {
         let holds = |of: &InstanceId, at: Time| self.facts.view(entry.instance, *of, at) == Some(true);
         let instances = self.facts.history.lives.iter().map(|life| life.instance);
         let all: Vec<InstanceId> = instances.filter(|of| holds(of, entry.call.called)).collect();
-        if all.len() > entry.replicated() || all.iter().any(|of| !holds(of, entry.done())) { Vec::new() } else { all }
+        if all.len() > entry.replicated() || all.iter().any(|of| !holds(of, entry.done())) {
+            return Vec::new();
+        }
+
+        // A command does not wait for a member that is still joining, as far as its node knows.
+        let has_joined = |of: &InstanceId| {
+            let settled = self.facts.settled.get(of);
+            settled.is_some_and(|at| self.reaches(*of, *at, entry.instance, entry.call.called))
+        };
+        all.into_iter().filter(has_joined).collect()
     }
 
     /// Whether an instance is alive and in the core. The core can't know what only permanently cut-off nodes know.
