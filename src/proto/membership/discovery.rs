@@ -71,7 +71,8 @@ impl Membership {
             (false, _) => SEEDS_INTERVAL,
         };
         let pause = if is_alone { pause } else { self.stretched(pause) };
-        let pause = pause.max(SEEK_INTERVAL_MIN);
+        // The pause outlasts the overload that has stretched it, and this node may be cut off from the cluster by then.
+        let pause = pause.clamp(SEEK_INTERVAL_MIN, SEEDS_INTERVAL);
         if self.rules.lacks(Rule::KeepSeeking) && self.seeks > 1 {
             return;
         }

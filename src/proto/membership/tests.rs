@@ -45,3 +45,18 @@ fn members_that_come_and_go_are_reported_as_changes() {
     assert_eq!(changes(&mut members[0]), [Change::Down(identity(2))]);
     assert!(members[0].active().is_empty());
 }
+
+/// Goal: a past overload does not keep a node from its seeds for minutes. Method: a round of discovery at the greatest stretch.
+#[test]
+fn an_overload_does_not_postpone_the_next_search_for_seeds() {
+    let mut members = [member(1), member(2)];
+    members[1].handle_welcome(Time::ZERO, identity(1), &[], &mut Stats::default());
+    let now = run(&mut members, Time::ZERO, Duration::from_secs(30), false);
+    let [overloaded, _] = &mut members;
+    overloaded.health.note_lateness(now, Time::ZERO);
+    assert_eq!(overloaded.stretch(), 32);
+
+    overloaded.seek(now, &mut Stats::default());
+    let pause = overloaded.next_seek.expect("a next round").since(now);
+    assert!(pause < Duration::from_secs(20), "{pause:?}");
+}
