@@ -137,7 +137,7 @@ impl Membership {
                     self.health.note_lateness(now, now - took / 2);
                 }
 
-                // A late answer too shows that the link is slow, and not blocked.
+                // Even an answer that is too late for its probe shows that datagrams pass both ways.
                 self.reachability.answered(header.src.instance);
                 self.probes.answered(now, header.src, number, stats)
             }

@@ -444,7 +444,7 @@ pub enum Rule {
     StaleRunsRemoveNothing,
     /// A run whose child may have been removed as idle is not told that it was terminated.
     IdleIsNoTerminate,
-    /// Such a removal does not end the wait for the last save of a run that is stopping.
+    /// A stopping run keeps waiting for its last save if its child may have been removed as idle.
     IdleEndsKeepLastSaves,
     /// A new on-demand child waits for room on its node.
     OnDemandIsLimited,
@@ -496,7 +496,7 @@ pub enum Rule {
     RepliesAwaitCommit,
     /// A temporary child starts only after the store has recorded its node.
     TemporaryRunsAreRecorded,
-    /// If its permission has expired by then, its start still reports the members that were silent.
+    /// A temporary child that starts after its permission has expired still reports the members that were silent.
     RecordedStartsStayUnconfirmed,
     /// A node reads all children from the store before it settles alone.
     ColdStartLoads,

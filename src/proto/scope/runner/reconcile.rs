@@ -211,7 +211,8 @@ impl Decisions<'_> {
         let (record, run) = match (record, child.local()) {
             // The removal may be the idle end of a duplicate. A run that is told it was terminated may delete its state.
             (None, Local::Active(run)) if run.may_have_ended_elsewhere() => {
-                // It does not prove that there was one, so a stop keeps waiting for its save. If one has loaded, the store refuses that.
+                // A node without a run may also have removed it as dormant, so a stop keeps waiting for its save. If a duplicate has
+                // loaded the state, the store refuses that save.
                 if run.phase() == Phase::Stopping && !cx.lacks(Rule::IdleEndsKeepLastSaves) {
                     return Action::Wait;
                 }
