@@ -58,6 +58,8 @@ pub enum Rule {
     RelistAfterSync,
     /// A node writes the placeholder of a start-up child that it lists and knows to have ended, if the child has no record.
     LostPlaceholdersReturn,
+    /// A node that leaves the placeholder of a start-up child to its open pull still remembers that the child has ended.
+    IgnoredPlaceholdersCount,
     /// A start-up child that is listed again numbers its runs above all that its entry has had.
     StartupRunsUseUpSerials,
     /// A node that has seen the last 0.1.0 member go before it settled writes the placeholders of terminated start-up children then.

@@ -140,7 +140,11 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         Rule::SavesOutlastLateRenewals,
         include_str!("../../../regressions/store-renewal-is-late-during-a-last-save.toml"),
     ),
-    (Rule::RelistAfterSync, include_str!("../../../regressions/terminate-during-a-stalled-pull.toml")),
+    (Rule::RelistAfterSync, include_str!("../../../regressions/removal-is-pulled-without-its-placeholder.toml")),
+    (
+        Rule::IgnoredPlaceholdersCount,
+        include_str!("../../../regressions/placeholder-is-left-to-a-pull-that-breaks.toml"),
+    ),
     (Rule::LostPlaceholdersReturn, include_str!("../../../regressions/placeholder-loses-to-a-removed-one.toml")),
     (
         Rule::NewcomersWritePlaceholders,

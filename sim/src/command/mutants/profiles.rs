@@ -132,6 +132,7 @@ const SWARM: &[Rule] = &[
     Rule::AnswersAwaitRunNumbers,
     Rule::RelistAfterSync,
     Rule::LostPlaceholdersReturn,
+    Rule::IgnoredPlaceholdersCount,
     Rule::StartupRunsUseUpSerials,
     Rule::NewcomersWritePlaceholders,
     Rule::LeavesWritePlaceholders,

@@ -85,7 +85,17 @@ fn a_member_that_is_last_to_see_an_old_node_return_starts_nothing() {
 #[test]
 #[ignore = "slow"]
 fn a_listed_child_is_started_again_only_after_a_sync() {
-    scenario_needs(Rule::RelistAfterSync, "terminate-during-a-stalled-pull");
+    scenario_needs(Rule::RelistAfterSync, "removal-is-pulled-without-its-placeholder");
+}
+
+/// Goal: a start-up child stays terminated on a node that has left its placeholder to a pull, whether that pull is slow or breaks off.
+#[test]
+#[ignore = "slow"]
+fn a_placeholder_that_is_left_to_a_pull_is_not_lost() {
+    scenario_needs(Rule::IgnoredPlaceholdersCount, "placeholder-is-left-to-a-pull-that-breaks");
+    needs_one_of(Rule::IgnoredPlaceholdersCount, Rule::RelistAfterSync, |rules| {
+        run_scenario("terminate-during-a-stalled-pull", rules)
+    });
 }
 
 /// Goal: a start-up child stays terminated if its placeholder loses against one that was removed elsewhere.

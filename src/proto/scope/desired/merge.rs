@@ -24,6 +24,9 @@ impl Writer<'_> {
 
         let is_concurrent = held.is_some_and(|held| held.dot != record.dot && record.over != Some(held.dot));
         let concurrent = is_concurrent.then(|| record.clone());
+        if record.is_ended() && self.table.desired().is_left_to_pull(record.dot) {
+            self.note_ignored_placeholder(cx, key, &record);
+        }
         match (self.table.merge_desired(key, record), concurrent) {
             (Merge::Ignored, _) => {
                 cx.count().puts_ignored_in_pull += 1;
