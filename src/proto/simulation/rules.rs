@@ -287,6 +287,8 @@ pub enum Rule {
     StoppedSuspectsAreMerged,
     /// A node answers the report of a suspect with its own suspicion, if that ranks higher.
     OutrankedReportsAreAnswered,
+    /// If a suspect has runs on several members, each of them is sent the suspicion.
+    DuplicatesLearnOfSuspicions,
     /// The end of a drained node that has no run does not count as a down.
     DrainedNodesDoNotFlap,
     /// On the only live member, suspects wait for a second one.

@@ -140,6 +140,10 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         Rule::SavesOutlastLateRenewals,
         include_str!("../../../regressions/store-renewal-is-late-during-a-last-save.toml"),
     ),
+    (
+        Rule::DuplicatesLearnOfSuspicions,
+        include_str!("../../../regressions/suspect-starts-on-both-sides-of-a-split.toml"),
+    ),
     (Rule::RelistAfterSync, include_str!("../../../regressions/removal-is-pulled-without-its-placeholder.toml")),
     (
         Rule::IgnoredPlaceholdersCount,

@@ -287,6 +287,7 @@ const FAULTY: &[Rule] = &[
     Rule::TrialsEndTogether,
     Rule::StoppedSuspectsAreMerged,
     Rule::OutrankedReportsAreAnswered,
+    Rule::DuplicatesLearnOfSuspicions,
     Rule::DrainedNodesDoNotFlap,
     Rule::LoneSurvivorsWait,
     Rule::EvidenceIsPassedOn,

@@ -108,3 +108,9 @@ fn a_newcomer_learns_of_a_suspect_that_has_no_run() {
 fn a_member_that_has_missed_an_exemption_is_told() {
     scenario_needs(Rule::OutrankedReportsAreAnswered, "owner-misses-that-a-suspect-is-exempt");
 }
+
+/// Goal: one of two runs of a suspect stops, although neither is up. Method: the crashes happen on one side of a partition.
+#[test]
+fn members_that_run_a_suspect_twice_agree_on_its_owner() {
+    scenario_needs(Rule::DuplicatesLearnOfSuspicions, "suspect-starts-on-both-sides-of-a-split");
+}

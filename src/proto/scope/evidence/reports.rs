@@ -2,8 +2,9 @@
 //!
 //! Most members have seen the same downs, and need no message. A joining member gets everything with its first pull. A member that asks
 //! for a suspect gets the suspicion with each answer, and so can't start the child without it. The owner of a suspect that does not run
-//! there is reminded, in case it does not know that it is the owner. And the member that tries a suspect reports that to all others
-//! once, because one that has noticed the crash only after the next run had begun has not accused the child.
+//! there is reminded, in case it does not know that it is the owner. So are the members that run a suspect at the same time. And the member
+//! that tries a suspect reports that to all others once, because one that has noticed the crash only after the next run had begun has not
+//! accused the child.
 
 use super::Evidence;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -132,6 +133,33 @@ impl Evidence<'_> {
                 reports.extend(all.map(|(key, suspect)| suspect.report(cx.now(), key)));
             }
             self.send_suspects(cx, owner, &reports);
+        }
+    }
+
+    /// Sends the suspicions of the children that have several runs to the members that run them.
+    ///
+    /// After a partition, one of those may lack the suspicion and compute another owner. A run that is still starting ends only if the
+    /// owner asks and its member agrees that the asker is the owner, so both runs would continue.
+    pub(super) fn remind_duplicates(&self, cx: &mut Context) {
+        if cx.lacks(Rule::DuplicatesLearnOfSuspicions) {
+            return;
+        }
+        let mut by_runner: OrdMap<InstanceId, Vec<SuspectReport>> = OrdMap::new();
+        for (key, suspect) in self.state.suspects.all.iter() {
+            let runs = || self.table.claims(key).filter(|(_, claim)| claim.is_live());
+            if runs().count() < 2 {
+                continue;
+            }
+            for (runner, _) in runs() {
+                let reports = by_runner.entry(runner).or_default();
+                if reports.len() < REMINDED_MAX {
+                    reports.push(suspect.report(cx.now(), key));
+                }
+            }
+        }
+        by_runner.remove(&self.table.me());
+        for (runner, reports) in by_runner {
+            self.send_suspects(cx, runner, &reports);
         }
     }
 

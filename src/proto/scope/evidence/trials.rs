@@ -146,6 +146,7 @@ impl Evidence<'_> {
         self.state.suspects.mark();
         self.announce_trials(cx);
         self.remind_owners(cx);
+        self.remind_duplicates(cx);
     }
 
     /// Clears the suspects that have passed their trials, and chooses the owners of the others.
