@@ -1,7 +1,7 @@
 //! Rules that keep commands in order.
 
 use haulout::Config;
-use haulout::proto::wire::Message;
+use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Command, Reply, Rule, Rules};
 use haulout_sim::{NodeIdx, Options, Treatment};
 
@@ -122,4 +122,32 @@ fn a_terminate_spares_a_start_that_knew_of_it_from_a_pull() {
         accepted(&mut cluster, terminate);
         runs_once(&mut cluster, "child", "")
     });
+}
+
+/// Goal: a command with `replicated` waits for a member only if that has joined. Method: c is cut off just before a terminate. In one of
+/// the two cases its pulls have been lost, so it is still joining.
+#[test]
+fn a_replicated_terminate_does_not_wait_for_a_member_that_is_still_joining() {
+    let is_answered = |has_joined: bool| {
+        let mut cluster = cluster(Rules::default(), &["a", "b"]);
+        let id = id_owned(&["a", "b", "c"], &[(3, "b")]);
+        run_child(&mut cluster, A, spec(&id, ""));
+        cluster.drop_if(move |packet| {
+            let is_pull = has_message(packet, |message| matches!(message, ScopeMessage::Exchange(_)));
+            packet.to == C && is_pull && !has_joined
+        });
+        cluster.add_node("c");
+        cluster.run_for(millis(500));
+        let newcomer = cluster.members(A).iter().find(|member| &*member.name == "c");
+        assert_eq!(newcomer.map(|member| member.settled), Some(has_joined));
+
+        cluster.cut(A, C);
+        cluster.cut(B, C);
+        let scope = cluster.scope();
+        let terminate = cluster.send(A, Command::Terminate { scope, id: child(&id), replicated: 2 });
+        cluster.run_for(millis(500));
+        cluster.reply(terminate).is_some()
+    };
+    assert!(is_answered(false));
+    assert!(!is_answered(true));
 }
