@@ -291,6 +291,8 @@ pub enum Rule {
     DuplicatesLearnOfSuspicions,
     /// The end of a drained node that has no run does not count as a down.
     DrainedNodesDoNotFlap,
+    /// A node that has been steady for some seconds does not become a reserve when it learns of earlier downs.
+    LateDownsMakeNoReserve,
     /// On the only live member, suspects wait for a second one.
     LoneSurvivorsWait,
     /// Members send their evidence to those that join or ask.

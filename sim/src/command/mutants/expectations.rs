@@ -144,6 +144,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         Rule::DuplicatesLearnOfSuspicions,
         include_str!("../../../regressions/suspect-starts-on-both-sides-of-a-split.toml"),
     ),
+    (Rule::LateDownsMakeNoReserve, include_str!("../../../regressions/node-learns-late-of-its-downs.toml")),
     (Rule::RelistAfterSync, include_str!("../../../regressions/removal-is-pulled-without-its-placeholder.toml")),
     (
         Rule::IgnoredPlaceholdersCount,

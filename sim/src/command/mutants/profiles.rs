@@ -289,6 +289,7 @@ const FAULTY: &[Rule] = &[
     Rule::OutrankedReportsAreAnswered,
     Rule::DuplicatesLearnOfSuspicions,
     Rule::DrainedNodesDoNotFlap,
+    Rule::LateDownsMakeNoReserve,
     Rule::LoneSurvivorsWait,
     Rule::EvidenceIsPassedOn,
     Rule::FlappingNodesAreReserves,

@@ -84,6 +84,12 @@ fn a_drained_node_that_restarts_is_not_flapping() {
     scenario_needs(Rule::DrainedNodesDoNotFlap, "drained-node-restarts-twice");
 }
 
+/// Goal: a join moves no children between other nodes. Method: the newcomer is the first to tell a member of that member's earlier crashes.
+#[test]
+fn a_node_that_has_taken_its_share_keeps_it() {
+    scenario_needs(Rule::LateDownsMakeNoReserve, "node-learns-late-of-its-downs");
+}
+
 /// Goal: a trial ends at the same time on all members. Method: the child's owner joins while it is being tried on another node.
 #[test]
 fn a_newcomer_does_not_begin_a_trial_again() {

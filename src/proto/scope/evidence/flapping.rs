@@ -19,6 +19,9 @@ use crate::proto::{Rule, Time, Wakeup};
 const SERIES_GAP_MAX: Duration = Duration::from_secs(5 * 60);
 /// For how long a node must be steady: after a series of two downs, and after a long one.
 const STEADY_FOR: Backoff = Backoff { min: Duration::from_secs(60), max: Duration::from_secs(5 * 60) };
+/// For how long after it has settled a node may still become a reserve. The reports of its earlier downs arrive with its first pull or just
+/// after it, unless a partition has kept them away.
+const BEGINS_WITHIN: Duration = Duration::from_secs(5);
 /// How many of its own downs a process remembers. More would not make it wait longer.
 const STALLS_MAX: usize = 8;
 
@@ -90,7 +93,11 @@ impl Evidence<'_> {
         let flapping = &mut self.state.flapping;
         let steady_for = STEADY_FOR.nth(downs.saturating_sub(2));
         let end = flapping.steady_since + steady_for;
-        let is_flapping = downs >= 2 && cx.now() < end && !cx.lacks(Rule::FlappingNodesAreReserves);
+        // By then it has taken its share. As a reserve it would move those children away and back, which is what a reserve should avoid.
+        let is_too_late = !flapping.is_on()
+            && flapping.steady_for(cx.now()) > BEGINS_WITHIN
+            && !cx.lacks(Rule::LateDownsMakeNoReserve);
+        let is_flapping = downs >= 2 && cx.now() < end && !is_too_late && !cx.lacks(Rule::FlappingNodesAreReserves);
         let until = is_flapping.then_some(end);
         let before = std::mem::replace(&mut flapping.until, until);
         if is_flapping && before != until {
