@@ -19,23 +19,25 @@ step_dependencies() {
 }
 
 step_clippy() {
+  lint_workspace
+  lint_other_workspaces
+}
+
+lint_workspace() {
   local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
   # `--all-targets` leaves out tests with `test = false`.
   cargo clippy --workspace --all-targets --test virtual_time --test faults --test deployment -- -D warnings
   cargo clippy -p haulout --no-default-features --lib -- -D warnings
   cargo clippy -p haulout --lib -- -D warnings --cfg haulout_not_linux
+}
+
+lint_other_workspaces() {
+  local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR-others
   tests/released/run.sh lint
   cargo clippy --locked --manifest-path benches/peers/Cargo.toml -- -D warnings
   cargo clippy --locked --manifest-path examples/shop/Cargo.toml --all-targets -- -D warnings
   need c++ g++ || fail "libFuzzer needs a C++ compiler (as root: apt-get install g++)"
   cargo clippy --locked --manifest-path fuzz/Cargo.toml --all-targets -- -D warnings
-}
-
-step_docs() {
-  local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
-  local -x RUSTDOCFLAGS="-D warnings"
-  cargo doc --workspace --no-deps --features haulout/testing
-  cargo doc -p haulout --no-default-features --no-deps
 }
 
 step_test() {

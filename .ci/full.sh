@@ -1,6 +1,13 @@
 # shellcheck shell=bash
 # The steps that only `.ci/run full` runs. They are slow, need tools other than Rust, or may give different results over time.
 
+step_docs() {
+  local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
+  local -x RUSTDOCFLAGS="-D warnings"
+  cargo doc --workspace --no-deps --features haulout/testing
+  cargo doc -p haulout --no-default-features --no-deps
+}
+
 step_released() {
   tests/released/run.sh program
 }

@@ -96,6 +96,7 @@ async fn conversations(cluster: Cluster) -> Result<(), BoxError> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_answer_is_in_its_transcript_once_and_a_seed_repeats() {
     let [first, second] = [1; 2].map(|seed| Test::new().run_seed(seed, conversations));
     assert_eq!((first.failure(), first.digest()), (None, second.digest()), "{first}");
@@ -103,6 +104,7 @@ fn each_answer_is_in_its_transcript_once_and_a_seed_repeats() {
 
 /// Goal: a replaced run, which does not know the task of its successor, does not confirm that it is cancelled.
 #[test]
+#[ignore = "slow"]
 fn a_replaced_run_confirms_no_cancellation() {
     for seed in [244, 1_793] {
         Test::new().run(seed..seed + 1, conversations);

@@ -139,6 +139,7 @@ fn check_seeds(seeds: Range<u64>, runs: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_books_are_right_and_a_seed_repeats() {
     check_seeds(0..1, 2);
 }

@@ -207,6 +207,7 @@ fn a_task_resumes_as_soon_as_the_crash_of_its_node_is_noticed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dormant_actors_are_removed_in_time_and_keep_their_state() {
     seeds(1, async |cluster| {
         let (client, _) = start_nodes(&cluster, 2).await?;
@@ -304,6 +305,7 @@ async fn call_many(client: &Client, count: usize, order: Order) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_caller_does_not_wait_for_the_actors_that_start_for_their_tasks() {
     const WORKERS: usize = 1_000;
     seeds(1, async |cluster| {

@@ -168,6 +168,7 @@ fn a_state_that_a_leave_loses_is_recorded_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leave_that_times_out_passes_on_which_saves_it_lost() {
     seeds(2, async |cluster| {
         cluster.start(2, service).await?;

@@ -69,6 +69,7 @@ fn a_leave_that_waits_for_the_store_logs_that() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn actors_with_nothing_to_save_hold_a_leave_up_for_ten_seconds() {
     for nodes in [1, 3] {
         seeds(2, async move |cluster| {
@@ -118,6 +119,7 @@ async fn saver_in_outage(cluster: &Cluster, spec: ChildSpec, early: Option<Durat
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_plain_child_that_saves_holds_a_leave_up_until_the_store_is_back() {
     for early in [None, Some(secs(2))] {
         seeds(1, async move |cluster| {

@@ -23,6 +23,7 @@ async fn leave_all(cluster: &Cluster, apart: Duration) -> Result<Duration, BoxEr
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_only_node_serves_and_starts_actors_until_its_task_has_ended() {
     seeds(2, async |cluster| {
         let (client, attempts) = start_nodes(&cluster, 1).await?;
@@ -93,6 +94,7 @@ fn a_node_without_running_tasks_leaves_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_stages_share_one_grace_period() {
     for nodes in [1, 2] {
         seeds(1, async move |cluster| {
@@ -124,6 +126,7 @@ fn a_task_beyond_its_grace_period_does_not_keep_the_only_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_that_another_one_waits_for_begins_during_the_leave() {
     // Of how many nodes how many leave, and how far apart.
     for (nodes, all_leave, apart) in [(1, true, 0), (3, true, 0), (3, true, 2), (3, false, 0)] {

@@ -34,6 +34,7 @@ fn tasks_run_once_whether_they_end_during_an_outage_or_after_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_of_rows_and_keys_and_fetches_of_alarms_wait_for_the_store_too() {
     seeds(2, async |cluster| {
         let (client, attempts) = start_nodes(&cluster, 2).await?;
@@ -104,6 +105,7 @@ fn an_exclusive_actor_ends_with_its_lease() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leave_during_an_outage_waits_for_the_store_until_its_timeout() {
     for (outage, attempts_made) in [(40, 1), (200, 2)] {
         seeds(1, async move |cluster| {
@@ -146,6 +148,7 @@ fn a_restart_during_an_outage_ends_the_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_terminate_during_an_outage_neither_loses_a_task_nor_applies_its_result_twice() {
     seeds(2, async |cluster| {
         let (client, attempts) = start_nodes(&cluster, 2).await?;

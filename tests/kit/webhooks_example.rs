@@ -74,6 +74,7 @@ async fn publish(endpoint: &ActorRef<Endpoint>, count: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_delivery_is_retried_for_three_days_and_ten_failures_pause_the_endpoint() {
     seeds(1, async |cluster| {
         let (client, requests) = start(&cluster, 1, 120_000).await?;

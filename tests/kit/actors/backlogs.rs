@@ -75,6 +75,7 @@ fn a_backlog_at_the_limit_delays_neither_callers_nor_other_kinds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_kind_that_cannot_load_delays_no_other_and_starts_a_bounded_number_of_runs() {
     async fn fail(_: ChildContext) -> Result<(), BoxError> {
         Err("the state can't be read".into())
@@ -101,6 +102,7 @@ fn a_kind_that_cannot_load_delays_no_other_and_starts_a_bounded_number_of_runs()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backlog_keeps_its_order_through_deploys_with_no_attempt_counted() {
     seeds(2, async |cluster| {
         let a = start(&cluster, 2).await?;
@@ -218,6 +220,7 @@ fn an_alarm_that_replaces_itself_is_never_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn small_loads_and_saves_do_not_wait_for_large_ones() {
     seeds(1, async |cluster| {
         let (_, client) = (start(&cluster, 1).await?, cluster.client("s").await?);

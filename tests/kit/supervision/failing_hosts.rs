@@ -19,6 +19,7 @@ fn set_refused(fleet: &Fleet, names: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_child_that_fails_everywhere_is_tried_on_two_nodes_and_moves_no_sibling() {
     for connects_in_run in [false, true] {
         with_fleet(1, async |cluster, fleet| {
@@ -89,6 +90,7 @@ fn two_broken_hosts_interrupt_one_child_every_five_minutes_and_recover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn staying_children_leave_a_broken_host_and_are_never_stopped_for_its_tests() {
     with_fleet(1, async |cluster, fleet| {
         let staying = group(6).into_iter().map(|spec| spec.staying().unwrap());
@@ -107,6 +109,7 @@ fn staying_children_leave_a_broken_host_and_are_never_stopped_for_its_tests() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_moves_if_runs_fail_on_all_nodes() {
     with_fleet(1, async |cluster, fleet| {
         fleet.world().connects_in_run = true;

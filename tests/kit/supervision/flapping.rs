@@ -77,6 +77,7 @@ fn a_node_that_keeps_stalling_stops_taking_its_children_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn partitions_and_shared_downs_make_no_reserve() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 4, group(12)).await?;

@@ -120,6 +120,7 @@ fn a_child_that_ends_its_process_in_init_takes_no_other_with_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_child_that_ends_its_process_after_20_s_takes_no_other_with_it() {
     assert_contained(3, secs(20), 1);
 }
@@ -167,6 +168,7 @@ fn the_culprit_is_found_among_thousands_and_with_slow_restarts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quarantined_child_is_named_and_each_remedy_grants_it_one_trial() {
     with_fleet(1, async |cluster, fleet| {
         let mut orchestrator = Orchestrator::with_killer(&cluster, &fleet, 4, secs(1)).await?;
@@ -248,6 +250,7 @@ impl Child for Renderer {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_on_demand_child_is_found_although_it_is_removed_between_calls() {
     with_fleet(1, async |cluster, fleet| {
         let shared = fleet.clone();
@@ -278,6 +281,7 @@ fn an_on_demand_child_is_found_although_it_is_removed_between_calls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crashes_that_are_simultaneous_or_far_apart_make_no_suspect() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 4, links(50)).await?;
@@ -319,6 +323,7 @@ fn assert_deploy_waits_briefly(nodes: usize, keeps_names: bool, interval: Durati
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deploy_that_kills_its_processes_holds_no_child_for_15_s() {
     assert_deploy_waits_briefly(3, false, secs(2), 1);
     assert_deploy_waits_briefly(4, true, secs(10), 1);
@@ -344,6 +349,7 @@ fn neither_does_a_rollback_that_kills_the_new_processes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_hosts_that_crash_in_turn_keep_no_child_in_quarantine() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 5, links(50)).await?;

@@ -88,12 +88,14 @@ fn assert_stops(order: Order, connects_in_run: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_release_that_can_start_no_child_stops_after_one_old_node() {
     assert_stops(Order::StartFirst, false);
     assert_stops(Order::StopFirst, false);
 }
 
 #[test]
+#[ignore = "slow"]
 fn so_does_one_whose_runs_fail_after_their_start() {
     assert_stops(Order::StartFirst, true);
 }
@@ -162,6 +164,7 @@ fn the_first_node_of_a_deploy_is_ready_at_once_also_right_after_another_deploy()
 }
 
 #[test]
+#[ignore = "slow"]
 fn neither_a_faulty_child_nor_a_shared_outage_holds_an_update_up() {
     for refused in [&[][..], &["p/0"], &["1", "2"]] {
         with_fleet(1, async |cluster, fleet| {

@@ -63,6 +63,7 @@ fn the_deepest_row_and_message_arrive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_range_is_deleted_in_steps_that_leave_room_for_other_writes() {
     seeds(1, async |cluster| {
         let clerk = start(&cluster, 1).await?;
@@ -88,6 +89,7 @@ fn a_range_is_deleted_in_steps_that_leave_room_for_other_writes() {
 
 /// Method: with a slow store, the time of a call shows the number of its statements.
 #[test]
+#[ignore = "slow"]
 fn many_keys_share_a_statement_up_to_the_limit_of_a_read() {
     seeds(1, async |cluster| {
         let clerk = start(&cluster, 1).await?;

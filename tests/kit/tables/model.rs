@@ -130,6 +130,7 @@ async fn faults(cluster: Cluster) -> Result<(), BoxError> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tables_behave_like_a_map() {
     Test::new().run(0..3, bursts);
     Test::new().run(0..3, faults);

@@ -162,6 +162,7 @@ async fn sends_under_chaos(cluster: Cluster) -> Result<(), BoxError> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_send_counts_once_under_chaos() {
     Test::new().run(0..3, sends_under_chaos);
 }

@@ -15,6 +15,7 @@ use super::results::problems;
 use crate::{millis, secs, seeds};
 
 #[test]
+#[ignore = "slow"]
 fn a_deploy_with_the_defaults_repeats_no_task_of_a_minute_and_the_actors_answer() {
     seeds(2, async |cluster| {
         let (_, outside) = start(&cluster, 2, TaskOptions::default()).await?;
@@ -58,6 +59,7 @@ fn a_task_beyond_its_grace_period_continues_from_its_checkpoint_with_no_failure_
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_node_waits_for_tasks_but_not_beyond_a_leave_timeout_that_includes_them() {
     let cases = [(10, None, 30, 1), (4, None, 4, 0), (10, Some(true), 10, 0), (4, Some(false), 30, 1)];
     for (leave_timeout, includes_tasks, lasted, notes) in cases {

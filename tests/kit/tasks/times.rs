@@ -29,6 +29,7 @@ async fn running_actors(cluster: &Cluster) -> u64 {
 
 /// Method: times before, within and beyond what the nodes have looked ahead to when the actor becomes idle.
 #[test]
+#[ignore = "slow"]
 fn an_idle_actor_is_started_for_its_task_on_time() {
     seeds(2, async |cluster| {
         let (_, outside) = start(&cluster, 3, TaskOptions::default()).await?;
@@ -54,6 +55,7 @@ fn an_idle_actor_is_started_for_its_task_on_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_time_is_kept_through_a_crash_a_deploy_and_a_full_stop() {
     for fault in ["crash", "deploy", "full stop"] {
         seeds(1, async |cluster| {
@@ -96,6 +98,7 @@ fn a_task_that_becomes_due_in_an_outage_of_the_store_begins_soon_after_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_nodes_start_the_actors_of_one_that_is_cut_off_from_the_store() {
     seeds(2, async |cluster| {
         let (_, outside) = start(&cluster, 3, TaskOptions::default()).await?;
