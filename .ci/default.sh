@@ -19,25 +19,26 @@ step_dependencies() {
 }
 
 step_clippy() {
-  lint_workspace
-  lint_other_workspaces
+  lint_with_all_features
+  lint_with_few_features
 }
 
-lint_workspace() {
+# Each of the two halves has its own target directory, so that they can run side by side. The commands that need every dependency are in
+# this half, so that most dependencies are built once.
+lint_with_all_features() {
   local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
+  tests/released/run.sh lint
   # `--all-targets` leaves out tests with `test = false`.
   cargo clippy --workspace --all-targets --test virtual_time --test faults --test deployment -- -D warnings
-  cargo clippy -p haulout --no-default-features --lib -- -D warnings
-  cargo clippy -p haulout --lib -- -D warnings --cfg haulout_not_linux
 }
 
-lint_other_workspaces() {
-  local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR-others
-  tests/released/run.sh lint
+lint_with_few_features() {
+  local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR-few-features
+  cargo clippy -p haulout --no-default-features --lib -- -D warnings
+  cargo clippy -p haulout --lib -- -D warnings --cfg haulout_not_linux
   cargo clippy --locked --manifest-path benches/peers/Cargo.toml -- -D warnings
   cargo clippy --locked --manifest-path examples/shop/Cargo.toml --all-targets -- -D warnings
-  need c++ g++ || fail "libFuzzer needs a C++ compiler (as root: apt-get install g++)"
-  cargo clippy --locked --manifest-path fuzz/Cargo.toml --all-targets -- -D warnings
+  cargo clippy --locked --manifest-path fuzz/Cargo.toml --all-targets --no-default-features -- -D warnings
 }
 
 step_test() {
@@ -59,11 +60,7 @@ step_workspace() {
 step_store() {
   cargo test --workspace --lib --test store_api --no-run
   cargo build --workspace --example billing
-  # These tests mostly wait for the database, so the example of the next step is built beside them. That step reports any errors. The
-  # delay lets the tests get cargo's lock first.
-  (sleep 20 && nice -n 19 cargo build --example service_monitor) >/dev/null 2>&1 &
   .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored --skip ::random::
-  wait $! || true
   .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
 }
 

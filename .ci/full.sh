@@ -186,7 +186,8 @@ step_unprivileged() {
   chown -R nobody "$home"
   cd "$home/haulout"
   local -a as_user=(setpriv --reuid nobody --regid "$(id -g nobody)" --clear-groups
-    env -i "HOME=$home" "PATH=$home/toolchain/bin:/usr/bin:/bin" CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false)
+    env -i "HOME=$home" "PATH=$home/toolchain/bin:/usr/bin:/bin" CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
+    "MALLOC_CONF=${MALLOC_CONF-}")
   ulimit -Sn 256
   timeout 1200 "${as_user[@]}" cargo run --example service_monitor
   timeout 2400 "${as_user[@]}" cargo test --features sqlite,testing
