@@ -53,7 +53,7 @@ enum History {
 
 /// What the store has said about the keys of the calls that are still in the inbox.
 ///
-/// Only the handler of a call records its key, and that call takes its answer first. So no answer outlasts a change of its key by this run.
+/// An answer must not outlast a change of its key by this run. So recording a key drops its answer, and deleting the keys drops them all.
 #[derive(Default)]
 pub(super) struct Lookups {
     answers: BTreeMap<RequestKey, Option<RecordedCall>>,
@@ -183,11 +183,18 @@ pub(super) fn answer_without_handler(received: Received, reply: Result<Bytes, St
 
 impl NewCall {
     /// Adds the call to what its handler commits, or returns why that fails.
-    pub(super) fn record(self, tables: &Tables, reply: Result<Bytes, String>) -> Result<(), String> {
+    pub(super) fn record(
+        self,
+        tables: &Tables,
+        lookups: &mut Lookups,
+        reply: Result<Bytes, String>,
+    ) -> Result<(), String> {
         let reply = reply.map_err(|why| format!("the reply can't be serialized: {why}"))?;
         if reply.len() > REPLY_BYTES_MAX {
             return Err(format!("the reply has {} bytes, and with a key the limit is {REPLY_BYTES_MAX}", reply.len()));
         }
+        // A repeat of this call may be waiting in the inbox, with the answer that the key is unused.
+        lookups.answers.remove(&self.key);
         tables.record(self.key, self.record.with_reply(reply));
         Ok(())
     }

@@ -426,7 +426,8 @@ impl Run {
     fn record(&mut self, request: &'static str, call: NewCall, reply: &dyn AnyReply) -> Result<(), String> {
         store_only!();
         let encoded = guarded(|| reply.encode()).unwrap_or_else(Err);
-        let recorded = call.record(&self.ctx.run().tables, encoded);
+        let lookups = self.lookups.get_or_insert_default();
+        let recorded = call.record(&self.ctx.run().tables, lookups, encoded);
         recorded.map_err(|why| self.monitor.reject(request, why))
     }
 

@@ -190,6 +190,29 @@ fn the_retry_of_a_call_from_after_the_erasure_runs() {
     });
 }
 
+/// Goal: O4. Method: the node crashes before it has committed a call. The retry looks up its key and then the last erasure in a slow
+/// store, and the caller's own repeat arrives before, during or after those statements.
+#[test]
+fn a_repeat_that_waits_behind_the_retry_of_its_call_does_not_run_again() {
+    for delay in (0..2_000).step_by(250) {
+        seeds(1, async move |cluster| {
+            let clerk = start(&cluster, 3).await?;
+            clerk.call(note(0)).await?;
+            cluster.store().slow(millis(200));
+            cluster.store().crash_before_next_save("clerk/a");
+            let call = async || clerk.call(note(1)).key("once").within(secs(20)).await;
+            let repeat = async {
+                cluster.advance(millis(delay)).await;
+                call().await
+            };
+            let (first, repeat) = tokio::join!(call(), repeat);
+            assert_eq!(notes(&cluster, 'a'), [0, 1], "after {delay} ms");
+            assert_eq!(first?.0, repeat?.0, "after {delay} ms");
+            Ok(())
+        });
+    }
+}
+
 /// Goal: O11. Method: one of its own messages is due in a minute, one is due with the erasure, and one is sent by the erasing handler.
 #[test]
 fn an_erased_actor_does_not_return_for_its_own_messages() {
