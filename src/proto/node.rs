@@ -352,6 +352,15 @@ impl Node {
         self.after_input();
     }
 
+    /// Forgets which children are suspected of ending processes. Call it on all members, or the others report their suspects again.
+    pub fn clear_suspects(&mut self, now: Time) {
+        self.before_input(now);
+        for scope in self.scopes.values_mut() {
+            scope.evidence().clear_suspects();
+        }
+        self.after_input();
+    }
+
     /// Handles the result of an [`Output::WakeCall`].
     pub fn handle_wake_call_result(&mut self, now: Time, scope: ScopeId, id: ChildId, result: Result<(), CallError>) {
         self.before_input(now);

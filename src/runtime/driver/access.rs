@@ -66,6 +66,12 @@ impl Dispatcher {
         Self::typed(answer.await.ok())
     }
 
+    /// Has the node forget which children it suspects of ending processes. It does not wait for the loop, which a test may have paused.
+    #[allow(dead_code, reason = "only the test kit knows the cause of a crash")]
+    pub(in crate::runtime) fn clear_suspects(&self) {
+        self.send_to_loop(with_driver(|driver| driver.node.write().clear_suspects(driver.clock.now())));
+    }
+
     /// The part of [`in_loop`](Self::in_loop) that is compiled only once.
     fn act_in_loop(&self, act: Box<dyn FnOnce(LoopAccess<'_>) -> Untyped + Send>) -> oneshot::Receiver<Untyped> {
         let (reply, answer) = oneshot::channel();

@@ -78,6 +78,8 @@ impl Cluster {
     /// About half of the seeds also [fail deliveries](Self::fail_next_delivery) of durable messages and alarms, so that later ones overtake
     /// them.
     ///
+    /// A child that is hit by several crashes may be [quarantined](crate::manual::failures) meanwhile. The repair releases every such child.
+    ///
     /// # Panics
     /// If the cluster has no nodes, or if a node still can't start a minute after the faults have ended.
     ///
@@ -122,8 +124,21 @@ impl Cluster {
             assert!(attempt < RESTARTS_MAX, "after chaos, {error}");
             self.advance(Duration::from_secs(1)).await;
         }
-        self.advance(RECOVERY).await;
+        self.recover().await;
         self.note("chaos has ended");
+    }
+
+    /// Gives the nodes their time to recover, and takes the blame for the crashes off the children.
+    ///
+    /// The nodes can't tell injected crashes from those that a child causes, and would hold a harmless child back for minutes. Its
+    /// suspicion is cleared each second, because a crash may be noticed late, or a report may still be on its way.
+    async fn recover(&self) {
+        for _ in 0..RECOVERY.as_secs() {
+            for supervisor in self.nodes().iter().filter_map(TestNode::try_supervisor) {
+                supervisor.node().dispatcher().clear_suspects();
+            }
+            self.advance(Duration::from_secs(1)).await;
+        }
     }
 }
 

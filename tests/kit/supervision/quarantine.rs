@@ -114,6 +114,27 @@ fn assert_contained(nodes: usize, after: Duration, seeds: u64) {
     });
 }
 
+/// Goal: a test can use every child after `chaos`, even one that was blamed for crashes. Method: a child is quarantined, and then becomes
+/// harmless while its next trial is more than a minute away.
+#[test]
+fn chaos_ends_with_no_child_in_quarantine() {
+    with_fleet(1, async |cluster, fleet| {
+        fleet.start(&cluster, 3, Vec::new()).await?;
+        fleet.world().killers.insert(KILLER.into(), Duration::ZERO);
+        any(&cluster).start_child(link(KILLER, 0)).await?;
+        Orchestrator::new(&cluster, &fleet, 1).run_for(secs(60)).await;
+        fleet.world().killers.clear();
+        assert_eq!(any(&cluster).stats().await?.children_quarantined, 1);
+
+        cluster.chaos(Duration::ZERO).await;
+        assert!(fleet.world().connected.contains_key(KILLER));
+        for node in cluster.nodes() {
+            assert_eq!(node.supervisor().stats().await?.children_suspected, 0, "on {}", node.name());
+        }
+        Ok(())
+    });
+}
+
 #[test]
 fn a_child_that_ends_its_process_in_init_takes_no_other_with_it() {
     assert_contained(3, Duration::ZERO, 1);

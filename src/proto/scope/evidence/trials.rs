@@ -134,6 +134,12 @@ impl Evidence<'_> {
         }
     }
 
+    /// Forgets all suspects, as if each had passed its trial.
+    pub(crate) fn clear_suspects(&mut self) {
+        self.state.suspects.mark();
+        self.state.suspects.all.clear();
+    }
+
     /// Returns the suspects that are not exempt because of their tasks or messages.
     fn suspects(&self) -> impl Iterator<Item = &ChildKey> {
         let all = self.state.suspects.all.iter();
