@@ -5,6 +5,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use haulout::{ChildContext, Epoch};
 
@@ -47,6 +48,13 @@ impl Entry {
         };
         let line = format!("{at} {word} {subject} {node} {pid} {epoch} {result}");
         line.trim_end().replace('\n', " ") + "\n"
+    }
+
+    fn write_to(&self, file: &mut File) -> io::Result<()> {
+        // An append is not atomic on every system. Under Wine, two threads can write at the same offset, and one line is lost.
+        static WRITING: Mutex<()> = Mutex::new(());
+        let _writing = WRITING.lock();
+        file.write_all(self.line().as_bytes())
     }
 
     /// Parses the output of [`line`](Self::line). Returns `None` for anything else.
@@ -99,7 +107,7 @@ impl Run {
         let Run { id, node, epoch, .. } = &self;
         let pid = std::process::id();
         let entry = Entry { at: clock::now(), what, subject: id.clone(), node: node.clone(), pid, epoch: *epoch };
-        self.file.write_all(entry.line().as_bytes())
+        entry.write_to(&mut self.file)
     }
 }
 
@@ -118,7 +126,7 @@ pub(crate) fn lost(dir: &Path, node: &str, member: &str) -> io::Result<()> {
     let mut file = append(dir, &node)?;
     let pid = std::process::id();
     let entry = Entry { at: clock::now(), what: What::Lost, subject, node, pid, epoch: Epoch::default() };
-    file.write_all(entry.line().as_bytes())
+    entry.write_to(&mut file)
 }
 
 fn append(dir: &Path, node: &str) -> io::Result<File> {
