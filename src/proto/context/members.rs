@@ -116,6 +116,12 @@ impl Context {
         self.members.peers.get(&member).map(|peer| self.now().since(peer.up_since))
     }
 
+    /// Whether a member became active before this time, and has stayed so.
+    pub(crate) fn has_been_active_since(&self, member: InstanceId, since: Time) -> bool {
+        let Some(peer) = self.members.peers.get(&member) else { return false };
+        peer.up_since < since && self.members.membership.active().contains_key(&member)
+    }
+
     /// Begins to track a member that has become active.
     pub(crate) fn member_up(&mut self, member: InstanceId) {
         self.members.peers.insert(member, Peer { up_since: self.now(), ..Peer::default() });

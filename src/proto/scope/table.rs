@@ -26,7 +26,9 @@ mod tests;
 use children::Counts;
 pub(crate) use children::{Activity, Child};
 pub(crate) use downtime::{Downtime, Downtimes};
-pub(crate) use local::{Asker, Local, Permission, Phase, PreviousRun, Run, RunEnd, StartWait, Wait, WaitingFor};
+pub(crate) use local::{
+    Asker, Confirmation, Local, Permission, Phase, PreviousRun, Run, RunEnd, StartWait, Wait, WaitingFor,
+};
 pub(crate) use replication::Replicas;
 pub(crate) use round::{Round, Slot};
 pub(crate) use storage::Entry;

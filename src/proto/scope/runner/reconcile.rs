@@ -265,14 +265,16 @@ impl Decisions<'_> {
 
     /// Returns the claims of other members whose runs may exist beside the one here.
     ///
-    /// The member that this run has taken over from had ended its own when it gave permission. Gossip may bring its last claim only
-    /// after that, and before the release.
+    /// A member that has permitted this run had ended its own by then. Gossip may bring any claim of that earlier run only afterwards, and
+    /// before its release.
     pub(super) fn duplicate_claims(&self, cx: &Context, key: &ChildKey) -> impl Iterator<Item = (InstanceId, &Claim)> {
         let run = self.table.run(key).filter(|_| !cx.lacks(Rule::EndedRunsAreNoDuplicates));
+        let confirmation = run.and_then(Run::confirmation);
         self.table.foreign_claims(key).filter(move |(instance, claim)| {
-            let is_taken_over =
-                run.is_some_and(|run| run.predecessor() == Some(*instance) && claim.epoch < run.epoch());
-            !is_taken_over || claim.state != ClaimState::Stopping
+            let Some(confirmation) = confirmation else { return true };
+            // A member that has come up since, for example after a partition, was not asked.
+            let has_permitted = cx.has_been_active_since(*instance, confirmation.at);
+            !has_permitted || claim.epoch > confirmation.last_epoch
         })
     }
 

@@ -13,7 +13,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::store_client::Action;
-use crate::proto::scope::table::{Permission, Phase, PreviousRun, Run, RunEnd, Wait, WaitingFor};
+use crate::proto::scope::table::{Confirmation, Permission, Phase, PreviousRun, Run, RunEnd, Wait, WaitingFor};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
@@ -66,6 +66,10 @@ impl Runner<'_> {
         let mut run = round.suspended.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
         // The run remembers which member has sent its state. If that one is leaving, it waits for the claim of this run.
         run.take_over(round, self.states.source(key), !silent.is_empty());
+        // A recorded temporary child starts without asking again, so having no silent member is not enough.
+        if silent.is_empty() && round.frees_len() >= cx.membership().active().len() {
+            run.confirm(Confirmation { at: cx.now(), last_epoch: epoch });
+        }
         self.state.downtimes.begin(run.downtime_mut(), cx.now());
         self.table.set_run(key, run);
 

@@ -118,6 +118,8 @@ pub(crate) struct Run {
     asker: Option<Box<Asker>>,
     /// The member that ran the child before.
     predecessor: Option<InstanceId>,
+    /// `None` if it has started without the answer of some member.
+    confirmation: Option<Confirmation>,
     /// Lasts until this run is up.
     downtime: Downtime,
     /// How the budget counts its current or next start.
@@ -153,6 +155,14 @@ pub(crate) struct Permission {
     pub(crate) until: Time,
     /// The members that have not answered.
     pub(crate) silent: Vec<InstanceId>,
+}
+
+/// The moment at which all active members had answered that they have no run of a child.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Confirmation {
+    pub(crate) at: Time,
+    /// The epoch of the child's last run until then.
+    pub(crate) last_epoch: Epoch,
 }
 
 /// A start that waits for room or for the store.
@@ -211,6 +221,7 @@ impl Run {
             history: None,
             asker: None,
             predecessor: None,
+            confirmation: None,
             downtime: Downtime::default(),
             attempt: Attempt::First,
             discards_state: false,
@@ -254,6 +265,10 @@ impl Run {
 
     pub(crate) fn predecessor(&self) -> Option<InstanceId> {
         self.predecessor
+    }
+
+    pub(crate) fn confirmation(&self) -> Option<Confirmation> {
+        self.confirmation
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -364,6 +379,10 @@ impl Run {
             wait.previous = round.previous.or(wait.previous);
         }
         self.may_lack_state |= is_unconfirmed;
+    }
+
+    pub(crate) fn confirm(&mut self, confirmation: Confirmation) {
+        self.confirmation = Some(confirmation);
     }
 
     /// Begins the next run of a record. Its epoch follows the last one, unless `may_rise` is false and this is a restart.
