@@ -118,7 +118,7 @@ pub(crate) struct Run {
     asker: Option<Box<Asker>>,
     /// The member that ran the child before.
     predecessor: Option<InstanceId>,
-    /// `None` if it has started without the answer of some member.
+    /// From the last of its rounds that all members have answered, if there was one.
     confirmation: Option<Confirmation>,
     /// Lasts until this run is up.
     downtime: Downtime,
