@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::proto::crdt::records::LABELS_MAX;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, MemberRecord, Owned};
+use crate::proto::wire::ScopeMessage;
 use crate::proto::{
     ChildEvent, Command, ConnId, Dot, Epoch, Identity, InstanceId, Node, NodeParams, Output, Reply, RequestId, RunId,
     ScopeId, ScopeSetup, StreamEvent, Time,
@@ -244,6 +245,15 @@ impl Nodes {
 
     pub(crate) fn scope(&mut self, node: usize) -> &mut crate::proto::scope::Scope {
         self.nodes[node].scopes.get_mut(&ScopeId::of(SCOPE)).unwrap()
+    }
+
+    /// Hands a message to a node as if another had sent it.
+    pub(crate) fn deliver(&mut self, from: usize, to: usize, message: ScopeMessage) {
+        let sender = self.nodes[from].identity();
+        let node = &mut self.nodes[to];
+        let scope = node.scopes.get_mut(&ScopeId::of(SCOPE)).unwrap();
+        scope.handle(&mut node.cx, sender, message, true);
+        scope.reconcile_dirty(&mut node.cx);
     }
 
     /// Advances the time.

@@ -171,7 +171,7 @@ pub enum Rule {
     Challenge,
     /// A run yields to a later run that is known to be running.
     YieldToLaterRun,
-    /// A late claim does not count as a duplicate if its run had ended when all members permitted the start.
+    /// A late claim does not count as a duplicate if its run had ended when its member permitted the start.
     EndedRunsAreNoDuplicates,
     /// A running Temporary child is not stopped just because another node wants to run it.
     TemporaryStays,

@@ -273,7 +273,8 @@ impl Decisions<'_> {
         self.table.foreign_claims(key).filter(move |(instance, claim)| {
             let Some(confirmation) = confirmation else { return true };
             // A member that has come up since, for example after a partition, was not asked.
-            let has_permitted = cx.has_been_active_since(*instance, confirmation.at);
+            let was_asked = cx.has_been_active_since(*instance, confirmation.at);
+            let has_permitted = was_asked && !confirmation.missing.contains(instance);
             !has_permitted || claim.epoch > confirmation.last_epoch
         })
     }

@@ -66,10 +66,10 @@ impl Runner<'_> {
         let mut run = round.suspended.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
         // The run remembers which member has sent its state. If that one is leaving, it waits for the claim of this run.
         run.take_over(round, self.states.source(key), !silent.is_empty());
-        // A recorded temporary child starts without asking again, so having no silent member is not enough.
-        if silent.is_empty() && round.frees_len() >= cx.membership().active().len() {
-            run.confirm(Confirmation { at: cx.now(), last_epoch: epoch });
-        }
+        // A recorded temporary child starts without asking again, so more answers may be missing than those of the silent members.
+        let active = cx.membership().active().keys().copied();
+        let missing = active.filter(|member| round.free_until(*member).is_none()).collect();
+        run.confirm(Confirmation { at: cx.now(), last_epoch: epoch, missing });
         self.state.downtimes.begin(run.downtime_mut(), cx.now());
         self.table.set_run(key, run);
 

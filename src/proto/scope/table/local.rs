@@ -118,7 +118,7 @@ pub(crate) struct Run {
     asker: Option<Box<Asker>>,
     /// The member that ran the child before.
     predecessor: Option<InstanceId>,
-    /// From the last of its rounds that all members have answered, if there was one.
+    /// From the last of its start rounds.
     confirmation: Option<Confirmation>,
     /// Lasts until this run is up.
     downtime: Downtime,
@@ -157,12 +157,14 @@ pub(crate) struct Permission {
     pub(crate) silent: Vec<InstanceId>,
 }
 
-/// The moment at which all active members had answered that they have no run of a child.
-#[derive(Clone, Copy, Debug)]
+/// The moment at which the active members had answered that they have no run of a child.
+#[derive(Debug)]
 pub(crate) struct Confirmation {
     pub(crate) at: Time,
     /// The epoch of the child's last run until then.
     pub(crate) last_epoch: Epoch,
+    /// The active members without such an answer. Listing these and not the others saves most runs an allocation.
+    pub(crate) missing: Box<[InstanceId]>,
 }
 
 /// A start that waits for room or for the store.
@@ -267,8 +269,8 @@ impl Run {
         self.predecessor
     }
 
-    pub(crate) fn confirmation(&self) -> Option<Confirmation> {
-        self.confirmation
+    pub(crate) fn confirmation(&self) -> Option<&Confirmation> {
+        self.confirmation.as_ref()
     }
 
     pub(crate) fn phase(&self) -> Phase {

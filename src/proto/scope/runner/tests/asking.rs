@@ -1,6 +1,9 @@
 use std::time::Duration;
 
-use crate::proto::testing::{Nodes, spec};
+use crate::proto::Dot;
+use crate::proto::crdt::{ChildKey, OwnedKey, Record};
+use crate::proto::testing::{Nodes, claim, spec};
+use crate::proto::wire::ScopeMessage;
 use crate::status::Event;
 
 /// Goal: a child that moves to a new node stops before it starts there, and no other child restarts. Method: twelve children on one node,
@@ -49,4 +52,28 @@ fn a_silent_member_delays_a_start_until_the_timeout() {
     assert!(!nodes.running.is_empty());
     let is_unconfirmed = |event: &Event| matches!(event, Event::StartedUnconfirmed { silent, .. } if silent.len() == 1);
     assert!(nodes.events.iter().any(|(_, event)| is_unconfirmed(event)));
+}
+
+/// Goal: after a start beside a silent member, only that member's late claim counts as a duplicate. Method: node 2 is cut off during the
+/// start. Then the claim of an earlier run arrives, from it or from the node that has answered.
+#[test]
+fn only_the_late_claim_of_a_silent_member_is_a_duplicate() {
+    for (claimer, conflicts) in [(1, 0), (2, 1)] {
+        let mut nodes = Nodes::settled(3);
+        nodes.cut_off.insert(2);
+        for n in 0..12 {
+            drop(nodes.start(0, spec(&format!("child-{n}"))));
+        }
+        nodes.run_for(Duration::from_millis(1_200));
+        let (_, id, _) = nodes.started.iter().find(|(node, ..)| *node == 0).expect("a child on node 0");
+        let key = ChildKey::new(id.clone());
+
+        let version = nodes.scope(0).table().record(&key).unwrap().dot;
+        let writer = nodes.nodes[claimer].identity().instance;
+        let late = Record { dot: Dot { writer, n: 1_000 }, birth: 1_000, over: None, value: claim(version) };
+        nodes.deliver(claimer, 0, ScopeMessage::PutOwned(OwnedKey::claim(&key, writer), late));
+
+        assert!(nodes.scope(0).table().is_claimed_elsewhere(&key));
+        assert_eq!(nodes.nodes[0].stats().claim_conflicts, conflicts, "the claim of node {claimer}");
+    }
 }
