@@ -114,6 +114,12 @@ fn a_recorded_start_reports_the_silent_members() {
     scenario_needs(Rule::RecordedStartsStayUnconfirmed, "temporary-start-waits-into-a-leave");
 }
 
+/// Goal: a temporary child gets its one run. Method: while its start waits for the store, the claim of a terminated version arrives.
+#[test]
+fn a_late_claim_does_not_end_a_recorded_start() {
+    scenario_needs(Rule::EndedRunsAreNoDuplicates, "late-claim-meets-a-temporary-start");
+}
+
 /// Goal: a node knows the durable children as soon as it answers. Method: list them when it has settled after a cold start.
 #[test]
 fn a_cold_start_begins_with_the_stored_children() {

@@ -185,7 +185,8 @@ impl Runner<'_> {
         let waits_in_vain = is_waiting_temporary || awaits_foreign_lock;
         let restart = run.spec().restart;
         let mine = (run.epoch(), self.table.me());
-        let running = || self.table.foreign_claims(key).filter(|(_, claim)| claim.state == ClaimState::Running);
+        let decisions = self.decisions();
+        let running = || decisions.duplicate_claims(cx, key).filter(|(_, claim)| claim.state == ClaimState::Running);
         let is_later = |(instance, claim): &(InstanceId, &Claim)| (claim.epoch, *instance) > mine;
         let later = running().find(is_later).map(|(instance, _)| instance);
         if let Some(later) = later
@@ -196,7 +197,7 @@ impl Runner<'_> {
             // temporary child yields to a run that exists, or both would stay.
             cx.count().yields += 1;
             self.stop_run(cx, key, StopReason::Superseded { by: Some(self.roster.display_name(later)) });
-        } else if running().next().is_some() && (self.decisions().would_fail_again(key) || waits_in_vain) {
+        } else if running().next().is_some() && (decisions.would_fail_again(key) || waits_in_vain) {
             // The child is up elsewhere and not here, so giving it up interrupts nothing.
             self.end_run(cx, key);
         } else if is_owner && restart != Restart::Temporary && !cx.lacks(Rule::Challenge) {
