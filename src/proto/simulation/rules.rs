@@ -283,6 +283,8 @@ pub enum Rule {
     NewcomersKeepTrials,
     /// A suspect that is stopped just before the end of its trial has passed it, because another member may have ended the trial already.
     TrialsEndTogether,
+    /// A quarantined child that is stopped during its trial begins a new one with its next run.
+    StoppedTrialsBeginAgain,
     /// A node accepts the report of a suspect that has no run, however long ago its trial began.
     StoppedSuspectsAreMerged,
     /// A node answers the report of a suspect with its own suspicion, if that ranks higher.

@@ -258,6 +258,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::LastRunIsAwaited, include_str!("../../../regressions/node-joins-while-declined-children-wait.toml")),
     (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
     (Rule::TrialsEndTogether, include_str!("../../../regressions/suspects-move-when-their-trials-end.toml")),
+    (Rule::StoppedTrialsBeginAgain, include_str!("../../../regressions/quarantined-child-is-stopped-on-trial.toml")),
     (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
     (Rule::IdleEndsKeepLastSaves, include_str!("../../../regressions/actor-is-removed-during-its-last-save.toml")),
     (

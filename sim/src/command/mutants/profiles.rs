@@ -285,6 +285,7 @@ const FAULTY: &[Rule] = &[
     Rule::TrialsAreAnnounced,
     Rule::NewcomersKeepTrials,
     Rule::TrialsEndTogether,
+    Rule::StoppedTrialsBeginAgain,
     Rule::StoppedSuspectsAreMerged,
     Rule::OutrankedReportsAreAnswered,
     Rule::DuplicatesLearnOfSuspicions,

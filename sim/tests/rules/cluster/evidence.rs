@@ -102,6 +102,13 @@ fn a_move_at_the_end_of_a_trial_begins_no_new_one() {
     scenario_needs(Rule::TrialsEndTogether, "suspects-move-when-their-trials-end");
 }
 
+/// Goal: a quarantined child passes a trial only by running. Method: it is terminated during its trial, and started again when that would
+/// have ended.
+#[test]
+fn time_without_a_run_ends_no_quarantine() {
+    scenario_needs(Rule::StoppedTrialsBeginAgain, "quarantined-child-is-stopped-on-trial");
+}
+
 /// Goal: all members agree on the owner of a suspect that has no run. Method: it is terminated during its trial, a node joins when the
 /// trial would have ended, and the child is started again.
 #[test]

@@ -85,15 +85,15 @@ impl Suspect {
 
     /// Whether its trial has begun so long ago that it is cleared, if it has a run.
     pub(super) fn has_passed(&self, now: Time) -> bool {
-        self.has_been_up_for(now, self.suspicion.trial.max(TRIAL_MIN))
+        self.has_been_tried_for(now, self.suspicion.trial.max(TRIAL_MIN))
     }
 
-    /// Whether it has been up for longer than the culprit has needed so far. It then keeps no other suspect from its member.
+    /// Whether its trial has lasted longer than the culprit has needed so far. It then keeps no other suspect from its member.
     pub(super) fn seems_harmless(&self, now: Time) -> bool {
-        self.suspicion.convictions == 0 && self.has_been_up_for(now, self.suspicion.trial.max(ALONE_MIN))
+        self.suspicion.convictions == 0 && self.has_been_tried_for(now, self.suspicion.trial.max(ALONE_MIN))
     }
 
-    fn has_been_up_for(&self, now: Time, length: Duration) -> bool {
+    fn has_been_tried_for(&self, now: Time, length: Duration) -> bool {
         self.attempt.is_some_and(|attempt| !attempt.was_starting && attempt.since.age(now) >= length)
     }
 

@@ -215,7 +215,11 @@ impl Evidence<'_> {
             }
 
             let Some((on, state)) = run else {
-                suspect.attempt = suspect.attempt.filter(|attempt| keeps_trials || roster.get(attempt.on).is_some());
+                // Time without a run proves nothing, so it must not undo a conviction. It does count for a mere suspect, or a harmless
+                // actor with short runs would never pass.
+                let may_resume = suspect.suspicion.convictions == 0 || cx.lacks(Rule::StoppedTrialsBeginAgain);
+                let is_kept = |attempt: &Attempt| keeps_trials || may_resume && roster.get(attempt.on).is_some();
+                suspect.attempt = suspect.attempt.filter(is_kept);
                 return !suspect.has_expired(now);
             };
             let is_starting = state == ClaimState::Starting;
