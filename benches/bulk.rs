@@ -86,6 +86,7 @@ impl Trio {
                 on_demand_max: Vec::new(),
                 actors: Vec::new(),
                 has_quarantine: true,
+                may_be_reserve: true,
                 members_min: 1,
             };
             node.command(trio.now, RequestId(u64::MAX), Command::JoinScope(setup));

@@ -29,7 +29,7 @@ pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
 pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 #[cfg(feature = "runtime")]
-pub(crate) use status::{LostCommits, Observations, RefusedHost};
+pub(crate) use status::{HaltedRollout, LostCommits, Observations, RefusedHost};
 pub use tasks::{TaskInfo, TaskState, TaskWait};
 
 #[cfg(feature = "runtime")]

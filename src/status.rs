@@ -286,8 +286,8 @@ pub struct MemberInfo {
     pub place: Arc<str>,
     /// Whether the member is waiting to replace an older member. Until then, it owns only children that no other member can run.
     pub waits_for_place: bool,
-    /// Whether the member's name has gone down twice within 5 minutes, and has not been steady for long enough since. Until then, it owns
-    /// only children that no other member can run.
+    /// Whether the member's name has gone down three times in a row, and has not been steady for long enough since. Until then, or until
+    /// another member crashes, it owns only children that no other member can run.
     #[serde(default)]
     pub flapping: bool,
 }

@@ -62,6 +62,7 @@ impl Pair {
                 on_demand_max: Vec::new(),
                 actors: Vec::new(),
                 has_quarantine: true,
+                may_be_reserve: true,
                 members_min: 1,
             };
             node.command(now, RequestId(1), Command::JoinScope(setup));

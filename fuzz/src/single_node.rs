@@ -165,6 +165,7 @@ impl SingleNode {
             on_demand_max: Vec::new(),
             actors: Vec::new(),
             has_quarantine: true,
+            may_be_reserve: true,
             members_min: 1,
         };
         harness.call(Command::JoinScope(setup));

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::status::RefusedHost;
+use super::status::{HaltedRollout, RefusedHost};
 use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict};
 use crate::proto::base::sort::sort_by;
 use crate::proto::store::outside_messages::UNMOVED_TOO_LONG;
@@ -64,6 +64,8 @@ pub enum ProblemKind {
     LostCommits = 10,
     /// The scope has three quarters of the children that [`Limits::children_max`](crate::Limits::children_max) allows, or more.
     Capacity = 11,
+    /// A rolling update is halted, because a node of the new version fails `Supervisor::ready_for_rollout`.
+    Rollout = 12,
     /// A problem that another version of haulout has serialized.
     #[default]
     #[serde(other)]
@@ -96,8 +98,9 @@ fn follows_outage(since: SystemTime, outage: SystemTime) -> bool {
 }
 
 impl ScopeStatus {
-    /// Returns what needs attention, causes first: the store and its effects, lost commits, members, refused hosts, capacity, children,
-    /// handlers, tasks, inboxes and messages. Children that start, move or stop are no problem, and neither is a node that is drained or has left.
+    /// Returns what needs attention, causes first: the store and its effects, lost commits, a halted update, members, refused hosts,
+    /// capacity, children, handlers, tasks, inboxes and messages. Children that start, move or stop are no problem, and neither is a node
+    /// that is drained or has left.
     pub fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut is_outage = false;
@@ -109,6 +112,7 @@ impl ScopeStatus {
             problems.push(problem);
         }
 
+        problems.extend(self.rollout_problems());
         problems.extend(self.loss_problems());
         problems.extend(self.member_problems());
         problems.extend(self.refusal_problems());
@@ -133,6 +137,31 @@ impl ScopeStatus {
         let rank = |problem: &Problem| (problem.kind != ProblemKind::Store, !problem.is_effect);
         sort_by(&mut problems, |a, b| rank(a).cmp(&rank(b)));
         problems
+    }
+
+    /// It names each halted version once, however many of its nodes are refused.
+    fn rollout_problems(&self) -> Vec<Problem> {
+        let mut versions = Vec::new();
+        let mut problems = Vec::new();
+        for (member, report) in self.reports() {
+            let halted = report.observations.as_ref().and_then(|seen| seen.halted_rollout.as_ref());
+            let Some(HaltedRollout { kind, node, error }) = halted else { continue };
+            let version = &member.version;
+            // A node that is not probed any more keeps its last result, even if the update was completed by force.
+            let is_complete = self.members.iter().all(|other| other.info.version == *version);
+            if is_complete || versions.contains(&version) {
+                continue;
+            }
+            versions.push(version);
+            let error = error.as_deref().unwrap_or("see its log");
+            let text = format!(
+                "the update to version \"{version}\" is halted, because it can't start the kind {kind}: roll back or deploy a fix; \
+                 on {node}: {error}"
+            );
+            problems.push(Problem::new(ProblemKind::Rollout, text));
+        }
+        let count = problems.len();
+        summarised(problems, count, ["update", "updates"], "halted")
     }
 
     fn capacity_problem(&self) -> Option<Problem> {

@@ -125,6 +125,19 @@ pub(crate) struct Observations {
     /// Its `limits.children_max`. 0.1.5 sends none.
     #[serde(default)]
     pub(crate) children_max: Option<u64>,
+    /// 0.1.6 sends none.
+    #[serde(default)]
+    pub(crate) halted_rollout: Option<HaltedRollout>,
+}
+
+/// Why a member has failed the readiness check of a rolling update, which it has not passed since.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HaltedRollout {
+    /// The kind that its version can't start.
+    pub(crate) kind: Kind,
+    /// A node on which that has failed, and the last error there.
+    pub(crate) node: Arc<str>,
+    pub(crate) error: Option<Arc<str>>,
 }
 
 /// The commits that a member has recently found the database to have lost.

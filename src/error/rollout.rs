@@ -7,7 +7,7 @@ use thiserror::Error;
 use super::Unavailable;
 use crate::spec::Kind;
 
-/// The error returned by `Supervisor::ready_for_rollout`. The check changes nothing, and may succeed later.
+/// The error returned by `Supervisor::ready_for_rollout`. The check changes no child, and may succeed later.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RolloutError {

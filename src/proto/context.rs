@@ -102,6 +102,7 @@ pub(crate) struct Context {
     is_drained: bool,
     leave_stage: i8,
     trying_scope: Option<ScopeId>,
+    would_lose_children: bool,
 }
 
 impl Context {
@@ -150,6 +151,7 @@ impl Context {
             is_drained: false,
             leave_stage: i8::MAX,
             trying_scope: None,
+            would_lose_children: true,
         })
     }
 }
@@ -364,6 +366,15 @@ impl Context {
 
     pub(crate) fn set_trying_scope(&mut self, scope: Option<ScopeId>) {
         self.trying_scope = scope;
+    }
+
+    /// Whether a crash of this process would lose children of any scope. It is kept up to date only while there are suspects.
+    pub(crate) fn would_lose_children(&self) -> bool {
+        self.would_lose_children
+    }
+
+    pub(crate) fn set_would_lose_children(&mut self, would_lose: bool) {
+        self.would_lose_children = would_lose;
     }
 
     /// Whether this node is leaving, and gives its children away.

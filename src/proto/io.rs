@@ -312,6 +312,8 @@ pub struct ScopeSetup {
     pub actors: Vec<(Kind, Duration)>,
     /// Whether children that may have ended a process are tried apart, and quarantined.
     pub has_quarantine: bool,
+    /// Whether this node becomes a reserve if it keeps going down.
+    pub may_be_reserve: bool,
 }
 
 /// The reply to a [`Command`].

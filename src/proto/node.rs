@@ -690,10 +690,10 @@ impl Node {
         self.scopes.get(&scope).into_iter().flat_map(Scope::quarantined).take(max).cloned().collect()
     }
 
-    /// Begins to find out whether a rolling update may go on. Returns `None` if this node does not have the newest of several versions.
+    /// Begins to find out whether a rolling update may go on. Returns `None` if this node has nothing to prove: see [`Rollout::begin`].
     #[cfg(feature = "runtime")]
-    pub(crate) fn rollout(&self, scope: ScopeId) -> Option<Rollout> {
-        self.settled_scope(scope)?.rollout(self.cx.now())
+    pub(crate) fn rollout(&self, scope: ScopeId, refused_for: Option<Kind>) -> Option<Rollout> {
+        self.settled_scope(scope)?.rollout(self.cx.now(), refused_for)
     }
 
     /// Adds the children of the next page to a rollout. Returns whether it needs more.

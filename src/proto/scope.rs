@@ -89,6 +89,7 @@ use compat::Downgrade;
 use delivery::{Delivery, DeliveryState};
 use desired::{Declarations, Writer};
 use durability::{Durability, DurabilityState};
+pub(crate) use evidence::CrashCauses;
 use evidence::{Evidence, EvidenceState};
 use placement::Placement;
 use roster::Roster;
@@ -288,7 +289,7 @@ impl Scope {
             table: Table::new(id, setup.name.into(), me, cx.rules(), backlog::step_len(cx)),
             roster: Roster::new(id, me),
             placement: Placement::new(cx.rules()),
-            evidence: EvidenceState::default(),
+            evidence: EvidenceState::new(setup.may_be_reserve),
             sync: SyncState::new(cx.now(), setup.members_min),
             states: States::default(),
             waiters: Waiters::default(),
@@ -352,10 +353,14 @@ impl Scope {
         self.evidence().begin_steady_period(cx);
         let joined = self.table.owned_replica().top() + 1;
         let place = self.roster.first_place(cx, &self.table);
+        let version_appeared = self.roster.inherited_appearance();
         self.roster.change_me(cx, &mut self.table, |record| {
             record.settled = true;
             record.joined = joined;
             record.set_place(place.as_deref());
+            if let Some(clock) = version_appeared {
+                record.set_version_appeared(clock);
+            }
         });
 
         self.writer().start_listed(cx);
@@ -480,14 +485,14 @@ impl Scope {
         self.roster.send_me(cx, &self.table, to);
     }
 
-    /// Removes members that are down, with their claims. Returns the processes whose crashes are blamed on children of this scope.
-    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) -> Vec<InstanceId> {
+    /// Removes members that are down, with their claims. Adds what this scope knows about their crashes to `causes`.
+    pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>, causes: &mut CrashCauses) {
         self.roster.note_departures(cx, down);
         let released: OrdSet<_> =
             down.iter().copied().filter(|member| self.listing().has_released_runs(*member)).collect();
         let runs = self.void_claims(cx, down);
         self.table.forget_members(cx, down);
-        let blamed = self.evidence().members_down(cx, down, &runs);
+        self.evidence().members_down(cx, down, &runs, causes);
         self.roster.trim_departures();
 
         for &instance in down {
@@ -498,7 +503,6 @@ impl Scope {
         // On the last member, a round starts its child right below, unless the child is held back before.
         self.evidence().plan_trials(cx);
         self.runner().members_down(cx, down);
-        blamed
     }
 
     /// Ends the run or the backoff of a child, or grants a suspect one trial.
@@ -550,9 +554,10 @@ impl Scope {
 
     /// Returns how far this node's version of the service has come in a rolling update, before the children are looked at.
     #[cfg(feature = "runtime")]
-    pub(crate) fn rollout(&self, now: Time) -> Option<Rollout> {
+    pub(crate) fn rollout(&self, now: Time, refused_for: Option<crate::spec::Kind>) -> Option<Rollout> {
         let me = self.roster.get(self.table.me())?;
-        Rollout::begin(&self.roster, self.table.me(), self.evidence.losses(now, &me.record.version, &self.roster))
+        let losses = self.evidence.losses(now, &me.record.version, &self.roster);
+        Rollout::begin(&self.roster, self.table.me(), losses, refused_for)
     }
 
     fn remove_member(&mut self, cx: &mut Context, instance: InstanceId, has_released_runs: bool) {
@@ -765,6 +770,14 @@ impl Scope {
             Some(_) => 0,
             None if self.table.has_store() => self.store.as_ref().map_or(0, |store| store.journal.len()),
             None => self.table.live_len() - self.declarations.startup().restored_len(&self.table),
+        }
+    }
+
+    /// Whether a crash of this process would lose children. A command that the store lacks so far has not been acknowledged either.
+    pub(crate) fn would_lose_children(&self) -> bool {
+        match self.roster.get(self.table.me()).and_then(|me| me.store) {
+            Some(store) => store.is_backfilling,
+            None => self.last_copies() > 0,
         }
     }
 

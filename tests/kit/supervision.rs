@@ -3,5 +3,7 @@
 mod failing_hosts;
 mod flapping;
 mod fleet;
+mod orchestrator;
+mod other_crashes;
 mod quarantine;
 mod rollouts;

@@ -64,6 +64,7 @@ impl Cluster {
                 on_demand_max: self.on_demand_max(&kinds, max),
                 actors: actors.clone().unwrap_or_default(),
                 has_quarantine: true,
+                may_be_reserve: true,
                 members_min: 1,
             };
             let join = self.join_command(node, setup);

@@ -157,14 +157,29 @@ pub(super) const ROWS: &[Row] = &[
         "supervision",
         "killers-are-contained",
         blame::killers::killers_are_contained,
-        "a child that ends its process ends about 10 in 5 minutes at most, and never the last one of three or more",
+        "a child that ends its process ends about 11 in 5 minutes at most, and never the last one of three or more",
     ),
     row!(
         Safety,
         "supervision",
         "flapping-nodes-rest",
         blame::flapping::flapping_nodes_rest,
-        "a node that has gone down twice starts no child for about a minute, unless half of the nodes have gone down with it",
+        "a node that has gone down three times starts no child for about a minute, unless half of the nodes have gone down with it",
+    ),
+    row!(
+        Safety,
+        "supervision",
+        "reserves-spare-the-others",
+        blame::flapping::reserves_spare_the_others,
+        "a node takes its share after its first two downs, and as soon as another node has crashed",
+    ),
+    row!(
+        Safety,
+        "supervision",
+        "suspects-wait-briefly",
+        blame::suspects::suspects_wait_briefly,
+        "a child that was in several crashes starts at once on a new process while a deploy may be the cause, waits 2 minutes at \
+         most for a second node, and is not held for convictions that other crashes have taken back",
     ),
     row!(
         Safety,

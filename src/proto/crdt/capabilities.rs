@@ -31,6 +31,8 @@ const FLAPS: &str = "flaps=";
 const BLAMED: &str = "blamed=";
 /// The same for those of them of which a child has failed on the member and then worked on another.
 const CONFIRMED: &str = "confirmed=";
+/// The part with the logical clock at which the member's service version appeared in the scope, in hexadecimal.
+const APPEARED: &str = "appeared=";
 /// The bytes that other parts leave for those that must fit.
 const SPARE_BYTES: usize = 64;
 /// A hash of the member's list of start-up children, if it has any.
@@ -76,11 +78,13 @@ pub enum Capability {
     Evidence,
     /// Tries children apart that may have ended a process. A node lacks it if the user has turned the quarantine off.
     Quarantine,
+    /// Tries suspects together on new processes while a deploy may be the cause, and takes convictions back after other crashes.
+    LenientTrials,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::Quarantine;
+    const LAST: Capability = Capability::LenientTrials;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
@@ -208,6 +212,17 @@ impl MemberRecord {
     /// Returns the value that [`set_flapping`](Self::set_flapping) has set.
     pub(crate) fn is_flapping(&self) -> bool {
         self.part(FLAPS) == Some("1")
+    }
+
+    /// Publishes when the first member with this service version has settled, if there is room for that. Call it only once.
+    pub(crate) fn set_version_appeared(&mut self, clock: u64) {
+        self.set_part_if_room(APPEARED, &format!("{clock:x}"));
+    }
+
+    /// Returns the value that [`set_version_appeared`](Self::set_version_appeared) has set, or else when this member has settled.
+    pub(crate) fn version_appeared(&self) -> u64 {
+        let inherited = self.part(APPEARED).and_then(|clock| u64::from_str_radix(clock, 16).ok());
+        inherited.unwrap_or(self.joined)
     }
 
     /// Publishes what the member has concluded from the failures of each of its kinds, if there is room for that.
@@ -466,6 +481,8 @@ mod tests {
         let mut record = MemberRecord { kinds: kinds.to_vec(), draining: true, ..member_record() };
         record.add_capabilities(Capabilities::ALL, 0);
         assert_eq!((record.types(), record.loading_kinds().count()), (None, 0));
+        assert_eq!(record.version_appeared(), record.joined);
+        record.set_version_appeared(0xab);
         for is_set in [true, false] {
             let store = StoreLabel { id: 0xbf, has_lease: is_set, is_backfilling: !is_set, is_failing: is_set };
             record.set_store(store);
@@ -480,6 +497,7 @@ mod tests {
             assert_eq!((record.is_lingering(), record.is_flapping()), (is_set, is_set));
             assert_eq!((record.host_blame(&kinds[0]), record.host_blame(&kinds[4])), (HostBlame::None, blame));
             assert_eq!(record.loading_kinds().count(), 2 + usize::from(is_set));
+            assert_eq!(record.version_appeared(), 0xab);
             assert_eq!((record.types(), record.capabilities()), (Some(vec![3, 1, 2, 3, 4]), Capabilities::ALL));
         }
     }

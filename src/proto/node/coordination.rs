@@ -13,7 +13,7 @@ use crate::proto::detector::watchers;
 use crate::proto::endpoint::handshake::Request;
 use crate::proto::membership::Change;
 use crate::proto::packet::Refused;
-use crate::proto::scope::Scope;
+use crate::proto::scope::{CrashCauses, Scope};
 use crate::proto::transport::links::Ended;
 use crate::proto::wire::{Purpose, Refusal};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, ScopeId, Time, Wakeup};
@@ -248,12 +248,12 @@ impl Node {
             cx.connections().close_gone(member);
         }
 
-        let mut blamed = Vec::new();
+        let mut causes = CrashCauses::default();
         for scope in self.scopes.values_mut() {
-            blamed.extend(scope.members_down(cx, down));
+            scope.members_down(cx, down, &mut causes);
         }
         for scope in self.scopes.values_mut() {
-            scope.evidence().blame_children(cx, &blamed);
+            scope.evidence().note_causes(cx, &causes);
         }
         cx.clear_crashed();
         down.clear();

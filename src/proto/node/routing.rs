@@ -7,7 +7,7 @@ use super::{Node, scopes};
 use crate::proto::admission::SeedReply;
 use crate::proto::compat::greeting_packets;
 use crate::proto::compat::pending_joins::PendingJoins;
-use crate::proto::context::{Context, Timer};
+use crate::proto::context::{Context, ScopeTimer, Timer};
 use crate::proto::detector::silence;
 use crate::proto::endpoint::auth::{self, Trust};
 use crate::proto::endpoint::handshake::{self, Handshake, Request, Response};
@@ -506,6 +506,11 @@ impl Node {
     pub(super) fn route_timer(&mut self, timer: Timer) {
         let cx = &mut self.cx;
         match timer {
+            Timer::Scope(id, ScopeTimer::Suspects) => {
+                // A suspect that ends this process takes the children of all scopes with it.
+                cx.set_would_lose_children(self.scopes.values().any(Scope::would_lose_children));
+                self.in_scope(id, |scope, cx| scope.handle_timer(cx, ScopeTimer::Suspects));
+            }
             Timer::Scope(id, timer) => self.in_scope(id, |scope, cx| scope.handle_timer(cx, timer)),
             Timer::Questions => cx.questions_mut().begin_turn(),
             // Slots are granted after every input.

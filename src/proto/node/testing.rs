@@ -90,6 +90,7 @@ pub(crate) fn setup(name: &str) -> ScopeSetup {
         on_demand_max: Vec::new(),
         actors: Vec::new(),
         has_quarantine: true,
+        may_be_reserve: true,
     }
 }
 

@@ -7,7 +7,8 @@
 //! | what follows | blamed | consequence |
 //! |---|---|---|
 //! | a process with another name ends, and has children of the first | those children (`accusation`) | they are tried apart (`trials`) |
-//! | the same name goes down again | the node (`flapping`) | it is a reserve for a while |
+//! | a process ends that has no suspect | something else | their convictions are taken back (`acquittal`) |
+//! | the same name goes down a third time | the node (`flapping`) | it is a reserve for a while |
 //! | half of the members go down together | neither | none |
 //!
 //! Every member draws these conclusions from what it sees, and passes its evidence on where another could lack it (`reports`). All of it
@@ -21,9 +22,11 @@ use super::table::Table;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capability, ChildKey};
+use crate::proto::wire::evidence::DownCause;
 use crate::proto::{InstanceId, Rule, Time};
 
 mod accusation;
+mod acquittal;
 mod asks;
 mod downs;
 mod flapping;
@@ -41,7 +44,7 @@ use suspects::Suspects;
 const RELATED_WITHIN: Duration = Duration::from_secs(60);
 
 /// What a node remembers about downs and their causes. It is empty, apart from the latest asks, while no member has gone down.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct EvidenceState {
     asks: RecentAsks,
     downs: Downs,
@@ -52,6 +55,16 @@ pub(crate) struct EvidenceState {
 }
 
 impl EvidenceState {
+    pub(crate) fn new(may_be_reserve: bool) -> Self {
+        EvidenceState {
+            asks: RecentAsks::default(),
+            downs: Downs::default(),
+            flapping: Flapping::new(may_be_reserve),
+            suspects: Suspects::default(),
+            uninformed: OrdSet::new(),
+        }
+    }
+
     /// Whether a child is a suspect or this node is flapping, so that children may move when that ends.
     pub(crate) fn is_pending(&self, placement: &Placement) -> bool {
         placement.trials().next().is_some() || self.flapping.is_on()
@@ -62,18 +75,21 @@ impl EvidenceState {
         self.downs.expire(now);
     }
 
-    /// Returns what this version of the service and the others have lost lately. A version that has no member left does not count,
-    /// because its downs belong to an earlier deploy.
+    /// Returns what this version of the service and the others have lost lately. The down of another version does not count if no member
+    /// from that time is left, because it belongs to an earlier deploy.
     #[cfg(feature = "runtime")]
     pub(crate) fn losses(&self, now: Time, version: &str, roster: &Roster) -> Losses {
-        use crate::proto::wire::evidence::DownCause;
+        use crate::proto::wire::evidence::Down;
 
         let service = downs::hash(version);
         let mut recent = self.downs.unreplaced(now);
         let own = recent.clone().filter(|down| down.service == service);
         let crashes = own.filter(|down| !matches!(down.cause, DownCause::Leave | DownCause::Returned)).count();
-        let is_running = |other| roster.iter().any(|(_, member)| downs::hash(&member.record.version) == other);
-        Losses { has_lost_other: recent.any(|down| down.service != service && is_running(down.service)), crashes }
+        let is_current = |down: &Down| {
+            let mut older = roster.iter().filter(|(_, member)| member.record.joined <= down.clock);
+            older.any(|(_, member)| downs::hash(&member.record.version) == down.service)
+        };
+        Losses { has_lost_other: recent.any(|down| down.service != service && is_current(down)), crashes }
     }
 }
 
@@ -85,6 +101,17 @@ pub(crate) struct Losses {
     pub(crate) has_lost_other: bool,
     /// How many processes of this version have gone without leaving.
     pub(crate) crashes: usize,
+}
+
+/// What all scopes of a node have found out about the members that have just gone down. A child of any scope can end a process.
+#[derive(Debug, Default)]
+pub(crate) struct CrashCauses {
+    /// The processes that are known to have ended without a leave.
+    crashed: OrdSet<InstanceId>,
+    /// Those of them that have run a suspect.
+    with_suspects: OrdSet<InstanceId>,
+    /// The processes whose crashes are blamed on children and not on their nodes. Some may have crashed earlier.
+    blamed_on_children: Vec<InstanceId>,
 }
 
 /// [`EvidenceState`] with the parts that it reads and changes. It starts and stops nothing.
@@ -99,6 +126,26 @@ impl Evidence<'_> {
     /// Whether all members try suspects apart. If one did not, it would compute other owners.
     fn has_quarantine(&self, cx: &Context) -> bool {
         self.roster.capabilities().has(Capability::Quarantine) && !cx.lacks(Rule::KillersAreQuarantined)
+    }
+
+    /// Whether all members have the rules for trials that came after 0.1.6. Beside an older one they would not agree on the owners.
+    fn is_lenient(&self) -> bool {
+        self.roster.capabilities().has(Capability::LenientTrials)
+    }
+
+    /// Handles what all scopes have found out about the latest downs.
+    pub(crate) fn note_causes(&mut self, cx: &mut Context, causes: &CrashCauses) {
+        for &instance in &causes.blamed_on_children {
+            self.state.downs.attribute(instance, DownCause::Child);
+        }
+        for &instance in &causes.crashed {
+            if !causes.with_suspects.contains(&instance) {
+                self.take_back_convictions(cx, instance);
+            }
+        }
+        if self.state.flapping.is_on() {
+            self.review_flapping(cx);
+        }
     }
 
     /// Handles a member's ask for a child, before it is answered.

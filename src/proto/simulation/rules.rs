@@ -297,10 +297,18 @@ pub enum Rule {
     LateDownsMakeNoReserve,
     /// On the only live member, suspects wait for a second one.
     LoneSurvivorsWait,
+    /// Unless it is quarantined, a suspect waits for that second member only for as long as a killed process takes to come back.
+    LoneWaitsAreShort,
+    /// Until a deploy is ruled out, suspects start together and at once on a process that has started since their first crash.
+    DeploysHoldNoSuspect,
+    /// A crash that no suspect explains takes back one conviction of each quarantined child, and postpones the first of any other.
+    OtherCrashesAcquit,
     /// Members send their evidence to those that join or ask.
     EvidenceIsPassedOn,
-    /// A name that has gone down twice is a reserve until it has been steady for a while.
+    /// A name that has gone down three times is a reserve until it has been steady for a while.
     FlappingNodesAreReserves,
+    /// It takes its share again as soon as a member that is no reserve goes down without leaving.
+    CrashesEndReserves,
     /// A down that half of the members share does not count against them.
     SharedDownsDoNotCount,
 

@@ -37,7 +37,7 @@ pub enum DownCause {
     Child,
     /// Something that half of the members or more had in common, such as the network.
     Shared,
-    /// The member was leaving.
+    /// The member was leaving, or a deploy has replaced all members with its version.
     Leave,
 }
 

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use tokio::task::coop::consume_budget;
 
+use crate::admin::HaltedRollout;
 use crate::error::{RolloutError, Unavailable};
 use crate::proto::{Node, RolloutVerdict, ScopeId, Time};
 use crate::runtime::rpc::{Dispatcher, PEEKED_MAX};
 use crate::runtime::sync::lock;
+use crate::spec::Kind;
 
 /// How often the check looks again while the new version is being tried.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -20,49 +22,71 @@ const UNDECIDED_MAX: Duration = Duration::from_secs(120);
 #[derive(Default)]
 pub(super) struct RolloutCheck(Mutex<Progress>);
 
-#[derive(Clone, Copy, Default)]
-enum Progress {
-    #[default]
-    Unchecked,
-    UndecidedSince(Time),
-    /// The node has been ready once. It does not wait again, or the first new node would drop out while it starts its children.
-    Passed,
+#[derive(Clone, Default)]
+struct Progress {
+    /// Whether the node has been ready once. It serves traffic from then on, and the update is halted by refusing the next node instead.
+    has_passed: bool,
+    /// The kind for which a check has last failed.
+    refused_for: Option<Kind>,
+    /// Since when all verdicts have been undecided.
+    undecided_since: Option<Time>,
 }
 
 impl RolloutCheck {
     pub(super) async fn run(&self, dispatcher: &Arc<Dispatcher>, scope: ScopeId) -> Result<(), RolloutError> {
         loop {
-            let is_undecided = match verdict(dispatcher, scope).await? {
-                RolloutVerdict::Broken { kind, node, error } => {
-                    return Err(RolloutError::CannotStart { kind, node, error });
-                }
-                RolloutVerdict::Undecided => true,
-                RolloutVerdict::Proceed => false,
-            };
-            let now = dispatcher.with(|_, now| now);
-            let has_passed = self.advance(now, is_undecided);
-            if has_passed {
+            let progress = lock(&self.0).clone();
+            if progress.has_passed {
                 return Ok(());
+            }
+            let verdict = verdict(dispatcher, scope, progress.refused_for).await?;
+            if let Some(outcome) = self.advance(dispatcher, scope, verdict) {
+                return outcome;
             }
             dispatcher.timers.sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Records a verdict that is not a failure, and returns whether the node is ready.
-    fn advance(&self, now: Time, is_undecided: bool) -> bool {
+    /// Records a verdict, also for the status. Returns the outcome of the check, unless that has to wait.
+    fn advance(
+        &self,
+        dispatcher: &Arc<Dispatcher>,
+        scope: ScopeId,
+        verdict: RolloutVerdict,
+    ) -> Option<Result<(), RolloutError>> {
+        let now = dispatcher.with(|_, now| now);
         let mut progress = lock(&self.0);
-        *progress = match *progress {
-            Progress::Unchecked if is_undecided => Progress::UndecidedSince(now),
-            Progress::UndecidedSince(since) if is_undecided && now.since(since) < UNDECIDED_MAX => *progress,
-            _ => Progress::Passed,
-        };
-        matches!(*progress, Progress::Passed)
+        match verdict {
+            // Another check has passed while this one read the table.
+            _ if progress.has_passed => {}
+            RolloutVerdict::Proceed => {}
+            RolloutVerdict::Undecided => {
+                let since = *progress.undecided_since.get_or_insert(now);
+                if now.since(since) < UNDECIDED_MAX {
+                    return None;
+                }
+            }
+            RolloutVerdict::Broken { kind, node, error } => {
+                progress.refused_for = Some(kind.clone());
+                progress.undecided_since = None;
+                let halted = HaltedRollout { kind: kind.clone(), node: node.clone(), error: error.clone() };
+                lock(&dispatcher.halted_rollouts).insert(scope, halted);
+                return Some(Err(RolloutError::CannotStart { kind, node, error }));
+            }
+        }
+        progress.has_passed = true;
+        lock(&dispatcher.halted_rollouts).remove(&scope);
+        Some(Ok(()))
     }
 }
 
 /// Reads the table page by page, so that the protocol loop is held up only briefly.
-async fn verdict(dispatcher: &Dispatcher, scope: ScopeId) -> Result<RolloutVerdict, Unavailable> {
-    let Some(mut rollout) = dispatcher.read(move |node| node.rollout(scope)).await? else {
+async fn verdict(
+    dispatcher: &Dispatcher,
+    scope: ScopeId,
+    refused_for: Option<Kind>,
+) -> Result<RolloutVerdict, Unavailable> {
+    let Some(mut rollout) = dispatcher.read(move |node| node.rollout(scope, refused_for.clone())).await? else {
         return Ok(RolloutVerdict::Proceed);
     };
     loop {

@@ -24,6 +24,7 @@ use crate::runtime::driver::ScopeParts;
 use crate::runtime::observe::event_queue::EVENTS_KEPT;
 use crate::runtime::rpc::unexpected;
 use crate::runtime::store::Store;
+use crate::runtime::system::simulation;
 use crate::spec::{ChildId, ChildSpec, Kind, Spec};
 
 /// A builder for this node's membership in a scope. Create it with [`Node::scope`] and finish it with [`join`](Self::join).
@@ -58,7 +59,9 @@ impl ScopeBuilder {
             members_min: 1,
             on_demand_max: Vec::new(),
             actors: Vec::new(),
-            has_quarantine: true,
+            // The test kit can't tell a test that crashes the node of one child again and again from a child that ends its process.
+            has_quarantine: simulation::current().is_none(),
+            may_be_reserve: true,
         };
         ScopeBuilder {
             node,
@@ -405,7 +408,8 @@ impl ScopeBuilder {
         self
     }
 
-    /// Sets whether a child that keeps ending its process is found and [quarantined](crate::manual::failures). Default: `true`.
+    /// Sets whether a child that keeps ending its process is found and [quarantined](crate::manual::failures). Default: `true`,
+    /// but `false` in the [test kit](crate::manual::testing), where a test that keeps crashing the node of one child would look the same.
     ///
     /// The quarantine is on only while every member of the scope has it on. Without it, failover carries such a child to one node after
     /// another. Turn it off only if that is better for you than any wait after two crashes in a row.
@@ -420,6 +424,25 @@ impl ScopeBuilder {
     #[doc(alias = "poison")]
     pub fn quarantine(mut self, is_on: bool) -> Self {
         self.setup.has_quarantine = is_on;
+        self
+    }
+
+    /// Sets whether this node becomes a [reserve](crate::manual::failures#a-node-that-keeps-going-down) when its name keeps going down.
+    /// Default: `true`.
+    ///
+    /// A reserve runs only the children that no other node can, for up to 5 minutes. Turn that off if the other nodes could not carry its
+    /// share for so long. Its children then move back each time it returns. Each node decides this for itself.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(node: haulout::Node) -> Result<(), haulout::JoinScopeError> {
+    /// let supervisor = node.scope("mail").reserves(false).join().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "flapping")]
+    pub fn reserves(mut self, is_on: bool) -> Self {
+        self.setup.may_be_reserve = is_on;
         self
     }
 

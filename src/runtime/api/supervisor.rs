@@ -340,10 +340,13 @@ impl Supervisor {
     /// an old node was stopped before the first new one started, that one waits too. One faulty child does not fail the check, and
     /// neither does a kind that fails on the older version as well. See [the manual](crate::manual::deployments).
     ///
-    /// During an update, a call may read all children of the scope. Otherwise it costs as little as `ready`.
+    /// Once a node has passed, this equals `ready` there. So the nodes that serve traffic stay ready, and the update halts at the next one.
+    /// The [status](Self::status) then names the version, the kind and the error.
+    ///
+    /// Until then, a call during an update may read all children of the scope. Otherwise it costs as little as `ready`.
     ///
     /// # Errors
-    /// [`RolloutError::CannotStart`] while this version fails to start a kind that an older one runs, even if the node was ready before.
+    /// [`RolloutError::CannotStart`] while this version fails to start a kind that an older one runs, unless the node has passed before.
     /// [`RolloutError::Unavailable`] if `ready` fails.
     ///
     /// # Example

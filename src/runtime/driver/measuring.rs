@@ -9,6 +9,7 @@ use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::child::kinds::CheckState;
 use crate::runtime::observe::snapshot::{QUARANTINED_MAX, Quarantined, Snapshot};
 use crate::runtime::observe::tasks::{Clocks, STORED_MAX};
+use crate::runtime::sync::lock;
 use crate::spec::{ChildId, Kind, is_actor_of};
 use crate::status::Event;
 
@@ -149,6 +150,7 @@ impl Driver {
             lost_commits: health.lost_commits.current(now).cloned(),
             hung: hung.into_iter().map(with_start).collect(),
             children_max: Some(stats.children_max),
+            halted_rollout: lock(&self.dispatcher.halted_rollouts).get(&scope).cloned(),
             hung_count,
             failing_tasks: self.dispatcher.tasks.failing(clocks, scope, NAMED_MAX),
             unknown_tasks: self.dispatcher.tasks.unknown(clocks, scope, STORED_MAX),

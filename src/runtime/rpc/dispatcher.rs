@@ -19,9 +19,11 @@ use super::shared_state::StateView;
 use super::sweeps::{Progress, Sweeps};
 use super::timers::Timers;
 use super::{LoopRequest, unexpected};
+use crate::admin::HaltedRollout;
 use crate::error::{CallError, Unavailable, Undelivered};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
-use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, Start, Stats, Time};
+use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, ScopeId, Start, Stats, Time};
 use crate::runtime::actor_tasks::ActorTasks;
 use crate::runtime::observe::blocking::Polls;
 use crate::runtime::observe::handlers::HandlerLog;
@@ -68,6 +70,8 @@ pub(crate) struct Dispatcher {
     pub(in crate::runtime) handlers: HandlerLog,
     pub(in crate::runtime) tasks: TaskLog,
     pub(in crate::runtime) actor_tasks: ActorTasks,
+    /// The scopes in which this node fails the readiness check of a rolling update, for the status.
+    pub(in crate::runtime) halted_rollouts: Mutex<OrdMap<ScopeId, HaltedRollout>>,
     /// What the store's clock showed when this one began, as far as sends know, or 0.
     pub(in crate::runtime) store_origin: AtomicU64,
     /// In a node, what answers the requests of operators.
@@ -114,6 +118,7 @@ impl Dispatcher {
             handlers: HandlerLog::default(),
             tasks: TaskLog::default(),
             actor_tasks: ActorTasks::default(),
+            halted_rollouts: Mutex::default(),
             store_origin: AtomicU64::new(0),
             handler: OnceLock::new(),
             gateway: None,

@@ -78,7 +78,8 @@ impl Cluster {
     /// About half of the seeds also [fail deliveries](Self::fail_next_delivery) of durable messages and alarms, so that later ones overtake
     /// them.
     ///
-    /// A child that is hit by several crashes may be [quarantined](crate::manual::failures) meanwhile. The repair releases every such child.
+    /// If a scope has turned the [quarantine](crate::manual::failures) on, a child that is hit by several crashes may be held meanwhile.
+    /// The repair releases every such child.
     ///
     /// # Panics
     /// If the cluster has no nodes, or if a node still can't start a minute after the faults have ended.

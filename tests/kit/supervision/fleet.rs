@@ -112,14 +112,18 @@ impl Fleet {
     }
 
     pub(super) async fn scope(&self, host: &Host, version: &'static str) -> Result<ScopeBuilder, BoxError> {
-        let fleet = self.clone();
-        let equip = move |link: &mut Link| {
-            link.fleet = fleet.clone();
-            link.version = version;
-        };
         // `Host::scope` would add a store, and so hide the loss of children.
         let node = Node::builder(host.config()).start().await?;
-        Ok(node.scope("fleet").version(version).kind_with(equip))
+        Ok(self.register(node.scope("fleet").quarantine(true), version))
+    }
+
+    /// Lets a scope run the links of this version.
+    pub(super) fn register(&self, scope: ScopeBuilder, version: &'static str) -> ScopeBuilder {
+        let fleet = self.clone();
+        scope.version(version).kind_with(move |link: &mut Link| {
+            link.fleet = fleet.clone();
+            link.version = version;
+        })
     }
 
     /// Returns the service in this version.

@@ -1,102 +1,15 @@
-//! A child that ends its process is found and quarantined, and ordinary crashes hold no child up.
+//! A child that ends its process is found and quarantined.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use haulout::testing::{Cluster, Host, TestNode};
-use haulout::{BoxError, Child, ChildContext, ChildSpec, Request, Which};
+use haulout::testing::Host;
+use haulout::{BoxError, Child, ChildContext, ChildSpec, Request};
 use serde::{Deserialize, Serialize};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::fleet::{Fleet, any, link, links, problems, with_fleet};
-use crate::{millis, secs};
-
-const KILLER: &str = "p/0";
-const TICK: Duration = millis(250);
-
-/// Crashes the nodes whose children ask for that, starts them again, and watches the harmless children.
-struct Orchestrator<'a> {
-    cluster: &'a Cluster,
-    fleet: &'a Fleet,
-    children: usize,
-    restart_after: Duration,
-    /// The stopped nodes, each with the time of its restart.
-    down: Vec<(Duration, TestNode)>,
-    crashes: usize,
-    /// For how long each harmless child has been down now, and the longest and the total of such times.
-    outages: BTreeMap<String, Duration>,
-    outage_max: Duration,
-    outage_sum: Duration,
-}
-
-impl<'a> Orchestrator<'a> {
-    fn new(cluster: &'a Cluster, fleet: &'a Fleet, children: usize) -> Self {
-        Orchestrator {
-            cluster,
-            fleet,
-            children,
-            restart_after: secs(10),
-            down: Vec::new(),
-            crashes: 0,
-            outages: BTreeMap::new(),
-            outage_max: Duration::ZERO,
-            outage_sum: Duration::ZERO,
-        }
-    }
-
-    /// Starts nodes and children, of which `KILLER` then begins to end its process this long after each start.
-    async fn with_killer(
-        cluster: &'a Cluster,
-        fleet: &'a Fleet,
-        nodes: usize,
-        after: Duration,
-    ) -> Result<Self, BoxError> {
-        fleet.start(cluster, nodes, links(51).split_off(1)).await?;
-        fleet.world().killers.insert(KILLER.into(), after);
-        any(cluster).start_child(link(KILLER, 0)).await?;
-        Ok(Orchestrator::new(cluster, fleet, 51))
-    }
-
-    fn crash(&mut self, node: TestNode) {
-        node.crash();
-        self.crashes += 1;
-        self.down.push((self.cluster.elapsed() + self.restart_after, node));
-    }
-
-    async fn run_for(&mut self, duration: Duration) {
-        let end = self.cluster.elapsed() + duration;
-        while self.cluster.elapsed() < end {
-            let began = self.cluster.elapsed();
-            if let Ok(node) = timeout(TICK, self.fleet.next_doomed(self.cluster)).await {
-                self.crash(node);
-            }
-            let now = self.cluster.elapsed();
-            for (_, node) in self.down.extract_if(.., |(due, _)| *due <= now) {
-                // The new process may be crashed before it is ready, so that is not awaited.
-                _ = timeout(Duration::ZERO, node.restart()).await;
-            }
-            self.note_outages(now - began);
-        }
-    }
-
-    fn note_outages(&mut self, elapsed: Duration) {
-        let world = self.fleet.world();
-        for id in (0..self.children).map(|number| format!("p/{number}")) {
-            if world.connected.contains_key(&id) || world.killers.contains_key(&id) {
-                self.outages.remove(&id);
-                continue;
-            }
-            let outage = self.outages.entry(id).or_default();
-            *outage += elapsed;
-            self.outage_max = self.outage_max.max(*outage);
-            self.outage_sum += elapsed;
-        }
-    }
-
-    async fn listed(&self) -> Result<usize, BoxError> {
-        Ok(any(self.cluster).which_children(Which::Global).await?.len())
-    }
-}
+use super::orchestrator::{KILLER, Orchestrator};
+use crate::secs;
 
 fn assert_contained(nodes: usize, after: Duration, seeds: u64) {
     with_fleet(seeds, async |cluster, fleet| {
@@ -301,96 +214,73 @@ fn an_on_demand_child_is_found_although_it_is_removed_between_calls() {
     });
 }
 
+/// Goal: the wait for a second node is long enough for a process that comes back. Method: ever slower restarts, without a store.
 #[test]
 #[ignore = "slow"]
-fn crashes_that_are_simultaneous_or_far_apart_make_no_suspect() {
-    with_fleet(1, async |cluster, fleet| {
-        fleet.start(&cluster, 4, links(50)).await?;
-        let mut orchestrator = Orchestrator::new(&cluster, &fleet, 50);
-        orchestrator.restart_after = secs(65);
-        let nodes = cluster.nodes();
-        for crashed in [&nodes[..1], &nodes[1..3]] {
-            orchestrator.run_for(secs(70)).await;
-            for node in crashed {
-                orchestrator.crash(node.clone());
-            }
-            // Two crashes at once take longer to confirm, because each lacks a witness.
-            orchestrator.run_for(secs(5)).await;
-            assert_eq!((fleet.connected(), any(&cluster).stats().await?.children_suspected), (50, 0));
-        }
-        Ok(())
-    });
-}
-
-fn assert_deploy_waits_briefly(nodes: usize, keeps_names: bool, interval: Duration, seeds: u64) {
-    with_fleet(seeds, async |cluster, fleet| {
-        fleet.start(&cluster, nodes, links(50)).await?;
-        let mut orchestrator = Orchestrator::new(&cluster, &fleet, 50);
-        orchestrator.restart_after = interval.min(secs(10));
-        for node in cluster.nodes() {
-            if keeps_names {
-                orchestrator.crash(node);
-            } else {
-                node.crash();
-                cluster.start(1, fleet.service("2")).await?;
-            }
-            orchestrator.run_for(interval).await;
-        }
-        orchestrator.run_for(secs(20)).await;
-        assert!(orchestrator.outage_max <= secs(15), "a child was down for {:?}", orchestrator.outage_max);
-        assert_eq!((orchestrator.listed().await?, any(&cluster).stats().await?.children_quarantined), (50, 0));
-        Ok(())
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_deploy_that_kills_its_processes_holds_no_child_for_15_s() {
-    assert_deploy_waits_briefly(3, false, secs(2), 1);
-    assert_deploy_waits_briefly(4, true, secs(10), 1);
-}
-
-#[test]
-fn neither_does_a_rollback_that_kills_the_new_processes() {
-    with_fleet(1, async |cluster, fleet| {
-        fleet.start(&cluster, 3, links(50)).await?;
-        let mut orchestrator = Orchestrator::new(&cluster, &fleet, 50);
-        for version in ["2", "1"] {
-            for node in cluster.nodes().into_iter().filter(TestNode::is_running).collect::<Vec<_>>() {
-                node.crash();
-                cluster.start(1, fleet.service(version)).await?;
-                orchestrator.run_for(secs(8)).await;
-            }
-        }
-        orchestrator.run_for(secs(20)).await;
-        assert!(orchestrator.outage_max <= secs(15), "a child was down for {:?}", orchestrator.outage_max);
-        assert_eq!((orchestrator.listed().await?, any(&cluster).stats().await?.children_quarantined), (50, 0));
-        Ok(())
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn two_hosts_that_crash_in_turn_keep_no_child_in_quarantine() {
-    with_fleet(1, async |cluster, fleet| {
-        fleet.start(&cluster, 5, links(50)).await?;
-        let mut orchestrator = Orchestrator::new(&cluster, &fleet, 50);
-        for node in cluster.nodes()[..2].iter().cycle().take(8) {
-            orchestrator.crash(node.clone());
-            orchestrator.run_for(secs(20)).await;
-        }
-        assert!(orchestrator.outage_max <= secs(15), "a child was down for {:?}", orchestrator.outage_max);
-        Ok(())
-    });
-}
-
-#[test]
-#[ignore = "slow"]
-fn killing_deploys_hold_no_child_at_any_pace_and_size() {
-    for nodes in [3, 4, 5, 10] {
-        for interval in [1, 3, 10, 25] {
-            assert_deploy_waits_briefly(nodes, false, secs(interval), 1);
-            assert_deploy_waits_briefly(nodes, true, secs(interval), 1);
+fn no_child_is_lost_if_processes_are_back_within_two_minutes() {
+    for restart_after in [30, 60, 100] {
+        for (nodes, after) in [(3, 0), (3, 1), (3, 20), (5, 1)] {
+            with_fleet(2, async |cluster, fleet| {
+                let mut orchestrator = Orchestrator::with_killer(&cluster, &fleet, nodes, secs(after)).await?;
+                orchestrator.restart_after = secs(restart_after);
+                orchestrator.run_for(secs(1_200)).await;
+                let crashes = orchestrator.crashes;
+                println!("{nodes} nodes, after {after} s, back after {restart_after} s: {crashes} crashes");
+                assert!(crashes <= 16, "{crashes} crashes");
+                assert_eq!((orchestrator.listed().await?, orchestrator.outages.len()), (51, 0));
+                assert_eq!(any(&cluster).stats().await?.children_quarantined, 1);
+                Ok(())
+            });
         }
     }
+}
+
+/// Goal: each other crash costs at most one more trial. Method: a random node crashes once a minute, after the child has been found.
+#[test]
+#[ignore = "slow"]
+fn such_a_child_stays_contained_beside_other_crashes() {
+    const OTHER_CRASHES: usize = 10;
+    for nodes in [3, 5] {
+        with_fleet(3, async |cluster, fleet| {
+            let mut orchestrator = Orchestrator::with_killer(&cluster, &fleet, nodes, secs(1)).await?;
+            orchestrator.run_for(secs(300)).await;
+            let before = orchestrator.crashes;
+            for _ in 0..OTHER_CRASHES {
+                orchestrator.crash_any();
+                orchestrator.run_for(secs(60)).await;
+            }
+            let trials = orchestrator.crashes - before - OTHER_CRASHES;
+            println!("{nodes} nodes: {trials} trials beside {OTHER_CRASHES} other crashes");
+            assert!(trials <= OTHER_CRASHES + 2, "{trials} trials");
+            assert_eq!((orchestrator.listed().await?, orchestrator.outages.len()), (51, 0));
+            Ok(())
+        });
+    }
+}
+
+/// Goal: the crashes of one culprit do not acquit another. Method: each is in a scope of its own, on the same processes.
+#[test]
+#[ignore = "slow"]
+fn such_children_in_two_scopes_both_stay_quarantined() {
+    with_fleet(1, async |cluster, fleet| {
+        let shared = fleet.clone();
+        let service = async move |host: Host| {
+            let supervisor = shared.scope(&host, "1").await?.join().await?;
+            let second = supervisor.node().scope("second").quarantine(true).children([link("q/0", 0)]);
+            shared.register(second, "1").join().await?;
+            Ok(supervisor)
+        };
+        cluster.start(5, service).await?;
+        cluster.advance(secs(3)).await;
+        any(&cluster).start_child(link(KILLER, 0)).await?;
+        let mut orchestrator = Orchestrator::new(&cluster, &fleet, 0);
+        for killer in [KILLER, "q/0"] {
+            fleet.world().killers.insert(killer.into(), secs(1));
+            orchestrator.run_for(secs(900)).await;
+        }
+        let before = orchestrator.crashes;
+        orchestrator.run_for(secs(1_800)).await;
+        assert!(orchestrator.crashes - before <= 3, "{before} crashes, and then {}", orchestrator.crashes);
+        Ok(())
+    });
 }

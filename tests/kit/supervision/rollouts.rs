@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use haulout::admin::ProblemKind;
 use haulout::nodes::RolloutError;
 use haulout::testing::{Cluster, TestNode};
 use haulout::{BoxError, ChildSpec};
 use tokio::time::timeout;
 
-use super::fleet::{Fleet, group, link, links, with_fleet};
+use super::fleet::{Fleet, any, group, link, links, with_fleet};
 use crate::{millis, secs};
 
 /// How an orchestrator replaces a node.
@@ -76,11 +77,10 @@ fn assert_stops(order: Order, connects_in_run: bool) {
         }
         assert_eq!(fleet.load(&old[1]) + fleet.load(&old[2]), 12);
         old[1].supervisor().ready_for_rollout().await?;
-        for new in &cluster.nodes()[3..] {
-            new.supervisor().ready().await?;
-            let error = new.supervisor().ready_for_rollout().await.expect_err("its version is broken");
-            assert!(matches!(&error, RolloutError::CannotStart { kind, .. } if kind.as_str() == "link"), "{error}");
-        }
+        let refused = cluster.nodes().pop().expect("a new node");
+        refused.supervisor().ready().await?;
+        let error = refused.supervisor().ready_for_rollout().await.expect_err("its version is broken");
+        assert!(matches!(&error, RolloutError::CannotStart { kind, .. } if kind.as_str() == "link"), "{error}");
         let rolled_back = cluster.start(1, fleet.service("1")).await?.remove(0);
         timeout(millis(500), rolled_back.supervisor().ready_for_rollout()).await??;
         Ok(())
@@ -98,6 +98,102 @@ fn a_release_that_can_start_no_child_stops_after_one_old_node() {
 #[ignore = "slow"]
 fn so_does_one_whose_runs_fail_after_their_start() {
     assert_stops(Order::StartFirst, true);
+}
+
+/// Halts an update of two nodes to a broken version. Returns the old node that is left, the first new one and the refused one.
+async fn halt(cluster: &Cluster, fleet: &Fleet) -> Result<[TestNode; 3], BoxError> {
+    fleet.start(cluster, 2, group(6)).await?;
+    fleet.world().refused.insert("2".into());
+    let first = cluster.start(1, fleet.service("2")).await?.remove(0);
+    first.supervisor().ready_for_rollout().await?;
+    let old = cluster.nodes();
+    old[0].leave().await?;
+    let refused = cluster.start(1, fleet.service("2")).await?.remove(0);
+    refused.supervisor().ready_for_rollout().await.expect_err("its version is broken");
+    Ok([old[1].clone(), first, refused])
+}
+
+async fn halted_updates(cluster: &Cluster) -> Result<Vec<String>, BoxError> {
+    let problems = any(cluster).status().await?.problems().into_iter();
+    Ok(problems.filter(|problem| problem.kind == ProblemKind::Rollout).map(|problem| problem.text).collect())
+}
+
+#[test]
+fn a_node_that_serves_stays_ready_and_the_status_names_the_halted_update() {
+    with_fleet(1, async |cluster, fleet| {
+        let [_, first, refused] = halt(&cluster, &fleet).await?;
+        timeout(millis(100), first.supervisor().ready_for_rollout()).await??;
+        let halted = halted_updates(&cluster).await?;
+        let [text] = &halted[..] else { panic!("{halted:?}") };
+        assert!(
+            text.starts_with(r#"the update to version "2" is halted, because it can't start the kind link"#),
+            "{text}"
+        );
+        assert!(text.ends_with("connection refused"), "{text}");
+
+        fleet.world().refused.clear();
+        assert!(becomes_ready(&cluster, &refused).await);
+        assert_eq!(halted_updates(&cluster).await?, Vec::<String>::new());
+        Ok(())
+    });
+}
+
+/// Goal: replacing the last old node does not resume a halted update, also for a new node that starts afterwards. Method: the replacement
+/// is up before that node leaves.
+#[test]
+#[ignore = "slow"]
+fn an_update_stays_halted_when_the_old_nodes_are_replaced() {
+    with_fleet(1, async |cluster, fleet| {
+        let [mut old, _, refused] = halt(&cluster, &fleet).await?;
+        for _ in 0..2 {
+            let replacement = cluster.start(1, fleet.service("1")).await?.remove(0);
+            timeout(millis(500), replacement.supervisor().ready_for_rollout()).await??;
+            old.leave().await?;
+            old = replacement;
+        }
+        refused.leave().await?;
+        let next = cluster.start(1, fleet.service("2")).await?.remove(0);
+        assert!(!becomes_ready(&cluster, &next).await);
+        Ok(())
+    });
+}
+
+/// Goal: as above. Method: the last old node is evicted, and its replacement starts 20 s later.
+#[test]
+#[ignore = "slow"]
+fn it_stays_halted_although_the_old_version_is_absent_for_a_while() {
+    with_fleet(1, async |cluster, fleet| {
+        let [old, _, refused] = halt(&cluster, &fleet).await?;
+        old.leave().await?;
+        let replace = async {
+            cluster.advance(secs(20)).await;
+            cluster.start(1, fleet.service("1")).await
+        };
+        let (is_ready, replacement) = tokio::join!(becomes_ready(&cluster, &refused), replace);
+        assert!(!is_ready);
+        assert!(becomes_ready(&cluster, &replacement?[0]).await);
+        Ok(())
+    });
+}
+
+/// Goal: the processes that a deploy has killed say nothing about their version. Method: a rollback right after such a deploy, and then
+/// the same deploy again.
+#[test]
+fn a_version_that_returns_is_not_blamed_for_the_deploy_that_killed_it() {
+    with_fleet(1, async |cluster, fleet| {
+        fleet.start(&cluster, 3, group(6)).await?;
+        for version in ["2", "1", "2"] {
+            let old = Vec::from_iter(cluster.nodes().into_iter().filter(TestNode::is_running));
+            let first = cluster.start(1, fleet.service(version)).await?.remove(0);
+            timeout(millis(500), first.supervisor().ready_for_rollout()).await??;
+            cluster.start(2, fleet.service(version)).await?;
+            for node in old {
+                node.crash();
+                cluster.advance(secs(2)).await;
+            }
+        }
+        Ok(())
+    });
 }
 
 /// Asserts that an update to a broken version stops early, and that the old nodes get all children.

@@ -198,6 +198,7 @@ impl Cluster {
                 on_demand_max: Vec::new(),
                 actors: Vec::new(),
                 has_quarantine: true,
+                may_be_reserve: true,
                 members_min: 1,
             }),
         )

@@ -295,6 +295,10 @@ const FAULTY: &[Rule] = &[
     Rule::EvidenceIsPassedOn,
     Rule::FlappingNodesAreReserves,
     Rule::SharedDownsDoNotCount,
+    Rule::LoneWaitsAreShort,
+    Rule::DeploysHoldNoSuspect,
+    Rule::OtherCrashesAcquit,
+    Rule::CrashesEndReserves,
 ];
 
 /// Rules for durable messages, alarms, the rows of actors and messages from outside.

@@ -7,6 +7,7 @@
 pub(in crate::invariants) mod failing;
 pub(in crate::invariants) mod flapping;
 pub(in crate::invariants) mod killers;
+pub(in crate::invariants) mod suspects;
 
 use std::time::Duration;
 

@@ -27,6 +27,8 @@ const CLUSTER: &[Mutant] = &[
     ("faulty-children-stay", Rule::FaultyChildrenReturn, "child-fails-on-every-node"),
     ("killers-are-contained", Rule::KillersAreQuarantined, "child-ends-its-process"),
     ("flapping-nodes-rest", Rule::FlappingNodesAreReserves, "node-keeps-crashing"),
+    ("reserves-spare-the-others", Rule::CrashesEndReserves, "node-crashes-beside-a-reserve"),
+    ("suspects-wait-briefly", Rule::LoneWaitsAreShort, "two-of-three-hosts-are-lost"),
     ("leaves-let-end", Rule::LeaveWaitsForChildren, "node-leaves-in-stages"),
     ("leaves-in-stages", Rule::LeaveInStages, "node-leaves-in-stages"),
     ("temporary-stays", Rule::StayingStays, "child-stays-when-its-owner-joins"),

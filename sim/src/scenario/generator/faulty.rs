@@ -17,8 +17,8 @@ const TROUBLE_AT: Duration = Duration::from_secs(15);
 const DURATION: Duration = Duration::from_secs(300);
 
 impl Draw {
-    /// Generates a scenario with a child that ends its process or fails everywhere, a host on which runs fail, or nodes that keep going
-    /// down. It ignores `duration`, `profile`, `scopes` and `faults`.
+    /// Generates a scenario with a child that ends its process or fails everywhere, a host on which runs fail, nodes that keep going
+    /// down, or crashes that only look like the work of a child. It ignores `duration`, `profile`, `scopes` and `faults`.
     ///
     /// ```
     /// use haulout_sim::scenario::Draw;
@@ -47,6 +47,7 @@ impl Draw {
 
         let node = format!("node-{}", random.below(nodes));
         let scenario = match random.below(8) {
+            _ if self.seed.is_multiple_of(4) => unrelated_crashes(scenario, &mut random, nodes, spec),
             0..=2 => {
                 let after = pick(&mut random, &[0, 0, 30, 1_000, 5_000, 20_000]);
                 let down_for = pick(&mut random, &[10_000, 10_000, 1_000, 40_000]);
@@ -83,6 +84,39 @@ impl Draw {
 /// Starts a child like the others, but for its arguments.
 fn start_odd(spec: SpecPlan, args: &str) -> Act {
     Act::Start { id: "odd".into(), on: "node-0".into(), replicated: 0, spec: SpecPlan { args: args.into(), ..spec } }
+}
+
+/// Adds crashes that no child causes: a deploy that kills its processes, the loss of all hosts but one, or crashes of random nodes. The
+/// latter may come beside a child that does end its process.
+fn unrelated_crashes(mut scenario: Scenario, random: &mut Random, nodes: usize, spec: SpecPlan) -> Scenario {
+    let name = |number: usize| format!("node-{number}");
+    let interval = round(random.duration(Range::millis(12_000, 30_000)));
+    let restart = Duration::from_secs(pick(random, &[1, 3, 10]));
+    let times = (0..).map(|turn| TROUBLE_AT + interval * turn);
+    match random.below(4) {
+        0 => {
+            for (number, at) in (0..nodes).zip(times) {
+                scenario = scenario.at(at, Act::crash(&name(number), restart));
+            }
+        }
+        1 => {
+            for (number, at) in (1..nodes).zip(times) {
+                scenario = scenario.at(at, Act::crash(&name(number), DURATION.saturating_sub(at)));
+            }
+        }
+        choice => {
+            let has_killer = choice == 3;
+            if has_killer {
+                scenario = scenario.at(TROUBLE_AT, start_odd(spec, "ends-process:1000 down-for:10000"));
+            }
+            // The killer is found before the other crashes begin.
+            let first = if has_killer { DURATION / 3 } else { Duration::ZERO };
+            for at in times.skip_while(|at| *at < first).take_while(|at| *at + interval < DURATION) {
+                scenario = scenario.at(at, Act::crash(&name(random.below(nodes)), restart));
+            }
+        }
+    }
+    scenario
 }
 
 /// Lets these nodes go down together, two to five times.

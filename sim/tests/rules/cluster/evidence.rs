@@ -30,6 +30,30 @@ fn suspects_wait_for_a_second_node() {
     scenario_needs(Rule::LoneSurvivorsWait, "child-ends-its-process");
 }
 
+/// Goal: harmless children do not wait long for hosts that never return. Method: two of three nodes are lost 20 s apart.
+#[test]
+fn suspects_start_on_a_lone_survivor_after_two_minutes() {
+    scenario_needs(Rule::LoneWaitsAreShort, "two-of-three-hosts-are-lost");
+}
+
+/// Goal: a deploy that kills its processes holds no child up. Method: five nodes are killed in turn, and each is back before the next.
+#[test]
+fn suspects_start_at_once_on_a_new_process() {
+    scenario_needs(Rule::DeploysHoldNoSuspect, "deploy-kills-its-processes");
+}
+
+/// Goal: a crash that a child did not cause shortens its quarantine. Method: a node crashes during the child's first long pause.
+#[test]
+fn a_crash_without_the_child_takes_back_a_conviction() {
+    scenario_needs(Rule::OtherCrashesAcquit, "node-crashes-without-the-quarantined-child");
+}
+
+/// Goal: a reserve does not idle while the others are overloaded. Method: one of them crashes.
+#[test]
+fn a_crash_of_another_node_ends_the_time_as_a_reserve() {
+    scenario_needs(Rule::CrashesEndReserves, "node-crashes-beside-a-reserve");
+}
+
 /// Goal: the processes that replace the crashed ones know of it. Method: as above.
 #[test]
 fn new_members_learn_the_evidence() {
@@ -42,13 +66,13 @@ fn a_node_that_keeps_crashing_is_a_reserve() {
     scenario_needs(Rule::FlappingNodesAreReserves, "node-keeps-crashing");
 }
 
-/// Returns four nodes with 20 children, of which these have crashed together twice and are back.
-fn crashed_twice(rules: Rules, nodes: &[NodeIdx]) -> Cluster {
+/// Returns four nodes with 20 children, of which these have crashed together three times and are back.
+fn crashed_three_times(rules: Rules, nodes: &[NodeIdx]) -> Cluster {
     let mut cluster = cluster(rules, &["a", "b", "c", "d"]);
     for number in 0..20 {
         run_child(&mut cluster, A, spec(&format!("child-{number}"), ""));
     }
-    for _ in 0..2 {
+    for _ in 0..3 {
         cluster.run_for(secs(15));
         for &node in nodes {
             cluster.crash(node);
@@ -62,11 +86,11 @@ fn crashed_twice(rules: Rules, nodes: &[NodeIdx]) -> Cluster {
     cluster
 }
 
-/// Goal: downs that half of the nodes share are not their fault. Method: two of four crash together, twice.
+/// Goal: downs that half of the nodes share are not their fault. Method: two of four crash together, three times.
 #[test]
 fn shared_downs_make_no_reserve() {
     needs(Rule::SharedDownsDoNotCount, |rules| {
-        let cluster = crashed_twice(rules, &[C, NodeIdx(3)]);
+        let cluster = crashed_three_times(rules, &[C, NodeIdx(3)]);
         let has_children = cluster.journal().runs().iter().any(|run| run.node == C && run.is_running());
         if has_children { Ok(()) } else { Err("c has got no children back".into()) }
     });
@@ -78,10 +102,10 @@ fn a_member_that_notices_a_crash_late_learns_of_the_suspects() {
     scenario_needs(Rule::TrialsAreAnnounced, "crash-is-noticed-after-the-failover");
 }
 
-/// Goal: maintenance does not make a node a reserve. Method: it is drained and restarted twice within two minutes.
+/// Goal: maintenance does not make a node a reserve. Method: it is drained and restarted three times within three minutes.
 #[test]
 fn a_drained_node_that_restarts_is_not_flapping() {
-    scenario_needs(Rule::DrainedNodesDoNotFlap, "drained-node-restarts-twice");
+    scenario_needs(Rule::DrainedNodesDoNotFlap, "drained-node-keeps-restarting");
 }
 
 /// Goal: a join moves no children between other nodes. Method: the newcomer is the first to tell a member of that member's earlier crashes.

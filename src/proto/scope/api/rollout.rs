@@ -48,7 +48,7 @@ struct KindProgress {
 #[derive(Clone, Debug)]
 pub(crate) struct Rollout {
     me: InstanceId,
-    /// The members of the newest version, with their names.
+    /// The members of this node's version, with their names.
     newest: OrdMap<InstanceId, Arc<str>>,
     /// This node's kinds that an older member has too, and of which the newest version has no working child so far.
     unproven: OrdMap<Kind, KindProgress>,
@@ -57,6 +57,8 @@ pub(crate) struct Rollout {
     first_expects_children: bool,
     any_expects_children: bool,
     crashes: usize,
+    /// The kind for which this node has failed the check before.
+    refused_for: Option<Kind>,
     /// Where the next page ends.
     next: Option<usize>,
 }
@@ -75,18 +77,21 @@ pub(crate) enum RolloutVerdict {
 }
 
 impl Rollout {
-    /// Returns `None` unless `me` has the newest of several versions.
-    pub(crate) fn begin(roster: &Roster, me: InstanceId, losses: Losses) -> Option<Rollout> {
+    /// Returns `None` unless `me` has the newest of several versions, or has failed the check for the kind `refused_for`.
+    ///
+    /// Such a node still has to prove that kind. The last older node may be gone for a moment because it is being replaced, and its
+    /// version then returns as the newest. Passing in that moment would deploy the broken version to the end.
+    pub(crate) fn begin(roster: &Roster, me: InstanceId, losses: Losses, refused_for: Option<Kind>) -> Option<Rollout> {
         let own = &roster.get(me)?.record;
-        if roster.newest_version()? != own.version {
+        if refused_for.is_none() && roster.newest_version()? != own.version {
             return None;
         }
 
         let newest = roster.iter().filter(|(_, member)| member.record.version == own.version);
         let older = roster.iter().filter(|(_, member)| member.record.version != own.version);
         let mut unproven = OrdMap::new();
-        for kind in own.kinds.iter().filter(|kind| older.clone().any(|(_, member)| member.record.kinds.contains(kind)))
-        {
+        let is_on_older = |kind: &Kind| older.clone().any(|(_, member)| member.record.kinds.contains(kind));
+        for kind in own.kinds.iter().filter(|kind| is_on_older(kind) || refused_for.as_ref() == Some(kind)) {
             let blamed = newest.clone().find(|(_, member)| member.record.host_blame(kind) != HostBlame::None);
             let blamed_on = blamed.map(|(instance, _)| instance);
             unproven.insert(kind.clone(), KindProgress { blamed_on, ..KindProgress::default() });
@@ -106,6 +111,7 @@ impl Rollout {
             first_expects_children: may_wait && first_member.lacks_place,
             any_expects_children: may_wait && staying.any(|(_, member)| member.lacks_place),
             crashes: losses.crashes,
+            refused_for,
             next: None,
         })
     }
@@ -161,7 +167,8 @@ impl Rollout {
             }
             // A kind that only fails on the older members lacks something that both versions need.
             let is_shared_outage = progress.fails_on_older && !progress.runs_on_older;
-            if progress.is_tried && !is_shared_outage || progress.runs_on_older && expects_children {
+            let is_expected = progress.is_tried && !is_shared_outage || progress.runs_on_older && expects_children;
+            if is_expected || self.refused_for.as_ref() == Some(kind) {
                 verdict = RolloutVerdict::Undecided;
             }
         }

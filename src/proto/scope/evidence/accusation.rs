@@ -5,13 +5,13 @@
 //! *batches*, which are tried on different nodes. A further crash leaves only one batch, which is divided again.
 //!
 //! A deploy does not kill the processes that it has started. So it is ruled out when a process that has started since the first crash ends
-//! under a suspect. From then on, each crash that no other suspect explains as well *convicts* it.
+//! under a suspect. From then on, each crash that no other suspect explains as well *convicts* it, unless that may be chance (`acquittal`).
 
 use std::time::Duration;
 
 use super::downs::{NotedDown, hash};
 use super::suspects::{HASHES_MAX, Suspect, TRIAL_MAX, TRIAL_MIN};
-use super::{Evidence, RELATED_WITHIN};
+use super::{CrashCauses, Evidence, RELATED_WITHIN};
 use crate::logging::{Escaped, line};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::sort::sort_by;
@@ -58,25 +58,32 @@ struct Accused {
 
 impl Evidence<'_> {
     /// Records that members are down. Call it while they are still in the roster, with the hash of each child that they have run.
-    /// Returns the processes whose crashes are blamed on children.
     pub(crate) fn members_down(
         &mut self,
         cx: &mut Context,
         down: &OrdSet<InstanceId>,
         runs: &[(InstanceId, u64)],
-    ) -> Vec<InstanceId> {
+        causes: &mut CrashCauses,
+    ) {
         self.state.downs.expire(cx.now());
-        let mut blamed = Vec::new();
+        let mut replaced_services = OrdSet::new();
         for &instance in down {
             self.state.uninformed.remove(&instance);
             // One that has not settled has had no children, and has moved none.
             let Some(member) = self.roster.get(instance).filter(|member| member.record.settled) else { continue };
             let mut crash = Crash { down: self.describe(cx, instance, member, runs), joined: member.record.joined };
+            let had_share = member.is_candidate() && !member.is_reserve();
+            if self.roster.is_version_replaced(member, down) {
+                replaced_services.insert(crash.down.service);
+            }
+            if crash.down.cause != DownCause::Leave && self.may_have_ended(cx, instance) {
+                causes.crashed.insert(instance);
+            }
             if !crash.down.children.is_empty() && self.has_quarantine(cx) {
                 let survivors = self.roster.iter().filter(|(other, _)| !down.contains(other)).count();
-                blamed.extend(self.accuse(cx, &mut crash, survivors));
+                self.accuse(cx, &mut crash, survivors, causes);
             }
-            self.state.downs.insert(Past::at(cx.now()), crash.down);
+            self.state.downs.insert(NotedDown { down: crash.down, at: Past::at(cx.now()), had_share });
         }
 
         if !cx.lacks(Rule::SharedDownsDoNotCount) {
@@ -85,16 +92,8 @@ impl Evidence<'_> {
             let unhit = self.roster.iter().filter(|(other, member)| !down.contains(other) && is_unhit(member)).count();
             self.state.downs.attribute_shared(cx.now(), unhit);
         }
-        blamed
-    }
-
-    /// Takes the blame for these crashes off their nodes. Children of any scope may have caused them.
-    pub(crate) fn blame_children(&mut self, cx: &mut Context, crashed: &[InstanceId]) {
-        for &instance in crashed {
-            self.state.downs.attribute(instance, DownCause::Child);
-        }
-        if self.state.flapping.is_on() {
-            self.review_flapping(cx);
+        for service in replaced_services {
+            self.state.downs.attribute_to_deploy(service);
         }
     }
 
@@ -138,11 +137,15 @@ impl Evidence<'_> {
         }
     }
 
-    /// Updates the suspects after a crash. Returns the processes whose crashes are blamed on them.
-    fn accuse(&mut self, cx: &mut Context, crash: &mut Crash, survivors: usize) -> Vec<InstanceId> {
+    /// Updates the suspects after a crash, and adds what they explain to `causes`.
+    fn accuse(&mut self, cx: &mut Context, crash: &mut Crash, survivors: usize, causes: &mut CrashCauses) {
         let Accused { known, mut new, has_exempt, is_reported, is_confirmed } = self.find_accused(cx, crash);
-        if known.is_empty() && !has_exempt && !is_reported && !is_confirmed {
-            self.doubt_suspects(crash);
+        let has_known_suspect = !known.is_empty() || has_exempt || is_reported || is_confirmed;
+        if !has_known_suspect {
+            self.doubt_suspects(crash.down.clock);
+        }
+        if has_known_suspect || !new.is_empty() {
+            causes.with_suspects.insert(crash.down.instance);
         }
         let is_tested = is_confirmed || has_exempt || known.iter().any(|key| self.rules_out_deploy(crash, key));
         if is_tested {
@@ -159,7 +162,10 @@ impl Evidence<'_> {
             None => !known.is_empty() || !new.is_empty() || has_exempt || is_reported,
         };
 
-        let mut blamed = if is_explained { vec![crash.down.instance] } else { Vec::new() };
+        let blamed = &mut causes.blamed_on_children;
+        if is_explained {
+            blamed.push(crash.down.instance);
+        }
         // The time since an earlier crash includes the waits of the culprit, so what is known about it is the better estimate.
         let known_trial = known.iter().map(|key| self.state.suspects.all[key].suspicion.trial).min();
         let mut accused = Vec::with_capacity(known.len() + new.len());
@@ -171,7 +177,8 @@ impl Evidence<'_> {
             } else {
                 suspicion.is_confirmed |= crash.joined > suspicion.first_clock;
             }
-            if culprit.as_ref() == Some(&key) && is_explained && suspicion.is_confirmed && !has_other_cause {
+            let is_only_cause = culprit.as_ref() == Some(&key) && is_explained && !has_other_cause;
+            if is_only_cause && suspicion.is_confirmed && !self.may_be_chance(cx, &suspicion, crash.down.service) {
                 suspicion.convictions = suspicion.convictions.saturating_add(1);
             }
             accused.push((key, suspicion));
@@ -186,7 +193,6 @@ impl Evidence<'_> {
             accused.push((key, suspicion));
         }
         self.divide(cx, crash, accused, survivors);
-        blamed
     }
 
     /// Returns the suspect of a crash that is the only one, or has been in clearly more crashes than the others.
@@ -268,15 +274,6 @@ impl Evidence<'_> {
             let is_later = member.record.joined > crash.joined || !suspicion.services.contains(&service);
             service != crash.down.service && is_later
         })
-    }
-
-    /// Handles a crash without any suspect. Something else ends processes, so that a deploy has to be ruled out again.
-    fn doubt_suspects(&mut self, crash: &Crash) {
-        let all = self.state.suspects.all.values_mut();
-        for suspect in all.filter(|suspect| suspect.suspicion.convictions == 0) {
-            suspect.suspicion.is_confirmed = false;
-            suspect.suspicion.first_clock = crash.down.clock;
-        }
     }
 
     /// Counts a crash against its suspects, and divides them into batches.

@@ -30,6 +30,8 @@ pub(super) fn hash(text: &str) -> u64 {
 pub(super) struct NotedDown {
     pub(super) down: Down,
     pub(super) at: Past,
+    /// Whether it was neither leaving nor a reserve, so that the others had to take its children over.
+    pub(super) had_share: bool,
 }
 
 /// The last down of each process, in the order in which they became known.
@@ -45,23 +47,34 @@ impl Downs {
         self.0.iter()
     }
 
+    pub(super) fn get(&self, instance: InstanceId) -> Option<&Down> {
+        self.0.iter().map(|noted| &noted.down).find(|down| down.instance == instance)
+    }
+
     pub(super) fn cause_of(&self, instance: InstanceId) -> Option<DownCause> {
-        self.0.iter().find(|noted| noted.down.instance == instance).map(|noted| noted.down.cause)
+        self.get(instance).map(|down| down.cause)
     }
 
     /// Records a down, in place of an earlier one of the same process.
-    pub(super) fn insert(&mut self, at: Past, down: Down) {
-        self.0.retain(|noted| noted.down.instance != down.instance);
+    pub(super) fn insert(&mut self, new: NotedDown) {
+        self.0.retain(|noted| noted.down.instance != new.down.instance);
         if self.0.len() == DOWNS_MAX {
             self.0.remove(0);
         }
-        self.0.push(NotedDown { down, at });
+        self.0.push(new);
     }
 
     /// Attributes the down of a process to another cause, unless it has one that takes precedence.
     pub(super) fn attribute(&mut self, instance: InstanceId, cause: DownCause) {
         if let Some(noted) = self.0.iter_mut().find(|noted| noted.down.instance == instance) {
             noted.down.cause = noted.down.cause.max(cause);
+        }
+    }
+
+    /// Attributes all downs of a service version to the deploy that has replaced it. They say nothing about that version if it returns.
+    pub(super) fn attribute_to_deploy(&mut self, service: u64) {
+        for noted in self.0.iter_mut().filter(|noted| noted.down.service == service) {
+            noted.down.cause = DownCause::Leave;
         }
     }
 
@@ -116,7 +129,7 @@ impl Downs {
     pub(super) fn reports(&self, now: Time) -> Vec<Vec<DownReport>> {
         let mut without_children = Vec::new();
         let mut messages = Vec::new();
-        for NotedDown { down, at } in &self.0 {
+        for NotedDown { down, at, .. } in &self.0 {
             let children = down.children.iter().take(CHILDREN_REPORTED_MAX).copied().collect();
             let report = DownReport { down: Down { children, ..*down }, ago: at.age(now) };
             if down.children.is_empty() {
@@ -139,7 +152,9 @@ impl Downs {
         } else if ago < REMEMBERED_FOR {
             down.children.truncate(CHILDREN_REPORTED_MAX);
             down.children.shrink_to_fit();
-            self.insert(Past::ago(now, ago), down);
+            // A report does not say whether the member was a reserve, but a reserve rarely has children.
+            let had_share = !down.children.is_empty();
+            self.insert(NotedDown { down, at: Past::ago(now, ago), had_share });
         }
     }
 }

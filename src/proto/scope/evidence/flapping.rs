@@ -3,6 +3,8 @@
 //! Each node judges itself and says so in its member record, so that all members compute the same owners. It learns of the downs of
 //! earlier processes with its name from the other members. Of its own downs, only those after a pause count: without one it was running,
 //! and the network or the member that declared it down is to blame.
+//!
+//! The other members carry the share of a reserve, and may not be able to. So it stops being one when any of them crashes.
 
 use std::time::Duration;
 
@@ -17,17 +19,23 @@ use crate::proto::{Rule, Time, Wakeup};
 
 /// Downs that are at most this far apart form a series.
 const SERIES_GAP_MAX: Duration = Duration::from_secs(5 * 60);
-/// For how long a node must be steady: after a series of two downs, and after a long one.
+/// The shortest series that makes a reserve. Two downs in a row happen on ordinary bad days.
+const SERIES_MIN: u32 = 3;
+/// For how long a node must be steady: after the shortest series, and after a long one.
 const STEADY_FOR: Backoff = Backoff { min: Duration::from_secs(60), max: Duration::from_secs(5 * 60) };
 /// For how long after it has settled a node may still become a reserve. The reports of its earlier downs arrive with its first pull or just
 /// after it, unless a partition has kept them away.
 const BEGINS_WITHIN: Duration = Duration::from_secs(5);
+/// Two crashes at the same time may be noticed this far apart. Two nodes on one faulty host must both become reserves.
+const SIMULTANEOUS_WITHIN: Duration = Duration::from_secs(5);
 /// How many of its own downs a process remembers. More would not make it wait longer.
 const STALLS_MAX: usize = 8;
 
 /// What this process knows about its own downs.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Flapping {
+    /// Whether the user lets it become a reserve.
+    is_enabled: bool,
     /// When it has learnt that it was declared down during a pause, the oldest first.
     stalls: Vec<Time>,
     /// When it has settled or last come back.
@@ -37,6 +45,10 @@ pub(super) struct Flapping {
 }
 
 impl Flapping {
+    pub(super) fn new(is_enabled: bool) -> Self {
+        Flapping { is_enabled, stalls: Vec::new(), steady_since: Time::ZERO, until: None }
+    }
+
     pub(super) fn is_on(&self) -> bool {
         self.until.is_some()
     }
@@ -90,14 +102,16 @@ impl Evidence<'_> {
     /// Publishes whether this node is flapping, if that has changed.
     pub(crate) fn review_flapping(&mut self, cx: &mut Context) {
         let downs = self.own_series_len(cx.now());
+        let is_needed = self.has_other_gone_down(cx.now()) && !cx.lacks(Rule::CrashesEndReserves);
         let flapping = &mut self.state.flapping;
-        let steady_for = STEADY_FOR.nth(downs.saturating_sub(2));
+        let is_enabled = flapping.is_enabled && !cx.lacks(Rule::FlappingNodesAreReserves);
+        let steady_for = STEADY_FOR.nth(downs.saturating_sub(SERIES_MIN));
         let end = flapping.steady_since + steady_for;
         // By then it has taken its share. As a reserve it would move those children away and back, which is what a reserve should avoid.
         let is_too_late = !flapping.is_on()
             && flapping.steady_for(cx.now()) > BEGINS_WITHIN
             && !cx.lacks(Rule::LateDownsMakeNoReserve);
-        let is_flapping = downs >= 2 && cx.now() < end && !is_too_late && !cx.lacks(Rule::FlappingNodesAreReserves);
+        let is_flapping = is_enabled && downs >= SERIES_MIN && cx.now() < end && !is_too_late && !is_needed;
         let until = is_flapping.then_some(end);
         let before = std::mem::replace(&mut flapping.until, until);
         if is_flapping && before != until {
@@ -126,6 +140,18 @@ impl Evidence<'_> {
                 info!(scope = &*scope, "this node is no reserve any more, so it takes its share")
             );
         }
+    }
+
+    /// Whether a member that had its share has gone down without leaving, since this node's name last did.
+    fn has_other_gone_down(&self, now: Time) -> bool {
+        let Some(me) = self.roster.get(self.table.me()) else { return false };
+        let name = hash(&me.record.name);
+        let downs = &self.state.downs;
+        let own = downs.iter().filter(|noted| noted.down.name == name);
+        let crashes = own.map(|noted| noted.at.age(now).saturating_sub(SIMULTANEOUS_WITHIN));
+        let stalls = self.state.flapping.stalls.iter().map(|at| now.since(*at));
+        let Some(last_own) = crashes.chain(stalls).min() else { return false };
+        downs.iter().any(|noted| noted.had_share && noted.down.name != name && noted.at.age(now) <= last_own)
     }
 
     /// Returns how many downs in a row count against this node's name, up to the time since which it has been steady.

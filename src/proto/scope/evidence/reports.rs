@@ -193,11 +193,12 @@ impl Evidence<'_> {
     /// The sender would otherwise keep its own, and might wait for this node to start a child that this node leaves to another. The
     /// exchange ends, because each answer ranks higher than the report before it.
     pub(crate) fn merge_suspects(&mut self, cx: &mut Context, from: InstanceId, reports: Vec<SuspectReport>) {
+        let is_lenient = self.is_lenient();
         let mut answers = Vec::new();
         for report in reports {
-            match self.state.suspects.outranking(&report) {
+            match self.state.suspects.outranking(&report, is_lenient) {
                 Some(known) => answers.push(known.report(cx.now(), &report.key)),
-                None => self.state.suspects.merge(cx, self.table, report),
+                None => self.state.suspects.merge(cx, self.table, report, is_lenient),
             }
         }
         if !cx.lacks(Rule::OutrankedReportsAreAnswered) {

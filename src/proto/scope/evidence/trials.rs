@@ -3,6 +3,9 @@
 //! A suspect that has a run stays on its member. The others go, batch by batch, to members that have no suspect. One member is always
 //! kept free of them, because without a store the children exist only as long as some process does. Every member makes this plan from
 //! the same evidence, so they agree on the owners without a leader.
+//!
+//! Most repeated crashes are a deploy that kills its processes. Until that is ruled out, batches do not wait to be apart. They go together
+//! to a process that has started since: a deploy leaves them alone there, and a crash there rules it out.
 
 use std::time::Duration;
 
@@ -19,7 +22,7 @@ use crate::proto::scope::placement::{Hold, Trial};
 use crate::proto::scope::roster::Member;
 use crate::proto::scope::table::Table;
 use crate::proto::wire::evidence::{Batch, Release, Suspicion};
-use crate::proto::{InstanceId, Rule, Time, Wakeup};
+use crate::proto::{InstanceId, Rule, Wakeup};
 
 /// How often the trials are reviewed while there are suspects.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,6 +31,10 @@ const ENDS_EARLIER_BY: Duration = Duration::from_secs(2);
 /// How long a suspect waits for a suitable process while a deploy may be the cause. Orchestrators usually restart a process within
 /// 10 s, and with the interval above no child is down for 15 s.
 const PATIENCE: Duration = Duration::from_secs(12);
+/// How long a suspect that is not quarantined waits for a second node. A killed process is usually back by then, and a lost host is not.
+const SECOND_NODE_WAIT: Duration = Duration::from_secs(120);
+/// The same if a crash of the last process would lose no child. It would still lose the evidence.
+const SECOND_NODE_WAIT_WITHOUT_LOSS: Duration = Duration::from_secs(40);
 /// How long after it has settled a node can rely on having watch connections.
 const WATCHED_AFTER: Duration = Duration::from_millis(500);
 
@@ -51,6 +58,8 @@ struct Plan {
     /// How many of them have no batch.
     free: usize,
     has_several_versions: bool,
+    /// Whether batches may share a new process while a deploy may be the cause.
+    is_lenient: bool,
 }
 
 impl Plan {
@@ -74,6 +83,12 @@ impl Plan {
             _ => Room::Last,
         }
     }
+
+    /// Whether a member takes a suspect at once, whatever other batches it has. The crash of a flapping one could be its own fault.
+    fn takes_at_once(&self, suspicion: &Suspicion, member: &Member) -> bool {
+        let is_new = is_fresh(suspicion, member) || is_untried(suspicion, member);
+        self.is_lenient && !suspicion.is_confirmed && is_new && !member.is_flapping
+    }
 }
 
 /// Whether a member has started since the first crash. A deploy does not kill such a process, so its crash says more.
@@ -92,6 +107,19 @@ fn is_quarantined(suspicion: &Suspicion, record: &Record<Desired>, member: &Memb
         && suspicion.release == Release::None
         && suspicion.version == record.dot
         && !is_untried(suspicion, member)
+}
+
+/// Returns how long after its last crash a suspect starts although there is only one member.
+fn second_node_wait(cx: &Context, suspect: &Suspect, is_quarantined: bool) -> Duration {
+    if is_quarantined {
+        suspect.pause() + WAIT_MAX
+    } else if cx.lacks(Rule::LoneWaitsAreShort) {
+        WAIT_MAX
+    } else if cx.would_lose_children() {
+        SECOND_NODE_WAIT
+    } else {
+        SECOND_NODE_WAIT_WITHOUT_LOSS
+    }
 }
 
 fn log_passed(table: &Table, key: &ChildKey, suspect: &Suspect) {
@@ -165,7 +193,7 @@ impl Evidence<'_> {
         }
         self.clear_passed(cx);
 
-        let mut plan = self.current_plan(cx.now());
+        let mut plan = self.current_plan(cx);
         let mut trials = OrdMap::new();
         for key in self.in_order_of_turns() {
             let Some(trial) = self.plan_trial(cx, &plan, &key) else { continue };
@@ -189,8 +217,22 @@ impl Evidence<'_> {
         let suspects = &mut self.state.suspects;
         if !suspects.all.is_empty() && !suspects.has_timer {
             suspects.has_timer = true;
-            cx.set_scope_timer(scope, REVIEW_INTERVAL, Wakeup::Backoff, ScopeTimer::Suspects);
+            let delay = self.review_delay(cx);
+            cx.set_scope_timer(scope, delay, Wakeup::Backoff, ScopeTimer::Suspects);
         }
+    }
+
+    /// Returns the time until the next review. The suspects that wait until this process is watched should wait no longer than that.
+    fn review_delay(&self, cx: &Context) -> Duration {
+        if self.is_joining() {
+            return WATCHED_AFTER;
+        }
+        let until_watched = WATCHED_AFTER.saturating_sub(self.state.flapping.steady_for(cx.now()));
+        if until_watched.is_zero() { REVIEW_INTERVAL } else { until_watched }
+    }
+
+    fn is_joining(&self) -> bool {
+        self.roster.get(self.table.me()).is_none_or(|me| !me.record.settled)
     }
 
     /// Follows the runs of the suspects, and forgets those whose trial has passed or whose evidence has expired.
@@ -200,8 +242,7 @@ impl Evidence<'_> {
         let roster = &*self.roster;
         // A joining node gets the evidence before the members' records. If it dropped a trial for that, it would count the trial from its
         // own arrival, and disagree with the others about the owner for as long.
-        let is_joining = roster.get(table.me()).is_none_or(|me| !me.record.settled);
-        let keeps_trials = is_joining && !cx.lacks(Rule::NewcomersKeepTrials);
+        let keeps_trials = self.is_joining() && !cx.lacks(Rule::NewcomersKeepTrials);
         self.state.suspects.all.retain(|key, suspect| {
             let run = suspect.run(table, key);
             // Each member times a trial by itself, and the first to end it moves the child to its usual owner. That is no new trial.
@@ -239,15 +280,16 @@ impl Evidence<'_> {
     }
 
     /// Returns the plan that has only the suspects that are being tried.
-    fn current_plan(&self, now: Time) -> Plan {
+    fn current_plan(&self, cx: &Context) -> Plan {
         let stays = |member: &Member| member.record.settled && (!member.is_leaving() || member.is_drained);
         let staying = self.roster.iter().filter(|(_, member)| stays(member));
         let batches: OrdMap<_, _> = staying.map(|(instance, _)| (instance, OrdSet::new())).collect();
         let has_several_versions = self.roster.newest_version().is_some();
-        let mut plan = Plan { free: batches.len(), batches, has_several_versions };
+        let is_lenient = self.is_lenient() && !cx.lacks(Rule::DeploysHoldNoSuspect);
+        let mut plan = Plan { free: batches.len(), batches, has_several_versions, is_lenient };
         for key in self.suspects() {
             let suspect = &self.state.suspects.all[key];
-            if let Some((member, _)) = run_of(self.table, key).filter(|_| !suspect.seems_harmless(now)) {
+            if let Some((member, _)) = run_of(self.table, key).filter(|_| !suspect.seems_harmless(cx.now())) {
                 plan.add(member, suspect.suspicion.batch);
             }
         }
@@ -288,12 +330,26 @@ impl Evidence<'_> {
         } else if age < pause {
             Some(Hold::Pause(suspect.crashed.after(pause)))
         } else if is_alone {
-            let wait = pause + WAIT_MAX;
+            let wait = second_node_wait(cx, suspect, is_quarantined);
             (age < wait).then(|| Hold::SecondNode(suspect.crashed.after(wait)))
         } else {
-            self.waits_for_turn(cx, plan, suspect, owner, member).then_some(Hold::Turn)
+            let has_taker = self.able_members(key, record).any(|(_, able)| plan.takes_at_once(suspicion, able));
+            self.waits_for_turn(cx, plan, suspect, owner, has_taker).then_some(Hold::Turn)
         };
         Some(Trial { owner, hold, crashes: suspicion.crashes, is_quarantined })
+    }
+
+    /// Returns the members that may own a child and have not declined it.
+    fn able_members<'s>(
+        &'s self,
+        key: &ChildKey,
+        record: &'s Record<Desired>,
+    ) -> impl Iterator<Item = (InstanceId, &'s Member)> + use<'s> {
+        let decliners = self.table.decliners(key, record.dot);
+        let roster = &*self.roster;
+        roster
+            .iter()
+            .filter(move |(instance, member)| member.is_eligible(&record.value.spec) && !decliners.contains(*instance))
     }
 
     /// It must use nothing that members may see differently for long, such as the downs. Each would wait for another.
@@ -304,24 +360,24 @@ impl Evidence<'_> {
         record: &Record<Desired>,
         suspicion: &Suspicion,
     ) -> Option<InstanceId> {
-        let decliners = self.table.decliners(key, record.dot);
         let batch = suspicion.batch;
-        let may_own = |(instance, member): &(InstanceId, &Member)| {
-            member.is_eligible(&record.value.spec) && !decliners.contains(*instance)
-        };
         let rank = |(instance, member): &(InstanceId, &Member)| {
             let needs_fresh = !suspicion.is_confirmed && !is_fresh(suspicion, member);
             let drawbacks = [!is_untried(suspicion, member), member.is_flapping, needs_fresh];
             // A further crash of the same name could be the fault of its host. Names that have never crashed come first.
             let crashed = suspicion.names.iter().rev().position(|name| *name == hash(&member.record.name));
             let tie_break = fmix64(instance.get() ^ batch.crashed.get() ^ self.table.scope().get());
-            (plan.room(*instance, batch), plan.load(*instance), drawbacks, crashed, tie_break)
+            let room = plan.room(*instance, batch);
+            let takes_at_once = room != Room::Last && plan.takes_at_once(suspicion, member);
+            (!takes_at_once, room, plan.load(*instance), drawbacks, crashed, tie_break)
         };
-        self.roster.iter().filter(may_own).min_by_key(rank).map(|(instance, _)| instance)
+        self.able_members(key, record).min_by_key(rank).map(|(instance, _)| instance)
     }
 
-    /// Whether a suspect should wait for a better place than its owner is now.
-    fn waits_for_turn(&self, cx: &Context, plan: &Plan, suspect: &Suspect, owner: InstanceId, member: &Member) -> bool {
+    /// Whether a suspect should wait for a better place than its owner is now. `has_taker` says whether some member
+    /// [takes it at once](Plan::takes_at_once). That is the owner, unless it is the one that has to stay free.
+    fn waits_for_turn(&self, cx: &Context, plan: &Plan, suspect: &Suspect, owner: InstanceId, has_taker: bool) -> bool {
+        let Some(member) = self.roster.get(owner) else { return false };
         let suspicion = &suspect.suspicion;
         let waited = suspect.ready.age(cx.now());
         // The crash of a process that has no watchers yet would take seconds to be noticed.
@@ -329,7 +385,7 @@ impl Evidence<'_> {
             return true;
         }
         let room = plan.room(owner, suspicion.batch);
-        if room == Room::Own {
+        if room == Room::Own || has_taker && room != Room::Last {
             return false;
         }
         let has_other_scope =

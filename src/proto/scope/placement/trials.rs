@@ -42,8 +42,12 @@ impl Trial {
         };
         Some(match self.hold {
             Some(Hold::Pause(_)) => format!("{evidence}: update it, deploy a fix, or try it with haulout restart"),
-            Some(Hold::SecondNode(_)) => format!("{evidence}, and waits for a second node"),
-            Some(Hold::Turn) => format!("{evidence}, and waits for a node that has no other suspect"),
+            Some(Hold::SecondNode(_)) => {
+                format!("{evidence}, and waits for a second node: start one, or try it now with haulout restart")
+            }
+            Some(Hold::Turn) => {
+                format!("{evidence}, and waits for a node that has no other suspect: try it now with haulout restart")
+            }
             None => format!("{evidence}, and is being tried again"),
         })
     }

@@ -22,6 +22,8 @@ pub(crate) struct Member {
     pub(super) actors: Vec<Kind>,
     /// The hash of its start-up list; 0 if the list is empty.
     pub(crate) startup_hash: u64,
+    /// See [`MemberRecord::version_appeared`].
+    pub(super) version_appeared: u64,
     /// The last stage that it is draining, while later stages have to wait.
     pub(crate) leave_stage: Option<i8>,
     /// How placement counts it.
@@ -81,6 +83,7 @@ impl Member {
             types: record.types(),
             actors: record.actor_kinds().cloned().collect(),
             startup_hash: record.list(),
+            version_appeared: record.version_appeared(),
             leave_stage: record.leave_stage(),
             candidate,
             by_name: by_name(record),

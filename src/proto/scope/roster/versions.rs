@@ -1,21 +1,46 @@
 //! Which version of the service is being deployed.
 
-use super::Roster;
+use super::{Member, Roster};
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::spec::Spec;
 
+fn is_present(member: &Member) -> bool {
+    member.record.settled && !member.record.left
+}
+
 impl Roster {
-    /// Returns the version whose first member has settled last, or `None` if all members have the same. A node of an older version that
-    /// restarts, or is rolled back to, does not make that the newest.
+    /// Returns the version that has appeared last, or `None` if all members have the same. A node of an older version that restarts, is
+    /// replaced or is rolled back to does not make that the newest, as long as that version is never absent.
     pub(crate) fn newest_version(&self) -> Option<&str> {
-        let mut first_joined: OrdMap<&str, u64> = OrdMap::new();
-        for (_, member) in self.iter().filter(|(_, member)| member.record.settled && !member.record.left) {
-            let first = first_joined.entry(&member.record.version).or_insert(u64::MAX);
-            *first = member.record.joined.min(*first);
+        let mut appeared: OrdMap<&str, u64> = OrdMap::new();
+        for (_, member) in self.iter().filter(|(_, member)| is_present(member)) {
+            let first = appeared.entry(&member.record.version).or_insert(u64::MAX);
+            *first = member.version_appeared.min(*first);
         }
-        let (newest, _) = first_joined.iter().max_by_key(|(_, joined)| **joined)?;
-        (first_joined.len() > 1).then_some(newest)
+        let (newest, _) = appeared.iter().max_by_key(|(_, clock)| **clock)?;
+        (appeared.len() > 1).then_some(newest)
+    }
+
+    /// Returns when this node's version has appeared, for the record with which it settles. Otherwise an old version would become the
+    /// newest when its last member from before the deploy is replaced.
+    ///
+    /// Returns `None` if this node is the first of its version, or if there is no other version. Any other then appears later anyway.
+    pub(crate) fn inherited_appearance(&self) -> Option<u64> {
+        let version = &self.get(self.me)?.record.version;
+        if self.others().all(|(_, member)| member.record.version == *version) {
+            return None;
+        }
+        let alike = self.others().filter(|(_, member)| member.record.settled && member.record.version == *version);
+        alike.map(|(_, member)| member.version_appeared).min()
+    }
+
+    /// Whether a deploy has replaced the version of a member that is among the `down` ones: no other has that version, and one has
+    /// settled since it appeared. A new version whose only process crashes is absent too, but nothing has come after it.
+    pub(crate) fn is_version_replaced(&self, member: &Member, down: &OrdSet<InstanceId>) -> bool {
+        let mut survivors = self.iter().filter(|(instance, other)| !down.contains(instance) && is_present(other));
+        let is_gone = survivors.clone().all(|(_, other)| other.record.version != member.record.version);
+        is_gone && survivors.any(|(_, other)| other.record.joined > member.version_appeared)
     }
 
     /// Whether a member has the newest version, and one with an older version could run this spec instead.

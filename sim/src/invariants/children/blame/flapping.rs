@@ -1,10 +1,11 @@
-//! Checks that a node that keeps going down becomes a reserve, and that nodes that go down together do not.
+//! Checks that a node that keeps going down becomes a reserve, and that it is none when that would only burden the others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use haulout::proto::{InstanceId, Time};
 
+use super::killers::{HELD_MAX, has_related_crashes};
 use super::{HEARD_WITHIN, RESERVE_MAX, SETTLED_WITHIN, crashes, is_alive_between, is_killed};
 use crate::NodeIdx;
 use crate::checker::history::{Fault, FaultKind, History, Life, LifeEnd};
@@ -15,11 +16,13 @@ use crate::invariants::disturbances::{MILD_LOSS, has_fault_sites};
 use crate::invariants::facts::began_to_end;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// The longest gap between two downs that make a reserve, and the shortest time as one, each with a margin.
+/// How many downs in a row make a reserve.
+const DOWNS_MIN: usize = 3;
+/// The longest gap between two of them, and the shortest time as one, each with a margin.
 const DOWNS_WITHIN: Duration = Duration::from_secs(4 * 60);
 const RESERVE_FOR: Duration = Duration::from_secs(55);
 
-/// Returns the times at which a node came back from a crash or a pause that followed another one closely enough to make it a reserve.
+/// Returns the times at which a node came back from a crash or a pause that followed others closely enough to make it a reserve.
 pub(in crate::invariants) fn returns_as_reserve(history: &History) -> Vec<Time> {
     // Each outage with its node, its start and its end.
     let mut outages = Vec::new();
@@ -37,8 +40,14 @@ pub(in crate::invariants) fn returns_as_reserve(history: &History) -> Vec<Time> 
 
     outages.sort_unstable();
     let mut returns = Vec::new();
-    for (&(node, _, first_end), &(next_node, second_start, back)) in outages.iter().zip(outages.iter().skip(1)) {
-        if node == next_node && second_start.since(first_end) <= RESERVE_MAX {
+    for series in outages.windows(DOWNS_MIN) {
+        let follows = |pair: &[(NodeIdx, Time, Time)]| {
+            let (node, _, first_end) = pair[0];
+            let (next_node, second_start, _) = pair[1];
+            node == next_node && second_start.since(first_end) <= RESERVE_MAX
+        };
+        if series.windows(2).all(follows) {
+            let (_, _, back) = series[DOWNS_MIN - 1];
             returns.push(back);
         }
     }
@@ -46,7 +55,7 @@ pub(in crate::invariants) fn returns_as_reserve(history: &History) -> Vec<Time> 
 }
 
 /// Whether every node can run every child. Then only failures and the rules under test keep a child from a node.
-fn is_uniform(view: &View<'_>) -> bool {
+pub(super) fn is_uniform(view: &View<'_>) -> bool {
     let members = view.cluster.up().into_iter().flat_map(|node| view.members(node));
     let kinds: BTreeSet<_> = members.map(|member| (&member.kinds, &member.labels, &member.version)).collect();
     kinds.len() == 1
@@ -117,8 +126,8 @@ fn has_failed_or_declined(run: &Run) -> bool {
     run.has_failed() || run.ending == Some(Ending::Declined)
 }
 
-/// Checks that a node that has gone down twice starts no child for a while, unless half of the nodes have gone down with it. A case is a
-/// pair of consecutive returns of a node.
+/// Checks that a node that has gone down three times starts no child for a while, unless half of the nodes have gone down with it. A case
+/// is a series of three returns of a node.
 ///
 /// If that node was the only one, no run may begin on it for [`RESERVE_FOR`]. If half of the nodes crashed with it, its first run must not
 /// come as late as that of a reserve.
@@ -128,8 +137,10 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
     let mut cases = Cases::default();
     for node in nodes_hit(view, Time::ZERO, view.cluster.now()) {
         let returns = returns(view, node);
-        for (&(earlier, _), &(back, instance)) in returns.iter().zip(returns.iter().skip(1)) {
-            // Another fault may have caused further downs, which count for as long as the two that are judged.
+        for series in returns.windows(DOWNS_MIN) {
+            let (earlier, _) = series[0];
+            let (back, instance) = series[DOWNS_MIN - 1];
+            // Another fault may have caused further downs, which count for as long as those that are judged.
             let since = earlier - DOWNS_WITHIN - evidence.bounds.reach;
             let until = back + RESERVE_FOR;
             let is_member = |life: &&Life| life.from + SETTLED_WITHIN < earlier && life.to.is_none_or(|to| to >= since);
@@ -144,12 +155,13 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
             let is_shared =
                 2 * hit.len() >= nodes.len() && hit.iter().all(|other| crashes_of(*other) == crashes_of(node));
 
-            let is_excused = is_unusual || back.since(earlier) >= DOWNS_WITHIN || has_other_trouble(view, since, until);
+            let has_gap = series.windows(2).any(|pair| pair[1].0.since(pair[0].0) >= DOWNS_WITHIN);
+            let is_excused = is_unusual || has_gap || has_other_trouble(view, since, until);
             if !cases.judges(is_excused || !is_alone && !is_shared) {
                 continue;
             }
             let detail = if is_alone && let Some(run) = early_run(view, instance, back) {
-                format!("{} has started there although the node had just gone down twice", run.id)
+                format!("{} has started there although the node had just gone down three times", run.id)
             } else if is_shared && first_run.is_some_and(|run| is_as_late_as_on_reserve(view, run, back)) {
                 "it was a reserve although half of the nodes had gone down with it".to_owned()
             } else {
@@ -159,6 +171,53 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
         }
     }
     Ok(cases)
+}
+
+/// Checks that a node is no reserve after its first two downs, and is none any more after another node has crashed. A case is a return of
+/// a node, of which the first run must not come as late as that of a reserve.
+pub(in crate::invariants) fn reserves_spare_the_others(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let is_unusual = has_fault_sites(view.cluster) || !is_uniform(view);
+    let mut cases = Cases::default();
+    for node in nodes_hit(view, Time::ZERO, view.cluster.now()) {
+        for (back, instance) in returns(view, node) {
+            let first_run = view.journal.runs().iter().find(|run| run.instance == instance && run.began >= back);
+            let Some(run) = first_run else { continue };
+            let Some((reason, calm_since)) = why_no_reserve(view, node, back) else { continue };
+
+            // Any later down, and the end of a trial, may be what has given the node its first child.
+            let is_calm = nodes_hit(view, calm_since + HEARD_WITHIN, run.began).is_empty();
+            let is_late = run.began.since(back) >= RESERVE_FOR;
+            let has_other_cause = is_late && (!is_calm || has_related_crashes(&view.history, run.began, HELD_MAX));
+            let is_excused = is_unusual || has_other_cause || has_other_trouble(view, Time::ZERO, run.began);
+            if cases.judges(is_excused) && is_as_late_as_on_reserve(view, run, back) {
+                let detail = format!("it was a reserve although {reason}");
+                return Err(Violation::safety("reserves-spare-the-others", back, detail).on(node));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+/// Returns why a node that has returned at `back` must take its share, and since when.
+fn why_no_reserve(view: &View<'_>, node: NodeIdx, back: Time) -> Option<(&'static str, Time)> {
+    if downs_of(view, node, back) < DOWNS_MIN {
+        return Some(("it had gone down only twice", back));
+    }
+    let is_early = |at: Time| back + SETTLED_WITHIN < at && at + RESERVE_FOR / 2 < back + RESERVE_FOR;
+    let had_share = |life: &Life, at: Time| {
+        let is_settled = life.from + SETTLED_WITHIN < at && began_to_end(&view.history, life) == Some(at);
+        is_settled && downs_of(view, life.node, at) <= DOWNS_MIN
+    };
+    let (_, at) = crashes(view).find(|(life, at)| life.node != node && is_early(*at) && had_share(life, *at))?;
+    Some(("another node had crashed", at))
+}
+
+/// Returns how often a node has crashed or was paused up to this time.
+pub(super) fn downs_of(view: &View<'_>, node: NodeIdx, until: Time) -> usize {
+    let pauses =
+        view.history.faults.iter().filter(|fault| fault.kind == FaultKind::Paused(node) && fault.from <= until);
+    pauses.count() + crashes_between(view, node, Time::ZERO, until).len()
 }
 
 fn crashes_between(view: &View<'_>, node: NodeIdx, from: Time, to: Time) -> Vec<Time> {
@@ -206,7 +265,8 @@ mod tests {
             let events = format!(
                 "{{ at = '5s', do = 'start-many', id = 'poller', count = 9, on = 'node-0' }},
                 {{ at = '10s', do = 'down', node = 'node-2', for = '3s' }},
-                {{ at = '25s', do = 'down', node = 'node-2', for = '3s' }},
+                {{ at = '18s', do = 'down', node = 'node-2', for = '3s' }},
+                {{ at = '26s', do = 'down', node = 'node-2', for = '3s' }},
                 {{ at = '{at}', do = 'down', node = 'node-1', for = '3s' }}"
             );
             judged("flapping-nodes-rest", "100s", &events)

@@ -17,16 +17,21 @@ use crate::invariants::disturbances::Disturbances;
 use crate::invariants::facts::began_to_end;
 use crate::invariants::{Cases, Checked, Evidence};
 
-/// The period in which crashes are counted, and how many it may have beside 50 children.
+/// The period in which crashes are counted, and how many it may have beside 50 children. One of them is spent on ruling out a deploy.
 const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
-const CRASHES_MAX: usize = 10;
+const CRASHES_MAX: usize = 11;
 /// How long a suspect waits while a deploy may be the cause.
-const PATIENCE: Duration = Duration::from_secs(12);
+pub(super) const PATIENCE: Duration = Duration::from_secs(12);
 /// The longest time between two crashes that makes suspects, with the time to notice the first.
 const RELATED_WITHIN: Duration = Duration::from_secs(75);
 /// How long a suspect may wait for its trial, and how long that may take.
 pub(in crate::invariants) const HELD_MAX: Duration = Duration::from_secs(10 * 60);
 const TRIAL_MAX: Duration = Duration::from_secs(120);
+
+/// Returns how long a suspect that is not quarantined waits for a second node.
+pub(super) fn second_node_wait(view: &View<'_>) -> Duration {
+    Duration::from_secs(if view.cluster.has_store() { 40 } else { 120 })
+}
 
 /// Whether the second of two crashes that make suspects was at most `within` before `until`.
 pub(in crate::invariants) fn has_related_crashes(history: &History, until: Time, within: Duration) -> bool {
@@ -89,7 +94,11 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
     let for_size = children.len().div_ceil(51).next_power_of_two().ilog2() as usize;
     // Until the first process is back, a deploy may be the cause, and no suspect waits for long.
     let down_for = down_for(view.journal.runs().iter().map(|run| &*run.spec));
-    let allowed = CRASHES_MAX + for_size + down_for.div_duration_f64(PATIENCE) as usize;
+    // A child that moves back each time its node returns gets to a second node only when the first is a reserve, after its third crash.
+    let mut crashed: Vec<(Time, NodeIdx)> = crashes(view).map(|(life, at)| (at, life.node)).collect();
+    crashed.sort_unstable();
+    let has_moved_back = crashed.windows(3).any(|series| series.iter().all(|(_, node)| *node == series[0].1));
+    let allowed = CRASHES_MAX + for_size + usize::from(has_moved_back) + down_for.div_duration_f64(PATIENCE) as usize;
     let mut trouble = Disturbances::without_crashes(view.cluster, evidence.bounds);
     for life in &view.history.lives {
         let (Some(began), Some(ended)) = (began_to_end(&view.history, life), life.to) else { continue };
@@ -106,8 +115,8 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
         let recent_runs = killer_runs.iter().filter(|run| is_alive_between(run, since, at));
         let killers: BTreeSet<&ChildId> = recent_runs.map(|run| &run.id).collect();
         let Some(killer) = killers.first() else { continue };
-        // The bound is for one culprit.
-        if !cases.judges(killers.len() > 1 || trouble.affect(since, at)) {
+        // The bound is for one culprit, and for processes that are back before it is tried on the last one.
+        if !cases.judges(killers.len() > 1 || down_for >= second_node_wait(view) || trouble.affect(since, at)) {
             continue;
         }
         let recent = crashes(view).filter(|(_, other)| *other <= at && at.since(*other) < CRASH_WINDOW).count();

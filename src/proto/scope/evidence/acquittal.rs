@@ -1,0 +1,93 @@
+//! Weakens the evidence against children when a process crashes without them.
+//!
+//! Something else may be ending processes at random, such as a request to the service's own HTTP handler. Now and then it hits the same
+//! child several times in a row, which looks like the work of that child. The crashes without it tell the two apart: each one before
+//! a conviction raises the number of crashes that it takes, and each one afterwards takes a conviction back.
+
+use std::time::Duration;
+
+use super::Evidence;
+use super::downs::NotedDown;
+use crate::logging::{Escaped, line};
+use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::time::Past;
+use crate::proto::context::Context;
+use crate::proto::wire::evidence::{DownCause, Suspicion};
+use crate::proto::{InstanceId, Rule};
+
+/// For how long a crash without a suspect speaks for later suspects.
+const OTHER_CRASHES_WITHIN: Duration = Duration::from_secs(5 * 60);
+/// How many of them count. Chance rarely hits one child nine times in a row, and a real culprit must be found after any number.
+const OTHER_CRASHES_MAX: usize = 6;
+/// The crashes that make a child a suspect.
+const CRASHES_OF_SUSPECT: usize = 2;
+
+impl Evidence<'_> {
+    /// Handles a crash without any known suspect, at this logical clock. A deploy has to be ruled out again for those that are not
+    /// convicted.
+    pub(super) fn doubt_suspects(&mut self, clock: u64) {
+        let all = self.state.suspects.all.values_mut();
+        for suspect in all.filter(|suspect| suspect.suspicion.convictions == 0) {
+            suspect.suspicion.is_confirmed = false;
+            suspect.suspicion.first_clock = clock;
+        }
+    }
+
+    /// Whether chance may explain the latest crash of a suspect that is not convicted, because processes of that service version have
+    /// also crashed without any suspect. `suspicion` does not count the latest crash yet.
+    pub(super) fn may_be_chance(&self, cx: &Context, suspicion: &Suspicion, service: u64) -> bool {
+        if suspicion.convictions > 0 || cx.lacks(Rule::OtherCrashesAcquit) {
+            return false;
+        }
+        let mut by_name: OrdMap<u64, usize> = OrdMap::new();
+        for NotedDown { down, at, .. } in self.state.downs.iter() {
+            if down.cause == DownCause::Node && down.service == service && at.age(cx.now()) <= OTHER_CRASHES_WITHIN {
+                *by_name.entry(down.name).or_default() += 1;
+            }
+        }
+        // Crashes of one name are not random. The culprit itself causes them, if it moves back each time its node returns.
+        let of_one_name = by_name.values().copied().max().unwrap_or(0);
+        let scattered = by_name.values().sum::<usize>() - of_one_name;
+        usize::from(suspicion.crashes) < CRASHES_OF_SUSPECT + scattered.min(OTHER_CRASHES_MAX)
+    }
+
+    /// Takes one conviction back from each child, after a crash that no suspect of any scope explains. A real culprit then gets one more
+    /// trial, so it costs at most one crash for each other crash.
+    pub(super) fn take_back_convictions(&mut self, cx: &mut Context, crashed: InstanceId) {
+        let Some(clock) = self.state.downs.get(crashed).map(|down| down.clock) else { return };
+        if !self.is_lenient() || cx.lacks(Rule::OtherCrashesAcquit) {
+            return;
+        }
+
+        let suspects = &mut self.state.suspects;
+        for (key, suspect) in suspects.all.iter_mut() {
+            let suspicion = &mut suspect.suspicion;
+            // A member that has noticed the crash sooner may have sent the result already, and it must count only once.
+            if suspicion.convictions == 0 || suspicion.batch.crashed == crashed {
+                continue;
+            }
+            suspicion.batch.crashed = crashed;
+            suspicion.convictions -= 1;
+            suspicion.is_confirmed = suspicion.convictions > 0;
+            // The later clock makes this suspicion win over that of a member which has missed the crash.
+            suspicion.first_clock = clock.max(suspicion.first_clock.saturating_add(1));
+
+            // All further waits count from the end of the pause. If that lay far in the past, the child would start on a lone survivor
+            // at once, or its evidence would expire before its trial.
+            let age = suspect.crashed.age(cx.now()).min(suspect.pause());
+            suspect.crashed = Past::ago(cx.now(), age);
+            suspect.is_announced = false;
+            suspects.is_dirty = true;
+            if suspect.suspicion.convictions == 0 {
+                line!(
+                    SCOPE,
+                    [scope = self.table.scope_name(), id = key.id().clone()],
+                    info!(
+                        scope = &*scope, child = %Escaped(&id),
+                        "child is not quarantined any more, because processes crash without it too"
+                    )
+                );
+            }
+        }
+    }
+}
