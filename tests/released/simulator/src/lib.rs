@@ -12,6 +12,8 @@ mod v0_1_3;
 mod v0_1_4;
 #[cfg(feature = "v0_1_5")]
 mod v0_1_5;
+#[cfg(feature = "v0_1_6")]
+mod v0_1_6;
 
 use std::time::Duration;
 
