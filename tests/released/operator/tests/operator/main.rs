@@ -13,3 +13,5 @@ mod v0_1_3;
 mod v0_1_4;
 #[cfg(feature = "v0_1_5")]
 mod v0_1_5;
+#[cfg(feature = "v0_1_6")]
+mod v0_1_6;
