@@ -245,6 +245,12 @@ step_released_api() {
   may_skip part tests/released/run.sh types
 }
 
+# Optimised, because some of the ignored tests run thousands of seeds.
+step_released_kit() {
+  local -x KIT_PROFILE=simulation
+  may_skip all tests/released/run.sh kit --include-ignored
+}
+
 step_mixed_versions() {
   need sqlite3 sqlite3 || fail "the version of the store is read by sqlite3 (as root: apt-get install sqlite3)"
   may_skip part tests/released/run.sh cluster

@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
 # Checks today's tree against the released revisions in the file `revisions`; see the README beside this file.
-#   run.sh                   all of these but bench:
-#   run.sh program           the programs written for the releases compile and pass against today's tree
-#   run.sh lint              rustfmt and clippy on this folder
-#   run.sh baseline          each program compiles against its own release
-#   run.sh types             cargo-semver-checks finds no breaking change since any release, where it is installed
-#   run.sh cluster           nodes of each release form one cluster with today's
-#   run.sh bench [REVISION]  builds the benchmark `cluster` of a release (a version or a commit; default: the first) and prints its path
+#   run.sh                            all of these but bench:
+#   run.sh program [OPTION...]        the programs written for the releases compile and pass against today's tree
+#   run.sh lint                       rustfmt and clippy on this folder
+#   run.sh baseline [VERSION]         each program compiles against its own release
+#   run.sh types [VERSION]            cargo-semver-checks finds no breaking change since any release, where it is installed
+#   run.sh cluster [VERSION]          nodes of each release form one cluster with today's
+#   run.sh kit [VERSION] [OPTION...]  a release's own tests of the kit (default: the newest) pass against today's library
+#   run.sh bench [REVISION]           builds the benchmark `cluster` of a version or a commit (default: the first) and prints its path
+#   VERSION selects one release. Each OPTION goes to the tests, such as a part of a name or --include-ignored.
 # Needs cargo, bash, coreutils, git with the history, sqlite3, and what .ci/postgres needs.
 set -euo pipefail
 # Before `cd`, since it may be relative.
@@ -29,9 +31,9 @@ main() {
   # The versions that today's tree is built with. A lock file of its own would go out of date with every change of those.
   cp Cargo.lock tests/released/Cargo.lock
   case ${1-all} in
-    program | lint | baseline | types | cluster) "$1" ;;
+    program | lint | baseline | types | cluster | kit) "$@" ;;
     bench) bench "${2-}" ;;
-    all) for step in program lint baseline types cluster; do "$step"; done ;;
+    all) for step in program lint baseline types cluster kit; do "$step"; done ;;
     *)
       sed -n 's/^#   //p' tests/released/run.sh
       exit 2
@@ -40,7 +42,7 @@ main() {
 }
 
 program() {
-  .ci/postgres cargo test "${here[@]}" --workspace --exclude mixed-cluster "$with_kit"
+  .ci/postgres cargo test "${here[@]}" --workspace --exclude mixed-cluster "$with_kit" -- "$@"
 }
 
 lint() {
@@ -49,7 +51,7 @@ lint() {
 }
 
 baseline() {
-  for_each_release baseline_of
+  for_each_release baseline_of "${1-}"
 }
 
 baseline_of() {
@@ -63,7 +65,7 @@ baseline_of() {
 
 types() {
   if command -v cargo-semver-checks >/dev/null; then
-    for_each_release types_of
+    for_each_release types_of "${1-}"
   else
     echo "skipped: cargo-semver-checks is not installed (cargo install --locked cargo-semver-checks)"
   fi
@@ -80,9 +82,11 @@ types_of() {
 }
 
 cluster() {
+  # Before the long builds.
+  if [[ ${1-} ]]; then require_release "$1"; fi
   cargo test "${as_released[@]}" "${here[@]}" --package mixed-cluster "$with_store"
   build_services "$PWD" today "$with_store"
-  for_each_release cluster_with
+  for_each_release cluster_with "${1-}"
 }
 
 cluster_with() {
@@ -123,6 +127,25 @@ build_services() {
     "${programs[@]/#/--bin=}" "$@"
   mkdir -p "$work/bin/$name"
   cp "${programs[@]/#/$CARGO_TARGET_DIR/debug/}" "$work/bin/$name/"
+}
+
+kit() {
+  local version commit
+  read -r version commit < <(tail -n 1 tests/released/revisions)
+  if [[ ${1-} == [0-9]* ]]; then
+    version=$1
+    shift
+    require_release "$version"
+    commit=$(sed -n "s/^$version //p" tests/released/revisions)
+  fi
+  if ! has_actors "$version"; then
+    echo "$version has no test kit" >&2
+    exit 2
+  fi
+  if has_history "$commit"; then
+    check_out "$commit"
+    tests/released/kit/compare "$version" "$work/$commit" "$@"
+  fi
 }
 
 bench() {
@@ -166,10 +189,21 @@ has_waits() {
   [[ $1 != 0.1.[01234] ]]
 }
 
-# Calls a function with the version and the tree of each release that the history has.
+# Exits unless a version is that of a release.
+require_release() {
+  if ! cut -d ' ' -f 1 tests/released/revisions | grep -xF -- "$1" >/dev/null; then
+    echo "$1 is not in tests/released/revisions" >&2
+    exit 2
+  fi
+}
+
+# for_each_release FUNCTION VERSION: calls the function with the version and the tree of each release that the history has. A VERSION that
+# is not empty selects one release.
 for_each_release() {
-  local version commit
+  local wanted=$2 version commit
+  if [[ $wanted ]]; then require_release "$wanted"; fi
   while read -r -u 3 version commit; do
+    if [[ $wanted && $version != "$wanted" ]]; then continue; fi
     if has_history "$commit"; then
       lay_out "$commit"
       "$1" "$version" "$work/$commit"
@@ -193,8 +227,8 @@ has_history() {
   exit 1
 }
 
-# Checks a commit out to $work/COMMIT, and replaces its copy of this folder by today's.
-lay_out() {
+# Checks a commit out to $work/COMMIT, unless it is there already.
+check_out() {
   local commit=$1 tree=$work/$1
   if [[ ! -d $tree ]]; then
     rm -rf "$tree.part"
@@ -203,6 +237,12 @@ lay_out() {
     GIT_INDEX_FILE=$tree.index git checkout-index --all --prefix="$tree.part/"
     mv "$tree.part" "$tree"
   fi
+}
+
+# Checks a commit out, and replaces its copy of this folder by today's.
+lay_out() {
+  local tree=$work/$1
+  check_out "$1"
   rm -rf "$tree/tests/released"
   mkdir "$tree/tests/released"
   # Only the sources. Their times are kept, so that only what has changed is compiled again.
