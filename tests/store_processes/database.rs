@@ -131,6 +131,41 @@ impl Drop for Server {
     }
 }
 
+/// A server that is restored from a base backup. Its address is known before it exists, so that a URL can have it.
+pub(crate) struct Restore(Server);
+
+impl Restore {
+    pub(crate) fn new(folder: &Folder) -> Restore {
+        Restore(Server::new("restore", folder))
+    }
+
+    pub(crate) fn addr(&self) -> SocketAddr {
+        self.0.addr
+    }
+
+    pub(crate) async fn back_up(&self, primary: SocketAddr) {
+        let options = ["--no-sync", "--checkpoint=fast", "-d", &url(&[primary]), "-D"];
+        run(program("pg_basebackup").args(options).arg(&self.0.data)).await;
+    }
+
+    /// Recovers up to the end of the backup, and returns when the server accepts writes on a new timeline.
+    pub(crate) async fn start(&mut self) {
+        File::create(self.0.data.join("recovery.signal")).expect("the backup is there");
+        let target = ["restore_command=false", "recovery_target=immediate", "recovery_target_action=promote"];
+        self.0.start(&[&target[..], &["synchronous_standby_names="]].concat()).await;
+        let servers = [self.0.addr];
+        until("the recovery has ended", async || {
+            primary_of(&servers).await.map(drop).map_err(|error| error.to_string())
+        })
+        .await;
+    }
+
+    pub(crate) async fn restart(&mut self) {
+        self.0.end(Signal::INT).await;
+        self.0.start(&["synchronous_standby_names="]).await;
+    }
+}
+
 pub(crate) struct Database {
     primary: Server,
     standby: Server,
@@ -191,6 +226,11 @@ impl Database {
             if rows.expect("the primary answers").is_empty() { Ok(()) } else { Err("it has not".into()) }
         })
         .await;
+    }
+
+    pub(crate) async fn restart_standby(&mut self) {
+        self.standby.end(Signal::INT).await;
+        self.standby.start(&[]).await;
     }
 
     pub(crate) async fn crash_primary(&mut self) {

@@ -7,6 +7,7 @@
 //! Each test prints how long the accounts took to commit again. The commands and the SQL are those of `docs/failovers.md`.
 
 mod bank;
+mod drills;
 mod ledger;
 mod route;
 

@@ -8,6 +8,7 @@
 //! module for its subject. That module builds the arguments, lets [`additions`] choose a statement that the schema has, sends it with
 //! [`statement`], and reads its [`results`].
 
+mod acknowledged;
 mod additions;
 mod carried;
 mod certificate;

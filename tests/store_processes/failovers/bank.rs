@@ -1,6 +1,7 @@
 //! Nodes in this process, the transfers that go through them, and the audit of the books.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use tokio_postgres::Client;
 
 use super::ledger::{Ledger, Statement, Transfer};
+use crate::database::connect;
 use crate::ports::free_addr;
 use crate::waiting::{soon, until};
 
@@ -90,6 +92,23 @@ impl Bank {
         })
         .await;
         began.elapsed()
+    }
+
+    /// Waits until each node has had the answer to a further renewal from this server, which shows in that it sends another.
+    pub(super) async fn await_renewals(&self, server: SocketAddr) {
+        let client = connect(server).await.expect("the server runs");
+        let read = async || {
+            let rows = client.query("SELECT number FROM haulout.sessions ORDER BY id", &[]).await;
+            Vec::from_iter(rows.expect("it answers").iter().map(|row| row.get::<_, i64>(0)))
+        };
+        let before = read().await;
+        assert_eq!(before.len(), self.nodes.len());
+        until("each node renews its lease twice", async || {
+            let now = read().await;
+            let has_renewed = now.iter().zip(&before).all(|(now, before)| *now >= before + 2);
+            if has_renewed { Ok(()) } else { Err(format!("the numbers are {now:?} after {before:?}")) }
+        })
+        .await;
     }
 
     /// Waits until the status has a problem of this kind whose text has all these parts.

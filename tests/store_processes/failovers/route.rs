@@ -14,6 +14,9 @@ pub(super) struct Route {
     pub(super) addr: SocketAddr,
     /// `None` while it is silent.
     target: watch::Sender<Option<SocketAddr>>,
+    is_stalled: watch::Sender<bool>,
+    /// Each change closes the connections that are open.
+    closings: watch::Sender<()>,
     _task: JoinSet<()>,
 }
 
@@ -22,7 +25,10 @@ impl Route {
         let addr = free_addr();
         let listener = TcpListener::bind(addr).await.expect("the port is free");
         let (target, targets) = watch::channel(Some(server));
-        Route { addr, target, _task: JoinSet::from_iter([forward(listener, targets)]) }
+        let is_stalled = watch::Sender::new(false);
+        let closings = watch::Sender::new(());
+        let task = forward(listener, targets, is_stalled.subscribe(), closings.clone());
+        Route { addr, target, is_stalled, closings, _task: JoinSet::from_iter([task]) }
     }
 
     /// Only new connections go there.
@@ -34,22 +40,60 @@ impl Route {
     pub(super) fn fall_silent(&self) {
         self.target.send_replace(None);
     }
+
+    /// No connection carries anything until [`Route::resume`], and nothing is lost.
+    pub(super) fn stall(&self) {
+        self.is_stalled.send_replace(true);
+    }
+
+    pub(super) fn resume(&self) {
+        self.is_stalled.send_replace(false);
+    }
+
+    pub(super) fn close_connections(&self) {
+        self.closings.send_replace(());
+    }
 }
 
-async fn forward(listener: TcpListener, targets: watch::Receiver<Option<SocketAddr>>) {
+async fn forward(
+    listener: TcpListener,
+    targets: watch::Receiver<Option<SocketAddr>>,
+    stalls: watch::Receiver<bool>,
+    closings: watch::Sender<()>,
+) {
     let mut connections = JoinSet::new();
     while let Ok((near, _)) = listener.accept().await {
         while connections.try_join_next().is_some() {}
         let mut targets = targets.clone();
+        let stalls = stalls.clone();
+        let mut closed = closings.subscribe();
         connections.spawn(async move {
             let Some(server) = *targets.borrow() else { return std::future::pending().await };
-            let mut passing = std::pin::pin!(pass(near, server));
+            let mut passing = std::pin::pin!(unless_stalled(stalls, pass(near, server)));
             tokio::select! {
                 biased;
                 _ = targets.wait_for(Option::is_none) => {}
-                _ = &mut passing => return,
+                _ = closed.changed() => return,
+                () = &mut passing => return,
             }
             std::future::pending().await
         });
+    }
+}
+
+/// Runs a future to its end, but does not poll it during a stall.
+async fn unless_stalled(mut stalls: watch::Receiver<bool>, future: impl Future) {
+    let mut future = std::pin::pin!(future);
+    loop {
+        let is_stalled = *stalls.borrow_and_update();
+        tokio::select! {
+            biased;
+            changed = stalls.changed() => {
+                if changed.is_err() {
+                    return;
+                }
+            }
+            _ = &mut future, if !is_stalled => return,
+        }
     }
 }

@@ -4,6 +4,7 @@
 //! the former primary. Trying them in turn, each with its timeout, would outlast a lease. So a login runs a [race] between the hosts, and
 //! for each host one between its addresses. The first connection whose [server] the store may use wins.
 
+mod admission;
 mod connection;
 mod error_gate;
 mod progress;
@@ -11,17 +12,19 @@ mod race;
 mod server;
 mod traffic;
 
+use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_postgres::config::{SslMode as Encryption, SslNegotiation};
 
+use super::acknowledged::Acknowledged;
 use super::errors::{classify, printable};
 use super::settings::{Host, Settings, SslMode};
 use super::tls::{self, Handshake};
@@ -31,11 +34,13 @@ use crate::proto::store::transactions::Result;
 use crate::runtime::store::builder::Opening;
 use crate::runtime::store::password::Password;
 use crate::runtime::store::thread_ended;
+use admission::is_refusal;
 pub(super) use connection::{Backend, Connection, ON_PRIMARY, micros};
 pub(super) use progress::Progress;
 use progress::Target;
 pub(super) use race::may_pass_soon;
-use race::{Race, first_success, repeat_while_silent};
+use race::{Race, SECOND_CHOICE_AFTER, first_success, repeat_while_silent};
+use server::LOSS_ACCEPTED_AFTER;
 pub(super) use server::{Current, Server};
 use traffic::Metered;
 pub(super) use traffic::Traffic;
@@ -62,6 +67,10 @@ struct Shared {
     opening: Opening,
     /// The index of the host that accepted the last connection. It is tried first.
     primary: AtomicUsize,
+    /// The pool writes it, and a login reads it when it has reached another server.
+    acknowledged: Arc<Mutex<Acknowledged>>,
+    /// When the address of the server in use last refused a connection. It outlasts a login, which may try another address first.
+    refusal: Mutex<Option<(Target, Instant)>>,
     /// The weaknesses of the last connection. Each is logged only when it appears, and not for every login.
     is_falling_back: AtomicBool,
     hides_warnings: AtomicBool,
@@ -95,6 +104,8 @@ struct Login {
     tls: Arc<rustls::ClientConfig>,
     progress: Arc<Progress>,
     plan: Plan,
+    /// Whether the name of the server in use no longer has that server's address.
+    has_name_moved: AtomicBool,
 }
 
 impl Connector {
@@ -104,6 +115,8 @@ impl Connector {
             password,
             opening,
             primary: AtomicUsize::new(0),
+            acknowledged: Arc::default(),
+            refusal: Mutex::new(None),
             is_falling_back: AtomicBool::new(false),
             hides_warnings: AtomicBool::new(false),
             hides_timeline: AtomicBool::new(false),
@@ -116,6 +129,10 @@ impl Connector {
 
     pub(super) fn opening(&self) -> Opening {
         self.0.opening
+    }
+
+    pub(super) fn acknowledged(&self) -> Arc<Mutex<Acknowledged>> {
+        self.0.acknowledged.clone()
     }
 
     pub(super) fn has_several_hosts(&self) -> bool {
@@ -133,7 +150,9 @@ impl Connector {
             config.password(password.map_err(|reason| StoreError::Password(printable(&reason)))?);
         }
 
-        let login = Arc::new(Login { shared: self.0.clone(), config, tls: Arc::new(tls), progress, plan });
+        let has_name_moved = AtomicBool::new(false);
+        let login =
+            Arc::new(Login { shared: self.0.clone(), config, tls: Arc::new(tls), progress, plan, has_name_moved });
         let first = self.0.primary.load(Ordering::Relaxed);
         let count = settings.hosts.len();
         let hosts = (0..count).map(|offset| (first + offset) % count).collect();
@@ -206,7 +225,21 @@ impl Race for HostRace {
     }
 
     fn is_first_choice(&self, (_, connection): &(usize, Connection)) -> bool {
-        self.0.plan.is_first_choice(connection)
+        // Another host may have the promoted standby, with all commits.
+        let may_lose_commits = connection.is_unused_restore || connection.comparison.lacks_commits;
+        self.0.plan.is_first_choice(connection) && !may_lose_commits
+    }
+
+    /// A server that lacks commits is admitted only if the one in use is lost, so it is the better of those two. Among unused restores, the
+    /// order of the URL decides.
+    fn replaces_second_choice(&self, (_, connection): &(usize, Connection)) -> bool {
+        connection.comparison.lacks_commits
+    }
+
+    /// The second choice of a first login is a restore, and a silent host may be the primary in a stall. `connect_timeout` ends the wait
+    /// earlier by default.
+    fn second_choice_after(&self) -> Duration {
+        if self.0.plan.current.is_none() { LOSS_ACCEPTED_AFTER } else { SECOND_CHOICE_AFTER }
     }
 
     fn retries(&self) -> bool {
@@ -251,8 +284,9 @@ impl Race for AddressRace {
     }
 
     fn look_up(&self) -> impl Future<Output = Vec<SocketAddr>> + Send + 'static {
-        let host = self.login.host(self.at).clone();
-        async move { addresses_of(&host).await.unwrap_or_default() }
+        let login = self.login.clone();
+        let at = self.at;
+        async move { login.resolve(at).await.unwrap_or_default() }
     }
 }
 
@@ -276,9 +310,25 @@ impl Login {
             let result = self.over_unix_socket(at).await;
             return self.noting_failure(target, result);
         }
-        let addrs = addresses_of(host).await;
+        let addrs = self.resolve(at).await;
         let addrs = self.noting_failure(target, addrs)?;
         first_success(AddressRace { login: self, at }, addrs).await
+    }
+
+    async fn resolve(&self, at: usize) -> Result<Vec<SocketAddr>> {
+        let addrs = addresses_of(self.host(at)).await;
+        self.note_addresses(at, addrs.as_deref().unwrap_or_default());
+        addrs
+    }
+
+    /// An error such as "no route to host" is not a refusal, because the server may be running behind a broken network.
+    fn noting_refused_socket<S>(&self, target: Target, socket: io::Result<S>) -> Result<S> {
+        if let Err(error) = &socket
+            && matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound)
+        {
+            self.note_refusal(target);
+        }
+        socket.map_err(unreachable)
     }
 
     #[cfg(unix)]
@@ -286,7 +336,9 @@ impl Login {
         let host = self.host(at);
         let socket = tokio::net::UnixStream::connect(format!("{}/.s.PGSQL.{}", host.name, host.port)).await;
         let traffic = Arc::new(Traffic::new(Arc::default()));
-        self.log_in(socket.map_err(unreachable)?, traffic, Target { host: at, addr: None }, Encryption::Disable).await
+        let target = Target { host: at, addr: None };
+        let socket = self.noting_refused_socket(target, socket)?;
+        self.log_in(socket, traffic, target, Encryption::Disable).await
     }
 
     #[cfg(not(unix))]
@@ -296,10 +348,12 @@ impl Login {
 
     /// As in libpq, `allow` and `prefer` try the other way if the server rejects the first.
     async fn over_tcp(&self, at: usize, addr: SocketAddr, traffic: Arc<Traffic>) -> Result<Connection> {
+        let target = Target { host: at, addr: Some(addr) };
         let attempt = async |encryption| {
-            let socket = TcpStream::connect(addr).await.map_err(unreachable)?;
+            let socket = TcpStream::connect(addr).await;
+            let socket = self.noting_refused_socket(target, socket)?;
             set_options(&socket);
-            self.log_in(socket, traffic.clone(), Target { host: at, addr: Some(addr) }, encryption).await
+            self.log_in(socket, traffic.clone(), target, encryption).await
         };
         let (first, second) = match self.shared.settings.ssl_mode {
             SslMode::Disable => (Encryption::Disable, None),
@@ -341,8 +395,14 @@ impl Login {
         let host = self.host(target.host);
         let handshake = Handshake { config: self.tls.clone(), host: host.name.clone(), traffic: traffic.clone() };
         let socket = Metered::new(socket, traffic.clone());
-        let (client, io) = config.ssl_mode(encryption).connect_raw(socket, handshake).await.map_err(classify)?;
-        Connection::open(client, io, traffic, self.plan.current).await
+        let opened = match config.ssl_mode(encryption).connect_raw(socket, handshake).await {
+            Ok((client, io)) => Connection::open(client, io, traffic, target).await,
+            Err(error) => Err(classify(error)),
+        };
+        if opened.as_ref().is_err_and(is_refusal) {
+            self.note_refusal(target);
+        }
+        self.admit(opened?).await
     }
 }
 

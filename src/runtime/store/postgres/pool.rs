@@ -10,7 +10,7 @@
 //! | [`waiter`] | when a request reports progress or times out |
 //! | [`connections`] | whether there is room for them, and on which connection |
 //! | [`logins`] | when a login may begin |
-//! | [`stall`], [`failover`] | why nothing is committed, and when to move to another server |
+//! | [`stall`], [`silence`], [`failover`] | why nothing is committed, and when to move to another server |
 //! | [`inspection`] | which backends are waiting, unused or gone |
 //! | [`execution`] | when the tables are checked, and a request is sent again |
 //! | [`renewals`] | how several renewals share a statement |
@@ -22,15 +22,17 @@ mod inspection;
 mod logins;
 mod queues;
 mod renewals;
+mod silence;
 mod stall;
 mod waiter;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
 
+use super::acknowledged::Acknowledged;
 use super::connect::{Connection, Connector};
 use super::install::Schema;
 use crate::error::StoreError;
@@ -38,10 +40,13 @@ use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL};
 use crate::runtime::store::worker::Requests;
 use crate::runtime::store::{Queued, thread_ended};
+use crate::runtime::sync::lock;
 use connections::{Connections, Purpose, close_soon};
+use execution::Executed;
 use inspection::{Checked, Suspect};
 use logins::{Login, Logins, Reason};
 use queues::{Lane, Queues};
+use silence::Silence;
 use stall::Stall;
 use waiter::Waiter;
 
@@ -55,6 +60,8 @@ pub(super) struct Pool {
     connections: Connections,
     logins: Logins,
     stall: Stall,
+    silence: Silence,
+    acknowledged: Arc<Mutex<Acknowledged>>,
     tasks: JoinSet<Outcome>,
     inspect_at: Instant,
 }
@@ -62,8 +69,7 @@ pub(super) struct Pool {
 /// How a task of the pool has ended.
 enum Outcome {
     LoggedIn(Result<(Arc<Connection>, Arc<Schema>)>),
-    /// One answer for each request.
-    Executed(Result<Vec<Answer>>),
+    Executed(Result<Executed>),
     Checked(Result<Checked>),
 }
 
@@ -83,8 +89,10 @@ impl Pool {
             schema: None,
             queues: Queues::new(now),
             connections: Connections::new(now),
+            acknowledged: connector.acknowledged(),
             logins: Logins::new(connector, now),
             stall: Stall::new(now),
+            silence: Silence::new(now),
             tasks: JoinSet::new(),
             inspect_at: now,
         }
@@ -194,6 +202,9 @@ impl Pool {
             for connection in self.connections.take_unproven(now) {
                 self.check(connection, Vec::new(), now);
             }
+        }
+        if self.has_requests() {
+            self.silence.note_waiting(now);
         }
         let is_stalled = self.is_stalled(now);
         if is_stalled {
@@ -344,6 +355,7 @@ impl Pool {
 
     fn handle_check(&mut self, task: Id, result: Result<Checked>, now: Instant) {
         let Some(busy) = self.connections.note_end(task, result.as_ref().err(), now) else { return };
+        self.note_answer(&busy, result.as_ref().err(), now);
         let Ok(Checked { findings, lacks_standby }) = result else { return };
         // A former server knows nothing of the backends of the current one, and would report them all as gone.
         if !self.is_on_current_server(&busy) {
@@ -361,6 +373,7 @@ impl Pool {
         let Some(reason) = self.logins.note_end(task, result.as_ref().err(), now) else { return };
         match result {
             Ok((connection, schema)) => {
+                self.silence = Silence::new(now);
                 let has_moved = self.connections.move_to(connection.server);
                 if has_moved {
                     self.leave_server(&schema, &connection, now);
@@ -393,8 +406,15 @@ impl Pool {
         }
     }
 
-    fn handle_answers(&mut self, task: Id, result: Result<Vec<Answer>>, now: Instant) {
+    fn handle_answers(&mut self, task: Id, result: Result<Executed>, now: Instant) {
         let Some(mut busy) = self.connections.note_end(task, result.as_ref().err(), now) else { return };
+        self.note_answer(&busy, result.as_ref().err(), now);
+        if let Ok(executed) = &result
+            && self.is_on_current_server(&busy)
+        {
+            lock(&self.acknowledged).note(executed.receipt, executed.answers.last());
+        }
+        let result = result.map(|executed| executed.answers);
         if busy.is_in(Lane::Sessions) {
             self.queues.linger_after(now - busy.began, now);
         }
@@ -404,8 +424,10 @@ impl Pool {
         let is_commit = |answer: &Answer| matches!(answer, Answer::Opened { .. } | Answer::Renewed(_));
         if self.is_on_current_server(&busy) && result.iter().flatten().any(is_commit) {
             self.stall = Stall::new(now);
-        } else if busy.is_in(Lane::Sessions) && result.is_err() {
-            self.stall.note_failure();
+        } else if busy.is_in(Lane::Sessions)
+            && let Err(error) = &result
+        {
+            self.stall.note_failure(error, now);
         }
 
         match result {

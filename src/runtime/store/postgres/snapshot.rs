@@ -87,6 +87,7 @@ impl Transaction {
             scope,
             sets_isolation: false,
             repeats_max: REPEATS_MAX,
+            last_receipt: None,
         };
         let result = match operation {
             Operation::ListMessages { .. } | Operation::ListAlarms(_) if !self.has_messages => {

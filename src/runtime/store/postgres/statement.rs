@@ -5,11 +5,13 @@
 //! with the same arguments, by which it checks that the store is still the one that was opened, and finds its scope.
 
 use std::fmt::Write;
+use std::sync::Mutex;
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
+use super::acknowledged::Receipt;
 use super::connect::{ON_PRIMARY, micros};
 use super::errors::classify;
 use super::install::Schema;
@@ -21,6 +23,7 @@ use crate::proto::store::messages::Commit;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::dot_columns;
 use crate::runtime::store::{ScopeName, schema};
+use crate::runtime::sync::lock;
 
 // The verdicts that are not tokens. See `sql/sessions/` and `sql/states/`.
 pub(super) const BUSY: i64 = -1;
@@ -78,6 +81,8 @@ pub(super) struct Caller<'a> {
     pub(super) sets_isolation: bool,
     /// How often a statement is sent again at once after a conflict. After that it has failed, and its node backs off.
     pub(super) repeats_max: usize,
+    /// Gets the receipt of each statement that has written something. With `None`, statements ask for no receipt.
+    pub(super) last_receipt: Option<&'a Mutex<Option<Receipt>>>,
 }
 
 impl Caller<'_> {
@@ -112,7 +117,8 @@ impl Caller<'_> {
     /// Calls a function that returns one column, and names that `column`. PostgreSQL would name a plain return value after the function.
     pub(super) async fn call_as(&self, column: &str, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
         let call = self.call_sql(function, arguments.len());
-        let sql = format!("{ON_PRIMARY} SELECT * FROM {call} f ({column})");
+        let receipt = self.receipt_columns();
+        let sql = format!("{ON_PRIMARY} SELECT *{receipt} FROM {call} f ({column})");
         self.query(&sql, arguments, &[]).await
     }
 
@@ -125,8 +131,21 @@ impl Caller<'_> {
         more: &[&dyn Parameter],
     ) -> Result<Vec<Row>> {
         let call = self.call_sql(function, arguments.len());
-        let sql = format!("{ON_PRIMARY} SELECT {columns} FROM {call}");
+        let receipt = self.receipt_columns();
+        let sql = format!("{ON_PRIMARY} SELECT {columns}{receipt} FROM {call}");
         self.query(&sql, arguments, more).await
+    }
+
+    fn receipt_columns(&self) -> &'static str {
+        if self.last_receipt.is_some() { Receipt::COLUMNS } else { "" }
+    }
+
+    fn keep_receipt(&self, receipt: Option<Receipt>) {
+        if let Some(last_receipt) = self.last_receipt
+            && receipt.is_some()
+        {
+            *lock(last_receipt) = receipt;
+        }
     }
 
     /// Returns the SQL that calls a function with the common arguments, and this many more.
@@ -177,7 +196,9 @@ impl Caller<'_> {
         let common: [&dyn Parameter; COMMON_ARGUMENTS] =
             [&self.schema.id, &schema::VERSION.cast_signed(), &cluster, &scope];
         let all: Vec<_> = common.iter().chain(arguments).chain(more).map(|argument| argument.typed()).collect();
-        self.read_committed(|| self.client.query_typed(sql, &all)).await
+        let rows = self.read_committed(|| self.client.query_typed(sql, &all)).await?;
+        self.keep_receipt(rows.last().and_then(Receipt::of_row));
+        Ok(rows)
     }
 
     /// Runs the body of a function that the schema lacks, in one round trip, and returns its `_verdicts`.
@@ -192,17 +213,21 @@ impl Caller<'_> {
             "DO $block$ DECLARE _store bigint := {}; _version integer := {}; _cluster bytea := {cluster}; _name bytea := {scope}; \
              _verdicts bigint[] := '{{}}'; {variables} BEGIN {settings}\n{}\
              PERFORM set_config('haulout.verdicts', array_to_string(_verdicts, ' '), true); END $block$; \
-             SELECT current_setting('haulout.verdicts') AS verdicts",
+             SELECT current_setting('haulout.verdicts') AS verdicts{}",
             self.store_argument(&format!("'{}'::bigint", self.schema.id)),
             schema::VERSION,
             block.replace("{schema}", &format!("\"{}\"", self.schema.name)),
+            self.receipt_columns(),
         );
 
         let messages = self.read_committed(|| self.client.simple_query(&sql)).await?;
-        let text = messages.iter().find_map(|message| match message {
-            SimpleQueryMessage::Row(row) => row.try_get("verdicts").ok()?,
+        let row = messages.iter().find_map(|message| match message {
+            SimpleQueryMessage::Row(row) => Some(row),
             _ => None,
         });
+        let row = row.ok_or_else(malformed)?;
+        self.keep_receipt(Receipt::of_text_row(row));
+        let text = row.try_get("verdicts").map_err(|_| malformed())?;
         let mut verdicts = Vec::new();
         for verdict in text.ok_or_else(malformed)?.split_whitespace() {
             verdicts.push(verdict.parse().map_err(|_| malformed())?);

@@ -1,6 +1,6 @@
 //! An open connection, and what is checked right after its login.
 //!
-//! A successful login may have reached a standby, a pooler, or a server that the store must not use. One query finds that out before any
+//! A successful login may have reached a standby, a pooler, or another server than the one in use. Two queries find that out before any
 //! request is sent. The connection also watches for the warning that a commit has stopped waiting for its standby: PostgreSQL reports such
 //! a commit as a success, although a failover could lose it.
 
@@ -15,10 +15,12 @@ use tokio_postgres::error::{DbError, Severity};
 use tokio_postgres::{AsyncMessage, Client};
 
 use super::Traffic;
-use super::server::{Current, Lineage, Server};
+use super::progress::Target;
+use super::server::{Comparison, Lineage, Server};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::invalid;
+use crate::runtime::store::postgres::acknowledged::Receipt;
 use crate::runtime::store::postgres::errors::classify;
 use crate::runtime::store::postgres::results::{get, malformed};
 
@@ -37,6 +39,10 @@ pub(crate) struct Connection {
     pub(crate) traffic: Arc<Traffic>,
     /// The server at the time of the login. A pooler may lead to another one later.
     pub(crate) server: Server,
+    /// How that server compares with the one that was in use then, if it is another.
+    pub(crate) comparison: Comparison,
+    /// Whether that server looks like a restore that no node has used. Only the first login of a store checks this.
+    pub(super) is_unused_restore: bool,
     /// `None` behind a pooler, which may choose another backend for each transaction.
     pub(crate) backend: Option<Backend>,
     /// Why the connection has fallen back to plain text.
@@ -45,6 +51,8 @@ pub(crate) struct Connection {
     pub(super) hides_warnings: bool,
     /// Whether its transactions are not READ COMMITTED by default, and haulout can't change that.
     pub(crate) has_other_isolation: bool,
+    /// Whether its statements may ask for a [`Receipt`].
+    pub(crate) gives_receipts: bool,
     is_unreplicated: Arc<AtomicBool>,
     is_rerouted: AtomicBool,
     /// The task that reads and writes the socket. Dropping the set aborts it, or it would wait for the answer to a statement that was
@@ -67,7 +75,7 @@ impl Connection {
         client: Client,
         mut io: tokio_postgres::Connection<S, T>,
         traffic: Arc<Traffic>,
-        current: Option<Current>,
+        target: Target,
     ) -> Result<Connection>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -86,16 +94,19 @@ impl Connection {
         let mut connection = Connection {
             client,
             traffic,
-            server: Server { started_at: 0, uptime: Duration::ZERO, lineage: None },
+            server: Server { started_at: 0, uptime: Duration::ZERO, lineage: None, target },
+            comparison: Comparison::default(),
+            is_unused_restore: false,
             backend: None,
             handshake_error: None,
             hides_warnings: false,
             has_other_isolation: false,
+            gives_receipts: false,
             is_unreplicated,
             is_rerouted: AtomicBool::new(false),
             task,
         };
-        match connection.check(current).await {
+        match connection.check().await {
             Ok(()) => Ok(connection),
             Err(error) => {
                 connection.close().await;
@@ -104,20 +115,21 @@ impl Connection {
         }
     }
 
-    async fn check(&mut self, current: Option<Current>) -> Result<()> {
+    async fn check(&mut self) -> Result<()> {
         // The connection needs warnings, and READ COMMITTED. It sets both for its session, but only if the backend is its own: behind a
         // pooler, they would stay behind for other clients. A pooler shows by announcing a process id that is not the backend's.
         let pid = self.traffic.end_login().unwrap_or(0);
         let sql = format!(
             "{ON_PRIMARY} SELECT current_setting('server_version_num')::integer AS version, \
              current_setting('transaction_read_only') = 'off' AS is_writable, \
-             pg_backend_pid() = {pid} AS is_direct, {} AS server_started_at, {} AS now, \
+             pg_backend_pid() = {pid} AS is_direct, {} AS server_started_at, {} AS now, {} AS gives_receipts, \
              CASE WHEN pg_backend_pid() = {pid} THEN set_config('client_min_messages', 'warning', false) \
              ELSE current_setting('client_min_messages') END = 'error' AS hides_warnings, \
              CASE WHEN pg_backend_pid() = {pid} THEN set_config('default_transaction_isolation', 'read committed', false) \
              ELSE current_setting('default_transaction_isolation') END <> 'read committed' AS has_other_isolation",
             micros("pg_postmaster_start_time()"),
             micros("clock_timestamp()"),
+            Receipt::IS_ALLOWED,
         );
 
         let rows = self.client.query_typed(&sql, &[]).await;
@@ -135,12 +147,12 @@ impl Connection {
         self.backend = get::<bool>(&row, "is_direct")?.then_some(backend);
         self.hides_warnings = get(&row, "hides_warnings")?;
         self.has_other_isolation = get(&row, "has_other_isolation")?;
+        self.gives_receipts = get(&row, "gives_receipts")?;
         let uptime = u64::try_from(backend.seen_at.saturating_sub(backend.server_started_at)).unwrap_or(0);
-        self.server = Server { started_at: backend.server_started_at, uptime: Duration::from_micros(uptime), lineage };
-        match current {
-            Some(current) => current.admit(&self.server),
-            None => Ok(()),
-        }
+        self.server.started_at = backend.server_started_at;
+        self.server.uptime = Duration::from_micros(uptime);
+        self.server.lineage = lineage;
+        Ok(())
     }
 
     /// Notes that a pooler has led a statement to another server than the login.

@@ -16,7 +16,7 @@ use crate::runtime::sync::lock;
 const NAMED_MAX: usize = 16;
 
 /// A host with one of its addresses.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Target {
     /// The position of the host in the URL.
     pub(super) host: usize,

@@ -21,8 +21,8 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// While an attempt hangs, the hosts that were down or standbys are tried again at this interval, and names are looked up again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A race that has a second choice waits this long, from its beginning, for a better one.
-const SECOND_CHOICE_AFTER: Duration = Duration::from_secs(2);
+/// A race that has a second choice usually waits this long, from its beginning, for a better one.
+pub(super) const SECOND_CHOICE_AFTER: Duration = Duration::from_secs(2);
 
 /// The most candidates that later lookups add to a race.
 const ADDED_MAX: usize = 8;
@@ -42,6 +42,16 @@ pub(super) trait Race {
 
     /// Whether a success ends the race. Otherwise it is the second choice, which counts if no other candidate is better.
     fn is_first_choice(&self, winner: &Self::Winner) -> bool;
+
+    /// Whether a second choice takes the place of an earlier one.
+    fn replaces_second_choice(&self, _winner: &Self::Winner) -> bool {
+        true
+    }
+
+    /// How long, from its beginning, a race that has a second choice waits for a better one.
+    fn second_choice_after(&self) -> Duration {
+        SECOND_CHOICE_AFTER
+    }
 
     /// Whether candidates are tried again while another hangs. One of them may be promoted meanwhile.
     fn retries(&self) -> bool;
@@ -139,7 +149,8 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
                 candidates.note_end(task, if may_retry { Phase::Waiting } else { Phase::Over });
                 match result {
                     Ok(winner) if race.is_first_choice(&winner) => return Ok(winner),
-                    Ok(winner) => second_choice = Some(winner),
+                    Ok(winner) if second_choice.is_none() || race.replaces_second_choice(&winner) => second_choice = Some(winner),
+                    Ok(_) => {}
                     Err(error) if may_retry || failure.is_none() => failure = Some(error),
                     Err(_) => {}
                 }
@@ -147,7 +158,7 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
                 next_at = Instant::now();
             }
             Some(found) = lookup.join_next() => candidates.add(&race, found.unwrap_or_default()),
-            () = sleep_until(began + SECOND_CHOICE_AFTER), if second_choice.is_some() => break,
+            () = sleep_until(began + race.second_choice_after()), if second_choice.is_some() => break,
             () = sleep_until(next_at), if candidates.has_untried() => {}
             () = sleep_until(retry_at), if race.retries() => {
                 retry_at = Instant::now() + RETRY_INTERVAL;

@@ -3,18 +3,28 @@
 //! Checking the catalog before each request would cost a round trip. Instead, each statement fails by itself if the table `store` is not
 //! the one that was last checked. Only then is the catalog read again.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use super::waiter::Payload;
 use super::{Outcome, renewals};
 use crate::error::StoreError;
 use crate::proto::store::Answer;
 use crate::proto::store::transactions::Result;
+use crate::runtime::store::postgres::acknowledged::Receipt;
 use crate::runtime::store::postgres::connect::Connection;
 use crate::runtime::store::postgres::install::Schema;
 use crate::runtime::store::postgres::operations::execute;
 use crate::runtime::store::postgres::restores::TableId;
 use crate::runtime::store::postgres::statement::{Caller, REPEATS_MAX};
+use crate::runtime::sync::lock;
+
+/// Requests that the server has carried out.
+pub(super) struct Executed {
+    /// One for each request.
+    pub(super) answers: Vec<Answer>,
+    /// That of the last transaction that has written something.
+    pub(super) receipt: Option<Receipt>,
+}
 
 /// Carries out one request, or several renewals.
 pub(super) async fn run(connection: Arc<Connection>, schema: Arc<Schema>, payloads: Vec<Arc<Payload>>) -> Outcome {
@@ -23,11 +33,7 @@ pub(super) async fn run(connection: Arc<Connection>, schema: Arc<Schema>, payloa
 }
 
 /// Every statement fails on tables that were restored since they were checked. If the restore is complete, the requests are sent again.
-async fn run_on_whole_store(
-    connection: &Connection,
-    schema: &Schema,
-    payloads: &[Arc<Payload>],
-) -> Result<Vec<Answer>> {
+async fn run_on_whole_store(connection: &Connection, schema: &Schema, payloads: &[Arc<Payload>]) -> Result<Executed> {
     let checked = match schema.store_table() {
         Some(store_table) => store_table,
         None => schema.check_again(&connection.client).await?,
@@ -45,8 +51,9 @@ async fn run_once(
     schema: &Schema,
     store_table: TableId,
     payloads: &[Arc<Payload>],
-) -> Result<Vec<Answer>> {
+) -> Result<Executed> {
     let first = &payloads[0];
+    let last_receipt = Mutex::new(None);
     let caller = Caller {
         client: &connection.client,
         schema,
@@ -54,6 +61,7 @@ async fn run_once(
         scope: &first.scope,
         sets_isolation: connection.has_other_isolation,
         repeats_max: REPEATS_MAX,
+        last_receipt: connection.gives_receipts.then_some(&last_receipt),
     };
     let answers = match payloads.len() {
         1 => vec![execute(&caller, &first.operation).await?],
@@ -65,5 +73,6 @@ async fn run_once(
     {
         connection.note_rerouted();
     }
-    Ok(answers)
+    let receipt = *lock(&last_receipt);
+    Ok(Executed { answers, receipt })
 }

@@ -11,11 +11,14 @@ use tokio::time::Instant;
 use super::Pool;
 use super::connections::{Busy, close_soon};
 use super::logins::Reason;
+use super::silence::Silence;
 use super::stall::Stall;
+use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::postgres::connect::{Connection, Current};
 use crate::runtime::store::postgres::install::Schema;
+use crate::runtime::sync::lock;
 
 impl Pool {
     /// Whether requests hang or fail, and nothing is committed. A primary whose standby has been promoted may stay like that for ever.
@@ -64,7 +67,25 @@ impl Pool {
         let server = self.connections.server()?;
         let heard_at = self.connections.heard_at().and_then(|heard_at| self.stall.last_answer(heard_at, now));
         let cannot_commit = self.stall.cannot_commit(now) && self.has_trouble(now);
-        Some(Current { server, heard_at, cannot_commit })
+        // A long answer is not silence, although its request has not ended.
+        let began_at = self.silence.began_at(now);
+        let silent_since = heard_at.map_or(began_at, |heard_at| heard_at.max(began_at));
+        let answered_at = self.silence.answered_at();
+        Some(Current {
+            server,
+            heard_at,
+            cannot_commit,
+            answered_at,
+            silent_since,
+            failing_for: self.stall.failing_for(),
+        })
+    }
+
+    /// Ends the silence if a request or a check has had an answer from the server in use. An error of that server is an answer too.
+    pub(super) fn note_answer(&mut self, busy: &Busy, error: Option<&StoreError>, now: Instant) {
+        if self.is_on_current_server(busy) && !matches!(error, Some(StoreError::Unreachable(_))) {
+            self.silence = Silence::new(now);
+        }
     }
 
     pub(super) fn is_on_current_server(&self, busy: &Busy) -> bool {
@@ -73,8 +94,11 @@ impl Pool {
 
     /// Checks a login once more, because another one may have found a promoted standby since it began.
     pub(super) fn admit(&self, connection: Arc<Connection>, now: Instant) -> Result<Arc<Connection>> {
+        // The other server was not asked for the commits that have been acknowledged since, and can't have them: it is no longer a standby.
+        let mut comparison = connection.comparison;
+        comparison.lacks_commits |= comparison.revision != lock(&self.acknowledged).revision();
         if let Some(current) = self.current(now)
-            && let Err(error) = current.admit(&connection.server)
+            && let Err(error) = current.admit(&connection.server, &comparison)
         {
             close_soon(connection);
             return Err(error);
@@ -85,6 +109,7 @@ impl Pool {
     /// Forgets what was known of the server that the store has left.
     pub(super) fn leave_server(&mut self, schema: &Schema, connection: &Connection, now: Instant) {
         self.stall = Stall::new(now);
+        lock(&self.acknowledged).clear();
         // The new server may lack the last commits, so the schema is checked again, and the cursors of moves start anew.
         schema.forget_store_table();
         let timeline = connection.server.lineage.map(|lineage| lineage.timeline);

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::error::StoreError;
+
 /// A node commits a renewal at least once a second.
 const STALLED_AFTER: Duration = Duration::from_millis(1_500);
 
@@ -27,6 +29,8 @@ pub(super) struct Stall {
     began: Instant,
     /// Whether a request of a session has failed.
     has_failed: bool,
+    /// When the server first and last answered such a request with an error that is not a timeout.
+    rejected_at: Option<(Instant, Instant)>,
     ping_at: Instant,
     search_at: Instant,
     /// When the server last answered a check. A search may have closed that connection since.
@@ -39,6 +43,7 @@ impl Stall {
         Stall {
             began: now,
             has_failed: false,
+            rejected_at: None,
             ping_at: now,
             search_at: now,
             checked_at: None,
@@ -50,8 +55,17 @@ impl Stall {
         now >= self.began + STALLED_AFTER
     }
 
-    pub(super) fn note_failure(&mut self) {
+    pub(super) fn note_failure(&mut self, error: &StoreError, now: Instant) {
         self.has_failed = true;
+        if matches!(error, StoreError::DiskFull(_) | StoreError::Corrupt(_) | StoreError::Database(_)) {
+            let first = self.rejected_at.map_or(now, |(first, _)| first);
+            self.rejected_at = Some((first, now));
+        }
+    }
+
+    /// For how long the server has rejected the requests of sessions. Waiting for a lock or a standby does not count.
+    pub(super) fn failing_for(&self) -> Duration {
+        self.rejected_at.map_or(Duration::ZERO, |(first, last)| last - first)
     }
 
     pub(super) fn has_failed(&self) -> bool {
