@@ -8,7 +8,6 @@ use std::marker::PhantomData;
 use std::time::SystemTime;
 
 use super::run_context::RunContext;
-use super::tasks::decode_input;
 use super::{Actor, Background, HandleStream, Lists, Recipient, Table, TableRef, Task};
 use crate::for_actors::request_keys::KeyDeletion;
 use crate::for_actors::{from_system_time, task_rows};
@@ -158,7 +157,7 @@ impl<A: Actor> ActorContext<A> {
     /// ```
     pub fn task_input<T: Task<A>>(&self) -> Result<T, BoxError> {
         let input = self.run.task_input(T::NAME)?;
-        Ok(decode_input(&input).map_err(|why| format!("cannot deserialize the task's input: {why}"))?)
+        Ok(task_rows::decode(&input).map_err(|why| format!("cannot deserialize the task's input: {why}"))?)
     }
 
     /// Deletes the saved state, all rows, alarms and tasks when this handler has succeeded, including what it changes or starts after this

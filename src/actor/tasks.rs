@@ -43,7 +43,7 @@ use thiserror::Error;
 use super::{Actor, ActorContext};
 use crate::BoxError;
 pub(super) use askers::{ASKER_NAME, Asker, Caller, REPEAT_INTERVAL};
-pub(super) use code::{TaskCode, decode_input};
+pub(super) use code::TaskCode;
 pub use context::TaskContext;
 pub(super) use listing::Listings;
 pub(super) use live_task::{FailedAttempt, LiveTask, Outcome, TaskType, checked_depth};

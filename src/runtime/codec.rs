@@ -2,11 +2,16 @@
 
 pub(crate) mod arguments;
 pub(crate) mod bodies;
+mod budget;
 pub(crate) mod depth;
 pub(crate) mod dynamic;
+mod guard;
 pub(crate) mod json;
 #[cfg(feature = "json")]
 pub(crate) mod jsonb;
 pub(crate) mod outline;
 pub(crate) mod shapes;
+mod stack;
+#[cfg(all(test, feature = "json"))]
+mod tests;
 pub(crate) mod values;

@@ -15,7 +15,7 @@ use super::live_task::{LiveTask, Outcome};
 use super::{Task, TaskContext, TaskError, TaskLimits};
 use crate::BoxError;
 use crate::actor::{Actor, ActorContext};
-use crate::for_actors::{Metadata, depth, task_rows};
+use crate::for_actors::{Metadata, task_rows};
 
 /// One attempt. An error fails it.
 pub(super) type Attempt = Pin<Box<dyn Future<Output = Result<Outcome, BoxError>> + Send>>;
@@ -44,17 +44,13 @@ impl TaskCode {
     pub(in crate::actor) const fn of<A: Actor, T: Task<A>>() -> Self {
         TaskCode {
             type_id: TypeId::of::<T>,
-            decode: |encoded| Ok(Box::new(decode_input::<T>(encoded)?)),
+            decode: |encoded| Ok(Box::new(task_rows::decode::<T>(encoded)?)),
             begin: begin::<A, T>,
             limits_for: |actor| T::limits_for(actor.downcast_ref().expect(OWN_TYPES)),
             prepare_attempt: prepare_attempt::<A, T>,
             has_attempt_failed: || future_type::<A, _>(T::attempt_failed) != TypeId::of::<NoHandler<(A, T)>>(),
         }
     }
-}
-
-pub(in crate::actor) fn decode_input<T: serde::de::DeserializeOwned + Send>(encoded: &[u8]) -> Result<T, String> {
-    depth::decode_stored(encoded, || task_rows::decode(encoded))
 }
 
 fn begin<A: Actor, T: Task<A>>(input: Input, task: &Arc<LiveTask>, attached: Metadata) -> Attempt {

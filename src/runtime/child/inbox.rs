@@ -17,7 +17,7 @@ use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
 use crate::proto::store::request_keys::RequestKey;
 use crate::proto::wire::values::to_plain;
 use crate::proto::{ChildEvent, Command, Time};
-use crate::runtime::codec::{bodies, depth};
+use crate::runtime::codec::bodies;
 use crate::runtime::rpc::request::{self, Request};
 use crate::runtime::rpc::wrappers;
 use crate::runtime::system::simulation::delivery_fault;
@@ -317,13 +317,13 @@ impl Received {
     }
 
     /// The same, with the name of the request and the function that deserializes it.
-    pub(crate) fn read_durable_with<T: Send>(
+    pub(crate) fn read_durable_with<T>(
         &mut self,
         name: &str,
-        decode: impl Fn(&[u8]) -> Result<T, String> + Sync,
+        decode: impl Fn(&[u8]) -> Result<T, String>,
     ) -> Option<(T, Delivery)> {
         let body = self.delivery.as_ref().filter(|delivery| delivery.name() == name)?.body();
-        match depth::decode_stored(bodies::without_prefix(body), || decode(body)) {
+        match decode(body) {
             Ok(request) => Some((request, self.delivery.take()?)),
             Err(why) => {
                 self.unreadable = Some(why);

@@ -4,12 +4,14 @@
 
 mod digest;
 mod named;
+mod plain;
 mod sorted;
 mod tail;
 #[cfg(test)]
 mod tests;
 pub(crate) mod versions;
 
+use std::cell::Cell;
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -19,7 +21,7 @@ use serde::de::DeserializeOwned;
 
 use self::digest::{Digested, digest};
 use self::named::Named;
-use super::values;
+use super::{depth, stack, values};
 use crate::error::SpecError;
 use crate::runtime::sync::panic_text;
 use crate::spec::{ARGS_BYTES_MAX, ChildId, ChildSpec, Forms};
@@ -52,14 +54,10 @@ where
     SpecError: From<I::Error>,
     C: Arguments,
 {
-    values::check_depth(child).map_err(named::unwritable::<C>)?;
-    let digested = digest(child);
-    let plain = write_plain(child, digested);
-    if plain.as_ref().is_some_and(|(plain, _)| plain.is_empty()) {
-        return ChildSpec::raw(id, C::KIND, Bytes::new());
-    }
+    let encoded = values::with_room_for(child, |is_deep| encode(child, is_deep)).map_err(named::unwritable::<C>)?;
+    let Some(Encoded { plain, named }) = encoded else { return ChildSpec::raw(id, C::KIND, Bytes::new()) };
 
-    let (plain, Named { bytes: named, order, .. }) = match (plain, named::write(child, digested)) {
+    let (plain, Named { bytes: named, order, .. }) = match (plain, named) {
         // A type that normalises does so in both forms. So postcard was misread, and a set had another order the second time.
         (Some((_, Fidelity::Tidied)), Ok(named)) if named.fidelity == Fidelity::Same => (Vec::new(), named),
         (plain, Ok(named)) => (plain.map(|(plain, _)| plain).unwrap_or_default(), named),
@@ -82,6 +80,22 @@ where
     Ok(ChildSpec { names, ..ChildSpec::raw(id, C::KIND, Bytes::copy_from_slice(&plain))? })
 }
 
+/// Arguments in each form that survives the round trip.
+struct Encoded {
+    plain: Option<(Vec<u8>, Fidelity)>,
+    named: Result<Named, SpecError>,
+}
+
+/// Returns `None` for arguments that take no bytes.
+fn encode<C: Arguments>(child: &C, is_deep: bool) -> Option<Encoded> {
+    let digested = digest(child);
+    let plain = write_plain(child, digested, is_deep);
+    if plain.as_ref().is_some_and(|(plain, _)| plain.is_empty()) {
+        return None;
+    }
+    Some(Encoded { plain, named: named::write(child, digested) })
+}
+
 /// Enough for most arguments in one form, so that the buffer need not grow.
 const USUAL_BYTES: usize = 128;
 
@@ -97,10 +111,10 @@ enum Fidelity {
 
 /// Encodes the arguments in postcard, if they survive the round trip. This form is short, and the only one that 0.1.0 reads. It has neither
 /// names nor types, so the decoded value has to be compared.
-fn write_plain<C: Arguments>(child: &C, digested: Option<Digested>) -> Option<(Vec<u8>, Fidelity)> {
+fn write_plain<C: Arguments>(child: &C, digested: Option<Digested>, is_deep: bool) -> Option<(Vec<u8>, Fidelity)> {
     let write = |child: &C| postcard::to_extend(child, Vec::with_capacity(USUAL_BYTES)).ok();
     let written = write(child)?;
-    let back = read_plain::<C>(&written).ok()?;
+    let back = read_plain::<C>(&written, is_deep).ok()?;
     let back_digested = digest(&back);
     if Digested::is_same(digested, back_digested) {
         return Some((written, Fidelity::Same));
@@ -110,16 +124,28 @@ fn write_plain<C: Arguments>(child: &C, digested: Option<Digested>) -> Option<(V
     if again == written {
         return None;
     }
-    let again_digested = digest(&read_plain::<C>(&again).ok()?);
+    let again_digested = digest(&read_plain::<C>(&again, is_deep).ok()?);
     Digested::is_same(back_digested, again_digested).then_some((written, Fidelity::Tidied))
 }
 
-fn read_plain<C: Arguments>(bytes: &[u8]) -> Result<C, String> {
-    guarded::<C, _>(|| match postcard::take_from_bytes::<C>(bytes) {
-        Ok((child, [])) => Ok(child),
-        Ok((_, rest)) => Err(format!("{} bytes too many", rest.len())),
-        Err(error) => Err(error.to_string()),
-    })
+fn read_plain<C: Arguments>(bytes: &[u8], is_deep: bool) -> Result<C, String> {
+    guarded::<C, _>(|| plain::read(bytes, is_deep, &Cell::new(false)))
+}
+
+/// Decodes a plain form, also if fields were appended to its type since it was written.
+fn read_grown<C: Arguments>(bytes: &[u8]) -> Result<C, String> {
+    let is_deep = depth::may_be_deep_postcard(bytes);
+    let has_ended_early = Cell::new(false);
+    let whole = guarded::<C, _>(|| plain::read(bytes, is_deep, &has_ended_early));
+    if whole.is_ok() && !has_ended_early.get() {
+        return whole;
+    }
+
+    // If `whole` is a value, its type has replaced a part that ended early with a default. A reading without any error has lost less.
+    let has_failed = Cell::new(false);
+    let grown = guarded::<C, _>(|| tail::read(bytes, is_deep, &has_failed));
+    let is_better = grown.is_ok() && (whole.is_err() || !has_failed.get());
+    if is_better { grown } else { whole }
 }
 
 /// Treats a panic in the user's `Deserialize` as an error.
@@ -136,11 +162,7 @@ fn guarded<C: Arguments, E: Display>(read: impl FnOnce() -> Result<C, E>) -> Res
 pub(crate) fn read<C: Arguments>(forms: Forms<'_>) -> Result<C, String> {
     let read = match (forms.named, forms.plain) {
         (Some(named), _) => named::read(named, forms.order).map(|child| in_plain_order(forms, &child).unwrap_or(child)),
-        (None, plain) => {
-            let plain = plain.unwrap_or_default();
-            let grown = |error| guarded::<C, _>(|| tail::read(plain)).map_err(|_| error);
-            read_plain(plain).or_else(grown)
-        }
+        (None, plain) => read_grown(plain.unwrap_or_default()),
     };
     read.map_err(|error| format!("{error}; give new fields #[serde(default)], or replace the child with or_update"))
 }
@@ -152,11 +174,12 @@ fn in_plain_order<C: Arguments>(forms: Forms<'_>, sorted: &C) -> Option<C> {
         return None;
     }
     let plain = forms.plain?;
+    let is_deep = depth::is_deep(forms.named?);
     let read = || {
-        if digest(sorted)?.order == 0 {
+        if stack::with_room(is_deep, || digest(sorted))?.order == 0 {
             return None;
         }
-        read_plain(plain).ok().filter(|child| named::is_of(forms, child))
+        read_plain(plain, is_deep).ok().filter(|child| named::is_of(forms, child))
     };
     catch_unwind(AssertUnwindSafe(read)).ok().flatten()
 }

@@ -3,11 +3,15 @@
 //! Such a value travels as MessagePack, in the forms that serde uses for human-readable formats. It is read as JSON would be, except that
 //! an unknown field is an error: it is probably misspelt.
 
+use std::cell::OnceCell;
 use std::fmt;
 
 use serde::de::value::{Error, MapAccessDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, forward_to_deserialize_any};
+
+use super::guard::guard;
+use super::{budget, depth, values};
 
 /// The deepest nesting that is read. Each level takes stack.
 const DEPTH_MAX: usize = 64;
@@ -16,16 +20,25 @@ const DEPTH_MAX: usize = 64;
 pub(crate) fn write(value: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     let mut serializer = rmp_serde::Serializer::new(&mut bytes).with_struct_map().with_human_readable();
-    value.serialize(&mut serializer).map_err(|error| error.to_string())?;
+    values::with_room_for(value, |_| value.serialize(&mut serializer))?.map_err(|error| error.to_string())?;
     Ok(bytes)
 }
 
 /// Decodes what [`write()`] has encoded, from any type. The error names the field.
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes);
-    deserializer.set_max_depth(DEPTH_MAX);
-    let value = Value::deserialize(&mut deserializer).map_err(|error| error.to_string())?;
-    T::deserialize(value).map_err(|error| error.to_string())
+    budget::read(depth::is_deep(bytes), |budget| {
+        let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes);
+        deserializer.set_max_depth(DEPTH_MAX);
+        let value = Value::deserialize(&mut deserializer).map_err(|error| error.to_string())?;
+
+        let unknown_field = OnceCell::new();
+        let input = Input { value, unknown_field: &unknown_field };
+        let typed = T::deserialize(guard(input, budget)).map_err(|error| error.to_string())?;
+        match unknown_field.into_inner() {
+            Some(error) => Err(error.to_string()),
+            None => Ok(typed),
+        }
+    })
 }
 
 enum Value {
@@ -88,10 +101,17 @@ impl<'de> Visitor<'de> for ValueVisitor {
     }
 }
 
-impl IntoDeserializer<'_, Error> for Value {
-    type Deserializer = Value;
+/// A value that a type reads.
+struct Input<'a> {
+    value: Value,
+    /// The error for the first unknown field. A type that falls back to a default would hide it, and lose the fields beside that one.
+    unknown_field: &'a OnceCell<Error>,
+}
 
-    fn into_deserializer(self) -> Value {
+impl IntoDeserializer<'_, Error> for Input<'_> {
+    type Deserializer = Self;
+
+    fn into_deserializer(self) -> Self {
         self
     }
 }
@@ -99,7 +119,7 @@ impl IntoDeserializer<'_, Error> for Value {
 macro_rules! parsed_from_keys {
     ($($deserialize:ident $visit:ident),*) => {$(
         fn $deserialize<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            match &self {
+            match &self.value {
                 Value::Key(text) if text.parse::<i128>().is_ok() || text.parse::<bool>().is_ok() => {
                     visitor.$visit(text.parse().map_err(Error::custom)?)
                 }
@@ -109,11 +129,12 @@ macro_rules! parsed_from_keys {
     )*};
 }
 
-impl<'de> Deserializer<'de> for Value {
+impl<'de> Deserializer<'de> for Input<'_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self {
+        let Input { value, unknown_field } = self;
+        match value {
             Value::Null => visitor.visit_unit(),
             Value::Bool(value) => visitor.visit_bool(value),
             Value::Unsigned(value) => visitor.visit_u64(value),
@@ -121,20 +142,23 @@ impl<'de> Deserializer<'de> for Value {
             Value::Float(value) => visitor.visit_f64(value),
             Value::Text(text) | Value::Key(text) => visitor.visit_string(text),
             Value::Bytes(bytes) => visitor.visit_byte_buf(bytes),
-            Value::List(list) => SeqDeserializer::new(list.into_iter()).deserialize_any(visitor),
-            Value::Map(map) => visitor.visit_map(Entries::new(map)),
+            Value::List(list) => {
+                let items = list.into_iter().map(|value| Input { value, unknown_field });
+                SeqDeserializer::new(items).deserialize_any(visitor)
+            }
+            Value::Map(map) => visitor.visit_map(Entries::new(map, unknown_field)),
         }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if matches!(self, Value::Null) { visitor.visit_none() } else { visitor.visit_some(self) }
+        if matches!(self.value, Value::Null) { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
-        match self {
+        match &self.value {
             Value::List(list) if list.is_empty() => visitor.visit_unit(),
             Value::Map(map) if map.is_empty() => visitor.visit_unit(),
-            other => other.deserialize_any(visitor),
+            _ => self.deserialize_any(visitor),
         }
     }
 
@@ -148,12 +172,14 @@ impl<'de> Deserializer<'de> for Value {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        if let Value::Map(map) = &self {
+        if let Value::Map(map) = &self.value {
             for (key, _) in map {
                 if let Value::Key(key) = key
                     && !fields.contains(&key.as_str())
                 {
-                    return Err(Error::unknown_field(key, fields));
+                    let error = Error::unknown_field(key, fields);
+                    self.unknown_field.get_or_init(|| error.clone());
+                    return Err(error);
                 }
             }
         }
@@ -161,10 +187,12 @@ impl<'de> Deserializer<'de> for Value {
     }
 
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
-        match self {
+        match self.value {
             Value::Text(name) | Value::Key(name) => visitor.visit_enum(name.into_deserializer()),
-            Value::Map(map) if map.len() == 1 => visitor.visit_enum(MapAccessDeserializer::new(Entries::new(map))),
-            other => other.deserialize_any(visitor),
+            Value::Map(map) if map.len() == 1 => {
+                visitor.visit_enum(MapAccessDeserializer::new(Entries::new(map, self.unknown_field)))
+            }
+            _ => self.deserialize_any(visitor),
         }
     }
 
@@ -175,30 +203,32 @@ impl<'de> Deserializer<'de> for Value {
 }
 
 /// The entries of a map. An error in a value names its key.
-struct Entries {
+struct Entries<'a> {
     rest: std::vec::IntoIter<(Value, Value)>,
     next: Option<(String, Value)>,
+    unknown_field: &'a OnceCell<Error>,
 }
 
-impl Entries {
-    fn new(map: Vec<(Value, Value)>) -> Self {
-        Entries { rest: map.into_iter(), next: None }
+impl<'a> Entries<'a> {
+    fn new(map: Vec<(Value, Value)>, unknown_field: &'a OnceCell<Error>) -> Self {
+        Entries { rest: map.into_iter(), next: None, unknown_field }
     }
 }
 
-impl<'de> MapAccess<'de> for Entries {
+impl<'de> MapAccess<'de> for Entries<'_> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
         let Some((key, value)) = self.rest.next() else { return Ok(None) };
         let name = if let Value::Key(name) = &key { name.clone() } else { "?".into() };
         self.next = Some((name, value));
-        seed.deserialize(key).map(Some)
+        seed.deserialize(Input { value: key, unknown_field: self.unknown_field }).map(Some)
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
         let (name, value) = self.next.take().ok_or_else(|| de::Error::custom("a value was read before its key"))?;
-        seed.deserialize(value).map_err(|error| Error::custom(format_args!("field `{name}`: {error}")))
+        let input = Input { value, unknown_field: self.unknown_field };
+        seed.deserialize(input).map_err(|error| Error::custom(format_args!("field `{name}`: {error}")))
     }
 }
 

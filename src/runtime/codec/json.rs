@@ -11,9 +11,16 @@ use super::{depth, shapes, values};
 #[cfg(feature = "json")]
 mod parser {
     use super::{DeserializeOwned, Serialize};
+    use crate::runtime::codec::guard::guard;
+    use crate::runtime::codec::{budget, depth};
 
     pub(crate) fn read<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
-        serde_json::from_slice(json).map_err(|error| error.to_string())
+        budget::read(depth::is_deep_json(json), |budget| {
+            let mut parser = serde_json::Deserializer::from_slice(json);
+            let value = T::deserialize(guard(&mut parser, budget)).map_err(|error| error.to_string())?;
+            parser.end().map_err(|error| error.to_string())?;
+            Ok(value)
+        })
     }
 
     pub(crate) fn write<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
@@ -40,18 +47,13 @@ pub(crate) use parser::{read, write};
 pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
     const EXAMPLES: &str = "JSON has no NaN, no infinity, and no Some(None)";
     // serde_json writes any depth, until its stack overflows.
-    values::check_depth(value)?;
-    let json = write(value)?;
+    let json = values::with_room_for(value, |_| write(value))??;
     depth::check_json(&json)?;
     if has_nul(&json) {
         return Err("it contains a NUL character, which PostgreSQL's jsonb refuses".into());
     }
 
     let before = Bytes::from(values::write(value)?);
-    if depth::exceeds(&before, depth::FREE_LEVELS) {
-        // serde_json has no budget for its stack, so a reader that has one goes first.
-        values::read_own::<T>(&before)?;
-    }
     let again: T = read(&json).map_err(|why| format!("it would not be read back ({why}); {EXAMPLES}"))?;
     let after = Bytes::from(values::write(&again)?);
     if shapes::are_identical(&before, &after) {

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::hasher::Hasher;
 use self::hasher::{Detail, Field, Hashed, hash_text, mix};
 use self::reader::Reader;
-use super::{shapes, values};
+use super::{depth, shapes, stack, values};
 use crate::proto::base::store_gate::store_only;
 use crate::proto::store::request_keys::{Digest, REPLY_BYTES_MAX, RecordedCall};
 use crate::proto::wire::values::take_value;
@@ -34,14 +34,15 @@ pub(crate) type HashRequest = fn(&[u8], &mut Hasher) -> Result<(), String>;
 
 pub(crate) fn hash_request<R: Serialize + DeserializeOwned>(body: &[u8], hasher: &mut Hasher) -> Result<(), String> {
     let request: R = values::read(body)?;
-    hasher.add(&request)
+    stack::with_room(depth::is_deep(body), || hasher.add(&request))
 }
 
 /// Returns the digest of a message from outside, whose request has these encoded bytes.
 pub(crate) fn message_digest<R: Serialize>(request: &R, body: &Bytes) -> Digest {
     let unordered = shapes::digest("", body);
     let mut hasher = Hasher::new("");
-    if hasher.add(request).is_err() {
+    let added = stack::with_room(depth::is_deep(body), || hasher.add(request));
+    if added.is_err() {
         return Digest::of_typed(unordered);
     }
     let hashed = hasher.finish();
@@ -52,7 +53,7 @@ pub(crate) fn message_digest<R: Serialize>(request: &R, body: &Bytes) -> Digest 
 pub(crate) fn are_exactly_equal<T: Serialize>(one: &T, other: &T) -> bool {
     let hashes = |value: &T| {
         let mut hasher = Hasher::exact();
-        hasher.add(value).ok()?;
+        values::with_room_for(value, |_| hasher.add(value)).ok()?.ok()?;
         let hashed = hasher.finish();
         Some((hashed.whole, hashed.details))
     };
@@ -184,6 +185,7 @@ impl KeyedRequest {
         let Some(reader) = Reader::new(self) else { return false };
         let is_equal =
             first.whole == reader.hashed.whole && details.is_none_or(|details| details == reader.hashed.details);
-        is_equal || comparison::is_explained(&first.fields, &reader, has_same_digest, details.is_some())
+        let is_explained = || comparison::is_explained(&first.fields, &reader, has_same_digest, details.is_some());
+        is_equal || stack::with_room(depth::is_deep(&self.body), is_explained)
     }
 }

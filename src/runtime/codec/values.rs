@@ -28,7 +28,9 @@ use serde::de::DeserializeOwned;
 
 use self::reader::Report;
 use self::writer::{Decide, Place, Risk};
-use super::depth;
+use super::budget::{Budget, Purpose};
+use super::guard::guard;
+use super::{depth, stack};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::runtime::sync::panic_text;
@@ -65,35 +67,23 @@ pub(crate) fn write_compact<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>,
 
 /// Decodes a value, which another version of the service may have written. The error names the field.
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    if let Some(value) = bytes.strip_prefix(&EXTENDED) {
-        return reader::read(value);
+    if bytes.starts_with(&EXTENDED) || depth::is_deep(bytes) {
+        return read_own(bytes);
     }
-    if may_have_deep_variants(bytes) {
+    // rmp-serde is faster, but it doesn't say where it failed.
+    let budget = Budget::in_place(Purpose::Reading);
+    let result = T::deserialize(guard(&mut rmp_serde::Deserializer::from_read_ref(bytes), &budget));
+    if budget.is_exceeded() {
         return reader::read(bytes);
     }
-    // rmp-serde is faster. But it doesn't say where it failed, and has no budget for its stack.
-    let mut fast = rmp_serde::Deserializer::from_read_ref(bytes);
-    fast.set_max_depth(depth::FREE_LEVELS + 1);
-    match T::deserialize(&mut fast) {
-        Ok(value) => Ok(value),
-        Err(rmp_serde::decode::Error::DepthLimitExceeded) => reader::read(bytes),
-        Err(error) => Err(reader::read::<T>(bytes).err().unwrap_or(error.to_string())),
-    }
+    result.map_err(|error| reader::read::<T>(bytes).err().unwrap_or(error.to_string()))
 }
 
-/// rmp-serde does not count variants as levels. Each begins with the head of a map with one entry, and counting those is cheap.
-fn may_have_deep_variants(bytes: &[u8]) -> bool {
-    const ONE_ENTRY: u8 = 0x81;
-    let has_many = bytes.iter().filter(|byte| **byte == ONE_ENTRY).count() > depth::FREE_LEVELS;
-    has_many && depth::exceeds(bytes, depth::FREE_LEVELS)
-}
-
-/// Fails if a value is nested too deeply to be written. Call it before a serializer that has no limit.
-pub(crate) fn check_depth<T: Serialize + ?Sized>(value: &T) -> Result<(), String> {
-    match write_compact(value) {
-        Err(why) if why.ends_with(depth::OUT_OF_STACK) || why.ends_with(writer::TOO_MANY_LEVELS) => Err(why),
-        _ => Ok(()),
-    }
+/// Calls a function that passes a value to serializers without a budget, on a stack that has room for that. Its argument is whether the
+/// value is deep. Fails if the value is too deep for any stack.
+pub(super) fn with_room_for<T: Serialize + ?Sized, R>(value: &T, mut work: impl FnMut(bool) -> R) -> Result<R, String> {
+    let is_deep = writer::is_deep(value)?;
+    Ok(stack::with_room(is_deep, || work(is_deep)))
 }
 
 /// Like [`read`], but slower and with half the machine code. Every service links the readers of the requests that a node answers itself.
@@ -109,7 +99,8 @@ type Write<'a> = &'a dyn Fn(Decide<'_>) -> Result<Vec<u8>, String>;
 
 fn write_cached(write: Write<'_>, check: Check, mut is_new: bool) -> Result<Vec<u8>, String> {
     let bytes = write(&mut |place| {
-        let known = cache::get(check.id(), place);
+        // Reading takes more stack than writing, so each value of that depth has to show that it can be read.
+        let known = if place == Place::DEEP { None } else { cache::get(check.id(), place) };
         is_new |= known.is_none();
         Ok(known == Some(true))
     })?;
@@ -257,9 +248,11 @@ impl Step {
     }
 }
 
+/// The most steps that an error names.
+const STEPS_MAX: usize = 16;
+
 /// Formats a path such as `steps[2].timeout`. A long one is truncated at the front.
 fn field_name(steps: &[Step]) -> String {
-    const STEPS_MAX: usize = 16;
     let mut name = String::from(if steps.len() > STEPS_MAX { ".." } else { "" });
     for step in &steps[steps.len().saturating_sub(STEPS_MAX)..] {
         match step {

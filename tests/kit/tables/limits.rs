@@ -124,9 +124,8 @@ fn a_value_that_is_too_deep_for_the_stack_is_refused() {
             let carrying = || steps([Step::Carry(nested(levels))]);
             assert!(clerk.send(carrying()).await.is_err());
             assert!(clerk.call(steps([Step::PutNested(levels)])).await.is_err());
-            // An optimised build has the stack for 600 levels.
             let result = clerk.call(carrying()).key(levels).await;
-            assert!(result.is_err() || levels < 1_024);
+            assert_eq!(result.is_ok(), levels < 1_024);
         }
         assert_eq!(clerk.call(steps([Step::Carry(nested(130)), Step::Note(1)])).key("fits").await?.0, [1]);
         Ok(())

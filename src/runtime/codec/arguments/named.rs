@@ -116,5 +116,6 @@ pub(super) fn read<C: Arguments>(named: &[u8], order: Option<&[u8]>) -> Result<C
 
 /// Whether `child` encodes to the named form in `forms`, apart from the order of maps.
 pub(super) fn is_of<C: Arguments>(forms: Forms<'_>, child: &C) -> bool {
-    plain_bytes(child, digest(child)).is_ok_and(|written| Some(&written.bytes[..]) == forms.named)
+    let is_equal = |_| plain_bytes(child, digest(child)).is_ok_and(|written| Some(&written.bytes[..]) == forms.named);
+    values::with_room_for(child, is_equal) == Ok(true)
 }

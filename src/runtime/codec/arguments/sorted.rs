@@ -6,6 +6,7 @@
 //! one byte, or two in a map of more than 256 entries. Arguments are too short for a map of more than 65,536.
 
 use crate::proto::wire::values::{DEPTH_MAX, Token, take_token, take_value};
+use crate::runtime::codec::{depth, stack};
 
 /// Variants and marks add levels that [`DEPTH_MAX`] doesn't count.
 const LEVELS_MAX: usize = 2 * DEPTH_MAX;
@@ -20,14 +21,14 @@ pub(super) struct Sorted {
 /// Sorts all maps. Returns `None` if the input is not exactly one well-formed value.
 pub(super) fn sorted(mut from: &[u8]) -> Option<Sorted> {
     let mut to = Sorted { bytes: Vec::with_capacity(from.len()), order: Vec::new() };
-    sort(&mut from, &mut to, 0)?;
+    stack::with_room(depth::is_deep(from), || sort(&mut from, &mut to, 0))?;
     from.is_empty().then_some(to)
 }
 
 /// Restores the original order of the first value in `from`. Returns `None` if `order` does not match it.
 pub(super) fn restored(mut from: &[u8], mut order: &[u8]) -> Option<Vec<u8>> {
     let mut to = Vec::with_capacity(from.len());
-    restore(&mut from, &mut order, &mut to, 0)?;
+    stack::with_room(depth::is_deep(from), || restore(&mut from, &mut order, &mut to, 0))?;
     order.is_empty().then_some(to)
 }
 

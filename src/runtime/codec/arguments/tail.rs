@@ -1,39 +1,62 @@
 //! Decodes postcard that was written before fields were appended to its type. Postcard has no field names, so missing fields show only as
 //! an early end of the bytes.
 
+use std::cell::Cell;
+
 use postcard::de_flavors::Slice;
 use postcard::{Deserializer as Postcard, Error};
 use serde::Deserialize;
 use serde::de::value::U32Deserializer;
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, SeqAccess, VariantAccess, Visitor};
 
-/// Decodes a value whose last fields may be missing, if they have `#[serde(default)]`. Fails unless all bytes are consumed.
-pub(super) fn read<'de, T: Deserialize<'de>>(mut bytes: &'de [u8]) -> Result<T, Error> {
-    let value = T::deserialize(Tail(&mut bytes))?;
-    if bytes.is_empty() { Ok(value) } else { Err(Error::DeserializeUnexpectedEnd) }
+use crate::runtime::codec::budget;
+use crate::runtime::codec::guard::guard;
+
+/// Decodes a value whose last fields may be missing, if they have `#[serde(default)]`. Fails unless all bytes are consumed. Sets
+/// `has_failed` if any part has failed, because the type may hide that error.
+pub(super) fn read<'de, T: Deserialize<'de>>(
+    bytes: &'de [u8],
+    is_deep: bool,
+    has_failed: &Cell<bool>,
+) -> Result<T, String> {
+    budget::read(is_deep, |budget| {
+        let mut input = Input { bytes, has_failed: false };
+        let value = T::deserialize(guard(Tail(&mut input), budget)).map_err(|error| error.to_string())?;
+        has_failed.set(input.has_failed);
+        if input.bytes.is_empty() { Ok(value) } else { Err(Error::DeserializeUnexpectedEnd.to_string()) }
+    })
+}
+
+struct Input<'de> {
+    bytes: &'de [u8],
+    has_failed: bool,
 }
 
 /// The remaining bytes, for a value in tail position: the root, or the last field of such a value. Anywhere else, the bytes of the next
 /// field would be mistaken for a missing field.
-struct Tail<'a, 'de>(&'a mut &'de [u8]);
+struct Tail<'a, 'de>(&'a mut Input<'de>);
 
 impl<'de> Tail<'_, 'de> {
     /// Decodes a value that must be complete.
     fn whole<T>(self, read: impl FnOnce(&mut Postcard<'de, Slice<'de>>) -> Result<T, Error>) -> Result<T, Error> {
-        let mut postcard = Postcard::from_bytes(self.0);
-        let value = read(&mut postcard)?;
-        *self.0 = postcard.finalize()?;
+        let mut postcard = Postcard::from_bytes(self.0.bytes);
+        let value = read(&mut postcard);
+        self.0.has_failed |= value.is_err();
+        let value = value?;
+        self.0.bytes = postcard.finalize()?;
         Ok(value)
     }
 
     fn fields<V: Visitor<'de>>(self, count: usize, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_seq(Fields { bytes: self.0, left: count })
+        let value = visitor.visit_seq(Fields { input: self.0, left: count });
+        self.0.has_failed |= value.is_err();
+        value
     }
 }
 
 /// The fields of a struct or variant, up to the end of the bytes.
 struct Fields<'a, 'de> {
-    bytes: &'a mut &'de [u8],
+    input: &'a mut Input<'de>,
     left: usize,
 }
 
@@ -41,11 +64,11 @@ impl<'de> SeqAccess<'de> for Fields<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
-        if self.left == 0 || self.bytes.is_empty() {
+        if self.left == 0 || self.input.bytes.is_empty() {
             return Ok(None);
         }
         self.left -= 1;
-        let tail = Tail(self.bytes);
+        let tail = Tail(self.input);
         if self.left == 0 {
             seed.deserialize(tail).map(Some)
         } else {

@@ -14,7 +14,8 @@ use super::scalar::Scalar;
 use super::{Step, field_name, in_field, option_content};
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::wire::values::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
-use crate::runtime::codec::depth::{FREE_LEVELS, OUT_OF_STACK, StackBudget};
+use crate::runtime::codec::budget::{self, Budget, Level, Purpose, TOO_MANY_LEVELS};
+use crate::runtime::codec::depth;
 
 /// The limits of the search for fields that reject their marks: the number of decoding passes, and roughly their total bytes.
 const ATTEMPTS_MAX: usize = 256;
@@ -41,7 +42,7 @@ pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 /// Like [`read`], and also returns what the type did with the marks.
 pub(super) fn read_with_report<T: DeserializeOwned>(bytes: &[u8]) -> (Result<T, String>, Report) {
     let mut value = None;
-    let (result, report) = search(bytes, &mut |reader| {
+    let (result, report) = search_within_budget(bytes, &mut |reader| {
         value = Some(T::deserialize(reader)?);
         Ok(())
     });
@@ -51,20 +52,30 @@ pub(super) fn read_with_report<T: DeserializeOwned>(bytes: &[u8]) -> (Result<T, 
 /// Decodes a value, and keeps it if that succeeds. It hides the type, so that the search is compiled only once.
 type Decode<'a> = &'a mut dyn FnMut(&mut Reader<'_, '_>) -> Result<(), Error>;
 
-fn search(bytes: &[u8], decode: Decode<'_>) -> (Result<(), String>, Report) {
-    let first = attempt(bytes, decode, None);
-    if first.result.is_ok() || first.fields.is_empty() {
+fn search_within_budget(bytes: &[u8], decode: Decode<'_>) -> (Result<(), String>, Report) {
+    let mut found = (Ok(()), Report::default());
+    match budget::run(Purpose::ReadingWithPath, depth::is_deep(bytes), &mut |budget| {
+        found = search(bytes, decode, budget)
+    }) {
+        Ok(()) => found,
+        Err(limit) => (Err(limit.into()), Report::default()),
+    }
+}
+
+fn search(bytes: &[u8], decode: Decode<'_>, budget: &Budget) -> (Result<(), String>, Report) {
+    let first = attempt(bytes, decode, budget, None);
+    if first.result.is_ok() || first.fields.is_empty() || budget.is_exceeded() {
         return (first.result, first.report);
     }
 
     let mut accepted = OrdSet::new();
-    let mut best = attempt(bytes, decode, Some(&accepted));
+    let mut best = attempt(bytes, decode, budget, Some(&accepted));
     let fields = Vec::from_iter(std::mem::take(&mut best.fields));
     let mut untried = if best.result.is_ok() && fields.len() > 1 { vec![&fields[..]] } else { Vec::new() };
     for _ in 0..(ATTEMPTED_BYTES_MAX / bytes.len()).clamp(8, ATTEMPTS_MAX) {
         let Some(some) = untried.pop() else { break };
         let more = accepted.iter().chain(some).copied().collect();
-        let next = attempt(bytes, decode, Some(&more));
+        let next = attempt(bytes, decode, budget, Some(&more));
         if next.result.is_ok() {
             best = next;
             accepted = more;
@@ -85,13 +96,12 @@ struct Attempt<'de> {
     fields: Fields<'de>,
 }
 
-fn attempt<'de>(bytes: &'de [u8], decode: Decode<'_>, accepted: Option<&Fields<'de>>) -> Attempt<'de> {
+fn attempt<'de>(bytes: &'de [u8], decode: Decode<'_>, budget: &Budget, accepted: Option<&Fields<'de>>) -> Attempt<'de> {
     let mut reader = Reader {
         rest: bytes,
         path: Vec::new(),
         depth: 0,
-        somes: 0,
-        stack: StackBudget::for_reading(),
+        budget,
         was_asked: Cell::new(false),
         is_readable: false,
         accepted,
@@ -113,9 +123,7 @@ struct Reader<'a, 'de> {
     path: Vec<Inside<'de>>,
     /// The nesting depth of that value, in arrays and maps.
     depth: usize,
-    /// How many `Some` have been read. They can nest without a step in the path.
-    somes: usize,
-    stack: StackBudget,
+    budget: &'a Budget,
     /// Whether its type has called `is_human_readable`, and so expects the compact form.
     was_asked: Cell<bool>,
     /// Whether it is part of a human-readable form.
@@ -258,21 +266,24 @@ impl<'de> Reader<'_, 'de> {
         }
     }
 
-    /// Call it before each part that may contain others.
-    fn check_stack(&self) -> Result<(), Error> {
-        // A flat type with large arrays may need more than the budget.
-        let is_deep = self.depth.max(self.path.len()) + self.somes > FREE_LEVELS;
-        if is_deep && self.stack.is_spent() { Err(de::Error::custom(OUT_OF_STACK)) } else { Ok(()) }
-    }
-
     fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
-        self.check_stack()?;
-        self.depth += 1;
-        if self.depth >= DEPTH_MAX {
+        if self.depth + 1 >= DEPTH_MAX {
+            self.budget.exceed(TOO_MANY_LEVELS);
             return Err(Error::DepthLimitExceeded);
         }
+        let outer = self.budget.enter::<Error>(Level::Collection)?;
+        self.depth += 1;
         let value = read(self);
         self.depth -= 1;
+        self.budget.leave(outer);
+        value
+    }
+
+    /// Reads the content of a `Some`, a newtype or a variant.
+    fn unwrapped<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
+        let outer = self.budget.enter::<Error>(Level::Wrapper)?;
+        let value = read(self);
+        self.budget.leave(outer);
         value
     }
 
@@ -362,9 +373,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
         if !self.take_option(type_name::<V::Value>())? {
             return visitor.visit_none();
         }
-        self.somes += 1;
-        self.check_stack()?;
-        visitor.visit_some(self)
+        self.unwrapped(|reader| visitor.visit_some(reader))
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Error> {
@@ -379,16 +388,16 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
             let (_, bytes) = self.take_typed()?;
             return Rmp::from_read_ref(bytes).deserialize_newtype_struct(name, visitor);
         }
-        visitor.visit_newtype_struct(self)
+        self.unwrapped(|reader| visitor.visit_newtype_struct(reader))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
-        self.check_stack()?;
-        match self.take_typed()? {
-            (Token::Map(1), _) => visitor.visit_enum(Parts { reader: self, len: 1, taken: 0, key: &[] }),
-            (Token::Map(len), _) => Err(Error::LengthMismatch(len as u32)),
-            (_, name) => visitor.visit_enum(Parts { reader: self, len: 0, taken: 0, key: name }),
-        }
+        let (len, key) = match self.take_typed()? {
+            (Token::Map(1), _) => (1, &[][..]),
+            (Token::Map(len), _) => return Err(Error::LengthMismatch(len as u32)),
+            (_, name) => (0, name),
+        };
+        self.unwrapped(|reader| visitor.visit_enum(Parts { reader, len, taken: 0, key }))
     }
 }
 

@@ -10,15 +10,13 @@ use serde::ser::{
     SerializeTupleVariant, Serializer,
 };
 
-use super::{Step, field_name, in_field, option_content};
+use super::{STEPS_MAX, Step, field_name, in_field, option_content};
 use crate::proto::wire::values::{DEPTH_MAX, EXTENDED, MARK, Mark, NIL, take_value};
-use crate::runtime::codec::depth::{OUT_OF_STACK, StackBudget};
+use crate::runtime::codec::budget::{self, Budget, CHAIN_LEVELS_MAX, OUT_OF_STACK, Purpose, TOO_MANY_LEVELS};
+use crate::runtime::codec::depth;
 
 /// Most values fit, so that their buffer need not grow.
 const FIRST_BYTES: usize = 128;
-
-/// The error for a value that reaches [`DEPTH_MAX`].
-pub(super) const TOO_MANY_LEVELS: &str = "it is nested 1024 levels deep";
 
 /// A position in a type at which a value may not arrive as it was written. All elements of a sequence or map share one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +29,8 @@ pub(super) struct Place {
 impl Place {
     /// Stands for the type as a whole.
     pub(super) const ROOT: Place = Place { path: 0, risk: Risk::Omitted };
+    /// Is reached by every value that is too deep to be written on the stack of the thread.
+    pub(super) const DEEP: Place = Place { path: 1, risk: Risk::Omitted };
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,14 +50,54 @@ pub(super) type Decide<'a> = &'a mut dyn FnMut(Place) -> Result<bool, &'static s
 
 /// Encodes a value. The error names the field.
 pub(super) fn write<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Result<Vec<u8>, String> {
-    write_root(&|out| out.part(Position { path: 0, depth: 0 }, 0, value), decide)
+    write_root(&|out| out.part(Position::ROOT, 0, value), decide, DEPTH_MAX)?
 }
 
-fn write_root(root: &dyn Fn(&mut Output<'_>) -> Written, decide: Decide<'_>) -> Result<Vec<u8>, String> {
-    let bytes = Vec::with_capacity(FIRST_BYTES);
-    let stack = StackBudget::for_writing();
-    let mut out = Output { bytes, decide, decided: None, is_extended: false, is_readable: false, stack };
+/// Whether a value is [deep](depth::is_deep). Fails if it exceeds its budget.
+pub(super) fn is_deep<T: Serialize + ?Sized>(value: &T) -> Result<bool, String> {
+    // Postcard has no limit on arrays and maps, and the caller may choose that format.
+    let written =
+        write_root(&|out| out.part(Position::ROOT, 0, value), &mut |place| Ok(place.risk == Risk::Nil), usize::MAX)?;
+    // Another format may get beyond the field that has failed in this one.
+    Ok(written.map_or(true, |bytes| depth::is_deep(&bytes)))
+}
+
+/// Writes the whole value. It hides the type, so that its callers are compiled only once.
+type Root<'a> = &'a dyn Fn(&mut Output<'_>) -> Written;
+
+/// The outer error is for a value that exceeds its budget.
+fn write_root(root: Root<'_>, decide: Decide<'_>, depth_max: usize) -> Result<Result<Vec<u8>, String>, &'static str> {
+    let budget = Budget::in_place(Purpose::Writing);
+    let mut written = attempt(root, decide, depth_max, &budget);
+    if !budget.is_exceeded() {
+        return Ok(written);
+    }
+
+    decide(Place::DEEP)?;
+    budget::run(Purpose::Writing, true, &mut |budget| written = attempt(root, decide, depth_max, budget))?;
+    if written.as_ref().is_ok_and(|bytes| depth::exceeds(bytes, CHAIN_LEVELS_MAX)) {
+        return Err(OUT_OF_STACK);
+    }
+    Ok(written)
+}
+
+fn attempt(root: Root<'_>, decide: Decide<'_>, depth_max: usize, budget: &Budget) -> Result<Vec<u8>, String> {
+    let mut out = Output {
+        bytes: Vec::with_capacity(FIRST_BYTES),
+        decide,
+        decided: None,
+        is_extended: false,
+        is_readable: false,
+        depth_max,
+        depth_allowed: depth_max,
+        budget,
+        failure: None,
+        has_readable_failed: false,
+    };
     root(&mut out).map_err(|error| error.to_string())?;
+    if let Some(failure) = out.failure {
+        return Err(failure);
+    }
     if out.is_extended {
         out.bytes.splice(..0, EXTENDED);
     }
@@ -78,7 +118,10 @@ struct ErrorDetails {
 impl Error {
     #[cold]
     fn under(mut self, step: Step) -> Self {
-        self.0.steps.insert(0, step);
+        // One more step than is shown, so that the path is shown as truncated.
+        if self.0.steps.len() <= STEPS_MAX {
+            self.0.steps.insert(0, step);
+        }
         self
     }
 
@@ -105,6 +148,8 @@ struct Position {
 }
 
 impl Position {
+    const ROOT: Position = Position { path: 0, depth: 0 };
+
     #[inline]
     fn then(self, step: u64) -> Self {
         Position { path: (self.path.rotate_left(23) ^ step).wrapping_mul(0x9e37_79b9_7f4a_7c15), ..self }
@@ -178,27 +223,45 @@ struct Output<'d> {
     is_extended: bool,
     /// Whether the human-readable form of a value is being written.
     is_readable: bool,
-    stack: StackBudget,
+    /// The nesting depth that arrays and maps must stay below.
+    depth_max: usize,
+    /// The same, until a part has reached it. From then on it is 0.
+    depth_allowed: usize,
+    budget: &'d Budget,
+    /// Why the first part has failed. A `Serialize` may ignore that error and go on, but the bytes then lack a part that they announce.
+    failure: Option<String>,
+    /// The same for the human-readable form that is being written.
+    has_readable_failed: bool,
 }
 
 impl Output<'_> {
-    /// Call it before each part that may contain others.
-    #[inline]
-    fn check_stack(&self) -> Written {
-        if self.stack.is_spent() { Err(ser::Error::custom(OUT_OF_STACK)) } else { Ok(()) }
-    }
-
     /// Writes a part of a value: in two forms, if it has two and its place needs that.
     #[inline]
     fn part<T: Serialize + ?Sized>(&mut self, outer: Position, step: u64, value: &T) -> Written {
+        if !self.budget.has_room() {
+            // These bytes will be discarded. An error could make the type log or panic, although the next attempt succeeds.
+            return Ok(());
+        }
         let at = outer.then(step ^ fingerprint(type_name::<T>().as_bytes()).rotate_left(32));
         let start = self.bytes.len();
         let has_two_forms = Cell::new(false);
-        value.serialize(Writer { out: self, at, has_two_forms: &has_two_forms })?;
+        if let Err(error) = value.serialize(Writer { out: self, at, has_two_forms: &has_two_forms }) {
+            return Err(self.note_failure(error));
+        }
         if has_two_forms.get() && !self.is_readable && self.wants_mark(at, Risk::Form)? {
             self.prepend_readable(at, start, value);
         }
         Ok(())
+    }
+
+    #[cold]
+    fn note_failure(&mut self, error: Error) -> Error {
+        if self.is_readable {
+            self.has_readable_failed = true;
+        } else if self.failure.is_none() {
+            self.failure = Some(error.to_string());
+        }
+        error
     }
 
     fn prepend_readable<T: Serialize + ?Sized>(&mut self, at: Position, start: usize, value: &T) {
@@ -212,18 +275,20 @@ impl Output<'_> {
         let end = self.bytes.len();
         self.bytes.extend_from_slice(&[MARK, Mark::TwoForms as u8]);
         self.is_readable = true;
+        self.has_readable_failed = false;
         end
     }
 
     /// Moves the human-readable form before the compact one, which is at `start..end`.
     fn end_readable(&mut self, start: usize, end: usize, written: Written) {
         self.is_readable = false;
-        if written.is_ok() {
+        if written.is_ok() && !self.has_readable_failed {
             self.bytes[start..].rotate_left(end - start);
             self.is_extended = true;
         } else {
             // Some values have only a compact form, which is enough outside serde's buffer.
             self.bytes.truncate(end);
+            self.depth_allowed = self.depth_max;
         }
     }
 
@@ -266,8 +331,9 @@ impl<'a, 'd> Writer<'a, 'd> {
     #[inline]
     fn begin(self, heads: &'static Heads, len: usize) -> Result<Parts<'a, 'd>, Error> {
         let Writer { out, at, .. } = self;
-        out.check_stack()?;
-        if at.depth + 1 >= DEPTH_MAX {
+        if at.depth + 1 >= out.depth_allowed {
+            // A type that ignores this error would go on to its other parts, and in a cycle those never end.
+            out.depth_allowed = 0;
             return Err(ser::Error::custom(TOO_MANY_LEVELS));
         }
         let start = out.bytes.len();
@@ -402,7 +468,6 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
         let start = self.out.bytes.len();
-        self.out.check_stack()?;
         self.out.part(self.at, 0, value)?;
         let content = &self.out.bytes[start..];
         if matches!(content, [NIL | MARK, ..]) && is_nil(content) && self.out.wants_mark(self.at, Risk::Nil)? {
@@ -443,7 +508,6 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
     #[inline]
     fn serialize_newtype_variant<T: Serialize + ?Sized>(self, _: &str, _: u32, variant: &str, value: &T) -> Written {
         let Writer { out, at, .. } = self.variant(variant);
-        out.check_stack()?;
         out.part(at, 0, value).map_err(|error| error.named(variant))
     }
 
