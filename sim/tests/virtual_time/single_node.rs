@@ -71,6 +71,7 @@ impl SingleNode {
             on_demand_max: Vec::new(),
             actors: Vec::new(),
             has_quarantine: true,
+            may_be_reserve: true,
             members_min: 1,
         };
         single.node.command(single.now, RequestId(1), Command::JoinScope(setup));

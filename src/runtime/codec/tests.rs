@@ -170,6 +170,7 @@ fn all_levels_of_a_large_struct_are_read_and_written_again() {
 fn a_deep_value_is_read_from_the_buffer_of_serde() {
     #[derive(Default, PartialEq, Serialize, Deserialize)]
     #[serde(tag = "type")]
+    #[allow(clippy::large_enum_variant, reason = "the test needs a large frame for each level")]
     enum Tagged {
         #[default]
         End,

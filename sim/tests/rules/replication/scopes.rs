@@ -55,6 +55,7 @@ fn add_one_of_three(cluster: &mut Cluster, name: &str) {
         on_demand_max: Vec::new(),
         actors: Vec::new(),
         has_quarantine: true,
+        may_be_reserve: true,
         members_min: 3,
     };
     let _ = cluster.send(node, Command::JoinScope(setup));

@@ -1,15 +1,13 @@
 //! Weakens the evidence against children when a process crashes without them.
 //!
 //! Something else may be ending processes at random, such as a request to the service's own HTTP handler. Now and then it hits the same
-//! child several times in a row, which looks like the work of that child. The crashes without it tell the two apart: each one before
-//! a conviction raises the number of crashes that it takes, and each one afterwards takes a conviction back.
+//! child several times in a row, which looks like the work of that child. The crashes without it tell the two apart: those before
+//! a conviction raise the number of crashes that it takes, and each one afterwards takes a conviction back.
 
 use std::time::Duration;
 
 use super::Evidence;
-use super::downs::NotedDown;
 use crate::logging::{Escaped, line};
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::time::Past;
 use crate::proto::context::Context;
 use crate::proto::wire::evidence::{DownCause, Suspicion};
@@ -17,7 +15,9 @@ use crate::proto::{InstanceId, Rule};
 
 /// For how long a crash without a suspect speaks for later suspects.
 const OTHER_CRASHES_WITHIN: Duration = Duration::from_secs(5 * 60);
-/// How many of them count. Chance rarely hits one child nine times in a row, and a real culprit must be found after any number.
+/// How many of them the culprit itself may have caused. It moves back each time its first node returns, until that is a reserve.
+const UNCOUNTED_CRASHES: usize = 2;
+/// How many of the others count. Chance rarely hits one child nine times in a row, and a real culprit must be found after any number.
 const OTHER_CRASHES_MAX: usize = 6;
 /// The crashes that make a child a suspect.
 const CRASHES_OF_SUSPECT: usize = 2;
@@ -39,16 +39,10 @@ impl Evidence<'_> {
         if suspicion.convictions > 0 || cx.lacks(Rule::OtherCrashesAcquit) {
             return false;
         }
-        let mut by_name: OrdMap<u64, usize> = OrdMap::new();
-        for NotedDown { down, at, .. } in self.state.downs.iter() {
-            if down.cause == DownCause::Node && down.service == service && at.age(cx.now()) <= OTHER_CRASHES_WITHIN {
-                *by_name.entry(down.name).or_default() += 1;
-            }
-        }
-        // Crashes of one name are not random. The culprit itself causes them, if it moves back each time its node returns.
-        let of_one_name = by_name.values().copied().max().unwrap_or(0);
-        let scattered = by_name.values().sum::<usize>() - of_one_name;
-        usize::from(suspicion.crashes) < CRASHES_OF_SUSPECT + scattered.min(OTHER_CRASHES_MAX)
+        let recent = self.state.downs.iter().filter(|noted| noted.at.age(cx.now()) <= OTHER_CRASHES_WITHIN);
+        let unexplained = recent.filter(|noted| noted.down.cause == DownCause::Node && noted.down.service == service);
+        let counted = unexplained.skip(UNCOUNTED_CRASHES).take(OTHER_CRASHES_MAX).count();
+        usize::from(suspicion.crashes) < CRASHES_OF_SUSPECT + counted
     }
 
     /// Takes one conviction back from each child, after a crash that no suspect of any scope explains. A real culprit then gets one more
