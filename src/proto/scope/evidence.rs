@@ -70,6 +70,12 @@ impl EvidenceState {
         placement.trials().next().is_some() || self.flapping.is_on()
     }
 
+    /// Whether a member with this version of the service has gone lately.
+    pub(crate) fn knows_version(&self, version: &str) -> bool {
+        let service = downs::hash(version);
+        self.downs.iter().any(|noted| noted.down.service == service)
+    }
+
     /// Forgets the downs that are too old to matter.
     pub(crate) fn expire(&mut self, now: Time) {
         self.downs.expire(now);

@@ -94,15 +94,20 @@ fn a_node_does_not_return_as_a_reserve_if_another_has_crashed_meanwhile() {
     });
 }
 
+/// Goal: two faulty hosts both become reserves. Method: without the quarantine, which could blame some of the crashes on the children that were on both nodes.
 #[test]
-fn nodes_that_crash_together_are_both_reserves_and_stay_so_when_one_crashes_again() {
-    with_fleet(3, async |cluster, fleet| {
-        fleet.start(&cluster, 6, group(12)).await?;
-        let nodes = cluster.nodes();
-        let (one, other) =
-            tokio::join!(crash_and_restart(&cluster, &nodes[4], 3), crash_and_restart(&cluster, &nodes[5], 3));
-        one.and(other)?;
-        crash_and_restart(&cluster, &nodes[4], 1).await?;
+#[ignore = "slow"]
+fn nodes_that_crash_in_turn_do_not_release_each_other() {
+    with_fleet(1, async |cluster, fleet| {
+        let shared = fleet.clone();
+        let service = async move |host: Host| {
+            Ok(shared.scope(&host, "1").await?.quarantine(false).children(group(12)).join().await?)
+        };
+        cluster.start(6, service).await?;
+        for node in cluster.nodes()[4..].iter().cycle().take(8) {
+            cluster.advance(secs(14)).await;
+            crash_and_restart(&cluster, node, 1).await?;
+        }
         assert_eq!(flapping(&cluster).await?, ["node-5", "node-6"]);
         Ok(())
     });

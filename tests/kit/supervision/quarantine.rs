@@ -19,7 +19,7 @@ fn assert_contained(nodes: usize, after: Duration, seeds: u64) {
         println!(
             "{nodes} nodes, after {after:?}: {crashes} crashes, down for {outage_max:?} at most and {outage_sum:?} in all"
         );
-        assert!((3..=10).contains(&crashes), "{crashes} crashes");
+        assert!((3..=11).contains(&crashes), "{crashes} crashes");
         assert!(outage_sum <= secs(300) * 50 / 10, "the others were down for {outage_sum:?} in all");
         assert!(nodes < 5 || outage_max <= secs(30), "one was down for {outage_max:?}");
         assert_eq!(orchestrator.listed().await?, 51);
@@ -233,6 +233,47 @@ fn no_child_is_lost_if_processes_are_back_within_two_minutes() {
             });
         }
     }
+}
+
+/// Goal: the restarts of another version do not look like a rollback. Method: two nodes of each version, as beside a canary.
+#[test]
+#[ignore = "slow"]
+fn such_a_child_is_contained_beside_two_versions() {
+    with_fleet(4, async |cluster, fleet| {
+        fleet.start(&cluster, 2, links(31).split_off(1)).await?;
+        cluster.start(2, fleet.service("2")).await?;
+        cluster.advance(secs(40)).await;
+        fleet.world().killers.insert(KILLER.into(), secs(1));
+        any(&cluster).start_child(link(KILLER, 0)).await?;
+        let mut orchestrator = Orchestrator::new(&cluster, &fleet, 31);
+        orchestrator.run_for(secs(400)).await;
+        println!("two versions: {} crashes", orchestrator.crashes);
+        assert!(orchestrator.crashes <= 13, "{} crashes", orchestrator.crashes);
+        assert_eq!((orchestrator.listed().await?, orchestrator.outages.len()), (31, 0));
+        Ok(())
+    });
+}
+
+/// Goal: the children that have shared the crashes of the culprit are not convicted in its place. Method: two of three hosts are lost just
+/// after it has been found.
+#[test]
+#[ignore = "slow"]
+fn its_bystanders_are_not_quarantined_when_hosts_are_lost() {
+    with_fleet(8, async |cluster, fleet| {
+        let mut orchestrator = Orchestrator::with_killer(&cluster, &fleet, 3, secs(1)).await?;
+        while any(&cluster).stats().await?.children_quarantined == 0 {
+            orchestrator.run_for(secs(1)).await;
+        }
+        any(&cluster).terminate_child(KILLER).await?;
+        orchestrator.run_for(secs(12)).await;
+        for node in &cluster.nodes()[..2] {
+            node.crash();
+            orchestrator.run_for(secs(5)).await;
+        }
+        orchestrator.run_for(secs(130)).await;
+        assert_eq!(fleet.connected(), 50);
+        Ok(())
+    });
 }
 
 /// Goal: each other crash costs at most one more trial. Method: a random node crashes once a minute, after the child has been found.

@@ -172,6 +172,22 @@ fn it_stays_halted_although_the_old_version_is_absent_for_a_while() {
         let (is_ready, replacement) = tokio::join!(becomes_ready(&cluster, &refused), replace);
         assert!(!is_ready);
         assert!(becomes_ready(&cluster, &replacement?[0]).await);
+
+        refused.leave().await?;
+        let next = cluster.start(1, fleet.service("2")).await?.remove(0);
+        assert!(!becomes_ready(&cluster, &next).await);
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn it_stays_halted_through_an_outage_that_hits_both_versions() {
+    with_fleet(1, async |cluster, fleet| {
+        let [_, _, refused] = halt(&cluster, &fleet).await?;
+        fleet.world().refused.insert("1".into());
+        assert!(!becomes_ready(&cluster, &refused).await);
+        assert!(!becomes_ready(&cluster, &refused).await);
         Ok(())
     });
 }

@@ -34,6 +34,8 @@ struct KindProgress {
     blamed_on: Option<InstanceId>,
     /// One that has passed on a child which now works on an older version.
     declined_on: Option<InstanceId>,
+    /// One on which a child has failed, and has not recovered since.
+    failed_on: Option<InstanceId>,
     /// The last error of a child on a member of the new version.
     error: Option<Arc<str>>,
     /// Whether the new version has children of this kind, or has passed some on.
@@ -137,7 +139,7 @@ impl Rollout {
                     works_on_older |= works(cx, claim, PROVEN_AFTER);
                     continue;
                 }
-                progress.note_newest(cx, claim);
+                progress.note_newest(cx, member, claim);
                 is_proven |= works(cx, claim, proven_after(spec));
                 if claim.state == ClaimState::Declined {
                     decliner = Some(member);
@@ -160,7 +162,8 @@ impl Rollout {
         let expects_children = self.first_expects_children || self.any_expects_children && !self.has_proven;
         let mut verdict = RolloutVerdict::Proceed;
         for (kind, progress) in &self.unproven {
-            if progress.runs_on_older
+            let was_refused = self.refused_for.as_ref() == Some(kind);
+            if (progress.runs_on_older || was_refused)
                 && let Some(broken) = self.find_fault(kind, progress)
             {
                 return broken;
@@ -168,17 +171,19 @@ impl Rollout {
             // A kind that only fails on the older members lacks something that both versions need.
             let is_shared_outage = progress.fails_on_older && !progress.runs_on_older;
             let is_expected = progress.is_tried && !is_shared_outage || progress.runs_on_older && expects_children;
-            if is_expected || self.refused_for.as_ref() == Some(kind) {
+            if is_expected || was_refused {
                 verdict = RolloutVerdict::Undecided;
             }
         }
         verdict
     }
 
-    /// Returns the verdict on a kind that an older version runs, if the newest has shown that it can't.
+    /// Returns the verdict on a kind that an older version runs or has run, if this one has shown that it can't.
     fn find_fault(&self, kind: &Kind, progress: &KindProgress) -> Option<RolloutVerdict> {
-        let declined_on = progress.declined_on.filter(|_| !progress.is_promising);
-        let (member, error) = match progress.blamed_on.or(declined_on) {
+        // After a refusal, any failure upholds it. An outage that hits the older version too must not resume the update.
+        let failed_on = progress.failed_on.filter(|_| self.refused_for.as_ref() == Some(kind));
+        let unfit = progress.declined_on.or(failed_on).filter(|_| !progress.is_promising);
+        let (member, error) = match progress.blamed_on.or(unfit) {
             Some(member) => (member, progress.error.clone()),
             None if self.crashes >= CRASHES_MAX && !self.has_proven => {
                 (self.me, Some(format!("{} processes of this version have crashed", self.crashes).into()))
@@ -196,11 +201,12 @@ impl KindProgress {
         self.fails_on_older |= !is_working && claim.last_error.is_some();
     }
 
-    fn note_newest(&mut self, cx: &Context, claim: &Claim) {
+    fn note_newest(&mut self, cx: &Context, member: InstanceId, claim: &Claim) {
         self.is_tried = true;
         self.is_promising |= works(cx, claim, Duration::ZERO);
         if let Some(error) = &claim.last_error {
             self.error = Some(error.as_str().into());
+            self.failed_on = Some(member);
         }
     }
 }

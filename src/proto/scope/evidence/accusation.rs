@@ -147,7 +147,7 @@ impl Evidence<'_> {
         if has_known_suspect || !new.is_empty() {
             causes.with_suspects.insert(crash.down.instance);
         }
-        let is_tested = is_confirmed || has_exempt || known.iter().any(|key| self.rules_out_deploy(crash, key));
+        let is_tested = is_confirmed || has_exempt || known.iter().any(|key| self.rules_out_deploy(cx, crash, key));
         if is_tested {
             // The crash is explained. New suspects at every trial would keep the culprit from ever being alone.
             new.clear();
@@ -171,7 +171,7 @@ impl Evidence<'_> {
         let mut accused = Vec::with_capacity(known.len() + new.len());
         for key in known {
             let mut suspicion = self.state.suspects.all[&key].suspicion.clone();
-            let has_other_cause = has_exempt || self.may_be_replaced(crash, &key);
+            let has_other_cause = has_exempt || self.may_be_replaced(cx, crash, &key);
             if has_other_cause {
                 suspicion.is_confirmed = suspicion.convictions > 0;
             } else {
@@ -180,6 +180,7 @@ impl Evidence<'_> {
             let is_only_cause = culprit.as_ref() == Some(&key) && is_explained && !has_other_cause;
             if is_only_cause && suspicion.is_confirmed && !self.may_be_chance(cx, &suspicion, crash.down.service) {
                 suspicion.convictions = suspicion.convictions.saturating_add(1);
+                self.doubt_bystanders(crash.down.clock);
             }
             accused.push((key, suspicion));
         }
@@ -260,19 +261,22 @@ impl Evidence<'_> {
     }
 
     /// Whether a deploy can't be why the process of a suspect has ended.
-    fn rules_out_deploy(&self, crash: &Crash, key: &ChildKey) -> bool {
-        crash.joined > self.state.suspects.all[key].suspicion.first_clock && !self.may_be_replaced(crash, key)
+    fn rules_out_deploy(&self, cx: &Context, crash: &Crash, key: &ChildKey) -> bool {
+        crash.joined > self.state.suspects.all[key].suspicion.first_clock && !self.may_be_replaced(cx, crash, key)
     }
 
     /// Whether a member has another version of the service that might be replacing the crashed one: one that is new to this suspect, or
-    /// one that has started later, as in a rollback.
-    fn may_be_replaced(&self, crash: &Crash, key: &ChildKey) -> bool {
+    /// one that has started later, as in a rollback. A mere restart of a crashed process replaces nothing, and the culprit causes many.
+    fn may_be_replaced(&self, cx: &Context, crash: &Crash, key: &ChildKey) -> bool {
         let suspicion = &self.state.suspects.all[key].suspicion;
         let mut able = self.roster.iter().filter(|(instance, _)| self.roster.may_own(self.table, key, *instance));
         able.any(|(_, member)| {
             let service = hash(&member.record.version);
-            let is_later = member.record.joined > crash.joined || !suspicion.services.contains(&service);
-            service != crash.down.service && is_later
+            let name = hash(&member.record.name);
+            let predecessor = self.state.downs.latest(cx.now(), |down| down.name == name);
+            let is_restart = predecessor.is_some_and(|noted| noted.down.service == service);
+            let is_later = member.record.joined > crash.joined && !is_restart;
+            service != crash.down.service && (is_later || !suspicion.services.contains(&service))
         })
     }
 

@@ -33,6 +33,17 @@ impl Evidence<'_> {
         }
     }
 
+    /// Handles a conviction at this logical clock. The suspects that are running elsewhere have probably only shared the crashes of the
+    /// culprit, so those must not let the next lost host convict them.
+    pub(super) fn doubt_bystanders(&mut self, clock: u64) {
+        for (key, suspect) in self.state.suspects.all.iter_mut() {
+            if suspect.suspicion.convictions == 0 && suspect.run(self.table, key).is_some() {
+                suspect.suspicion.is_confirmed = false;
+                suspect.suspicion.first_clock = clock;
+            }
+        }
+    }
+
     /// Whether chance may explain the latest crash of a suspect that is not convicted, because processes of that service version have
     /// also crashed without any suspect. `suspicion` does not count the latest crash yet.
     pub(super) fn may_be_chance(&self, cx: &Context, suspicion: &Suspicion, service: u64) -> bool {

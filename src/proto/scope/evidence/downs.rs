@@ -55,6 +55,11 @@ impl Downs {
         self.get(instance).map(|down| down.cause)
     }
 
+    /// Returns the most recent of the downs that `is_selected` accepts. Reports do not arrive in the order of time.
+    pub(super) fn latest(&self, now: Time, is_selected: impl Fn(&Down) -> bool) -> Option<&NotedDown> {
+        self.0.iter().filter(|noted| is_selected(&noted.down)).min_by_key(|noted| noted.at.age(now))
+    }
+
     /// Records a down, in place of an earlier one of the same process.
     pub(super) fn insert(&mut self, new: NotedDown) {
         self.0.retain(|noted| noted.down.instance != new.down.instance);

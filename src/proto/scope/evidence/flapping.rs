@@ -26,8 +26,6 @@ const STEADY_FOR: Backoff = Backoff { min: Duration::from_secs(60), max: Duratio
 /// For how long after it has settled a node may still become a reserve. The reports of its earlier downs arrive with its first pull or just
 /// after it, unless a partition has kept them away.
 const BEGINS_WITHIN: Duration = Duration::from_secs(5);
-/// Two crashes at the same time may be noticed this far apart. Two nodes on one faulty host must both become reserves.
-const SIMULTANEOUS_WITHIN: Duration = Duration::from_secs(5);
 /// How many of its own downs a process remembers. More would not make it wait longer.
 const STALLS_MAX: usize = 8;
 
@@ -142,16 +140,21 @@ impl Evidence<'_> {
         }
     }
 
-    /// Whether a member that had its share has gone down without leaving, since this node's name last did.
+    /// Whether a member that had its share has gone down without leaving, since this node's name last did. One that keeps going down
+    /// itself does not count, or two such nodes would release each other in turn.
     fn has_other_gone_down(&self, now: Time) -> bool {
         let Some(me) = self.roster.get(self.table.me()) else { return false };
         let name = hash(&me.record.name);
         let downs = &self.state.downs;
-        let own = downs.iter().filter(|noted| noted.down.name == name);
-        let crashes = own.map(|noted| noted.at.age(now).saturating_sub(SIMULTANEOUS_WITHIN));
+        let crashes = downs.iter().filter(|noted| noted.down.name == name).map(|noted| noted.at.age(now));
         let stalls = self.state.flapping.stalls.iter().map(|at| now.since(*at));
         let Some(last_own) = crashes.chain(stalls).min() else { return false };
-        downs.iter().any(|noted| noted.had_share && noted.down.name != name && noted.at.age(now) <= last_own)
+        let keeps_going_down = |other: u64| {
+            let its_own = downs.iter().filter(|noted| noted.down.name == other && noted.down.cause != DownCause::Leave);
+            series_len(its_own.map(|noted| noted.at.age(now)).collect()) >= SERIES_MIN
+        };
+        let mut later = downs.iter().filter(|noted| noted.had_share && noted.at.age(now) <= last_own);
+        later.any(|noted| noted.down.name != name && !keeps_going_down(noted.down.name))
     }
 
     /// Returns how many downs in a row count against this node's name, up to the time since which it has been steady.

@@ -22,7 +22,7 @@ use crate::proto::scope::placement::{Hold, Trial};
 use crate::proto::scope::roster::Member;
 use crate::proto::scope::table::Table;
 use crate::proto::wire::evidence::{Batch, Release, Suspicion};
-use crate::proto::{InstanceId, Rule, Wakeup};
+use crate::proto::{InstanceId, Rule, Time, Wakeup};
 
 /// How often the trials are reviewed while there are suspects.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -107,19 +107,6 @@ fn is_quarantined(suspicion: &Suspicion, record: &Record<Desired>, member: &Memb
         && suspicion.release == Release::None
         && suspicion.version == record.dot
         && !is_untried(suspicion, member)
-}
-
-/// Returns how long after its last crash a suspect starts although there is only one member.
-fn second_node_wait(cx: &Context, suspect: &Suspect, is_quarantined: bool) -> Duration {
-    if is_quarantined {
-        suspect.pause() + WAIT_MAX
-    } else if cx.lacks(Rule::LoneWaitsAreShort) {
-        WAIT_MAX
-    } else if cx.would_lose_children() {
-        SECOND_NODE_WAIT
-    } else {
-        SECOND_NODE_WAIT_WITHOUT_LOSS
-    }
 }
 
 fn log_passed(table: &Table, key: &ChildKey, suspect: &Suspect) {
@@ -330,13 +317,28 @@ impl Evidence<'_> {
         } else if age < pause {
             Some(Hold::Pause(suspect.crashed.after(pause)))
         } else if is_alone {
-            let wait = second_node_wait(cx, suspect, is_quarantined);
-            (age < wait).then(|| Hold::SecondNode(suspect.crashed.after(wait)))
+            let until = self.second_node_deadline(cx, suspect, is_quarantined);
+            (cx.now() < until).then_some(Hold::SecondNode(until))
         } else {
             let has_taker = self.able_members(key, record).any(|(_, able)| plan.takes_at_once(suspicion, able));
             self.waits_for_turn(cx, plan, suspect, owner, has_taker).then_some(Hold::Turn)
         };
         Some(Trial { owner, hold, crashes: suspicion.crashes, is_quarantined })
+    }
+
+    /// Returns when a suspect starts although there is only one member.
+    fn second_node_deadline(&self, cx: &Context, suspect: &Suspect, is_quarantined: bool) -> Time {
+        if is_quarantined {
+            return suspect.crashed.after(suspect.pause() + WAIT_MAX);
+        }
+        let latest = suspect.crashed.after(WAIT_MAX);
+        if cx.lacks(Rule::LoneWaitsAreShort) {
+            return latest;
+        }
+        // The suspect may have waited for its turn since its own crash, and the second member may only just have gone.
+        let alone_since = self.state.downs.latest(cx.now(), |_| true).map_or(suspect.crashed, |noted| noted.at);
+        let wait = if cx.would_lose_children() { SECOND_NODE_WAIT } else { SECOND_NODE_WAIT_WITHOUT_LOSS };
+        alone_since.after(wait).min(latest)
     }
 
     /// Returns the members that may own a child and have not declined it.

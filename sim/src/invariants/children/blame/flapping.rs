@@ -207,7 +207,7 @@ fn why_no_reserve(view: &View<'_>, node: NodeIdx, back: Time) -> Option<(&'stati
     let is_early = |at: Time| back + SETTLED_WITHIN < at && at + RESERVE_FOR / 2 < back + RESERVE_FOR;
     let had_share = |life: &Life, at: Time| {
         let is_settled = life.from + SETTLED_WITHIN < at && began_to_end(&view.history, life) == Some(at);
-        is_settled && downs_of(view, life.node, at) <= DOWNS_MIN
+        is_settled && downs_of(view, life.node, at) < DOWNS_MIN
     };
     let (_, at) = crashes(view).find(|(life, at)| life.node != node && is_early(*at) && had_share(life, *at))?;
     Some(("another node had crashed", at))
