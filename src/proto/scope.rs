@@ -353,7 +353,7 @@ impl Scope {
         self.evidence().begin_steady_period(cx);
         let joined = self.table.owned_replica().top() + 1;
         let place = self.roster.first_place(cx, &self.table);
-        let version_appeared = self.roster.inherited_appearance(|version| self.evidence.knows_version(version));
+        let version_appeared = self.roster.inherited_appearance();
         self.roster.change_me(cx, &mut self.table, |record| {
             record.settled = true;
             record.joined = joined;

@@ -70,12 +70,6 @@ impl EvidenceState {
         placement.trials().next().is_some() || self.flapping.is_on()
     }
 
-    /// Whether a member with this version of the service has gone lately.
-    pub(crate) fn knows_version(&self, version: &str) -> bool {
-        let service = downs::hash(version);
-        self.downs.iter().any(|noted| noted.down.service == service)
-    }
-
     /// Forgets the downs that are too old to matter.
     pub(crate) fn expire(&mut self, now: Time) {
         self.downs.expire(now);
@@ -95,7 +89,11 @@ impl EvidenceState {
             let mut older = roster.iter().filter(|(_, member)| member.record.joined <= down.clock);
             older.any(|(_, member)| downs::hash(&member.record.version) == down.service)
         };
-        Losses { has_lost_other: recent.any(|down| down.service != service && is_current(down)), crashes }
+        let has_lost_other = recent.any(|down| down.service != service && is_current(down));
+        let newest = roster.newest_version().map(downs::hash);
+        let has_newest_returned =
+            self.downs.iter().any(|noted| Some(noted.down.service) == newest && !is_current(&noted.down));
+        Losses { has_lost_other, has_newest_returned, crashes }
     }
 }
 
@@ -105,6 +103,8 @@ impl EvidenceState {
 pub(crate) struct Losses {
     /// Whether a member of another running version has gone, so that a deploy may have stopped an old node already.
     pub(crate) has_lost_other: bool,
+    /// Whether the newest version has been here before, so that it may be an old one whose last node was replaced.
+    pub(crate) has_newest_returned: bool,
     /// How many processes of this version have gone without leaving.
     pub(crate) crashes: usize,
 }

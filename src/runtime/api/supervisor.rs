@@ -335,7 +335,7 @@ impl Supervisor {
     /// Like [`ready`](Self::ready), but also stops a rolling update whose new [version](crate::ScopeBuilder::version) can't start the
     /// children. Call it for each readiness probe, with your own timeout.
     ///
-    /// It differs from `ready` only on the nodes of the newest of several versions. The first of them is ready at once, so that it gets
+    /// It differs from `ready` on the nodes of the newest of several versions. The first of them is ready at once, so that it gets
     /// the children of one old node. The others wait until each kind has run on the new version for 15 s, and at most for 2 minutes. If
     /// an old node was stopped before the first new one started, that one waits too. One faulty child does not fail the check, and
     /// neither does a kind that fails on the older version as well. See [the manual](crate::manual::deployments).

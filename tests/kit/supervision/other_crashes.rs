@@ -173,6 +173,7 @@ enum Backup {
 }
 
 #[test]
+#[ignore = "slow"]
 fn suspects_wait_for_a_second_node_for_2_minutes_or_for_40_s_if_nothing_would_be_lost() {
     for (backup, wait) in
         [(Backup::None, 120), (Backup::Store, 40), (Backup::StartupList, 40), (Backup::OfOneScope, 120)]

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::fleet::{Fleet, any, link, links, problems, with_fleet};
 use super::orchestrator::{KILLER, Orchestrator};
-use crate::secs;
+use crate::{millis, secs};
 
 fn assert_contained(nodes: usize, after: Duration, seeds: u64) {
     with_fleet(seeds, async |cluster, fleet| {
@@ -263,6 +263,8 @@ fn its_bystanders_are_not_quarantined_when_hosts_are_lost() {
         let mut orchestrator = Orchestrator::with_killer(&cluster, &fleet, 3, secs(1)).await?;
         while any(&cluster).stats().await?.children_quarantined == 0 {
             orchestrator.run_for(secs(1)).await;
+            // A process that has just been started has no supervisor yet.
+            cluster.advance(millis(100)).await;
         }
         any(&cluster).terminate_child(KILLER).await?;
         orchestrator.run_for(secs(12)).await;

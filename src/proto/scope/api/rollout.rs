@@ -59,6 +59,8 @@ pub(crate) struct Rollout {
     first_expects_children: bool,
     any_expects_children: bool,
     crashes: usize,
+    /// Whether this node waits until its version has proved itself. Otherwise only a known fault keeps it from being ready.
+    is_on_trial: bool,
     /// The kind for which this node has failed the check before.
     refused_for: Option<Kind>,
     /// Where the next page ends.
@@ -79,13 +81,15 @@ pub(crate) enum RolloutVerdict {
 }
 
 impl Rollout {
-    /// Returns `None` unless `me` has the newest of several versions, or has failed the check for the kind `refused_for`.
+    /// Returns `None` unless `me` has the newest of several versions, or may belong to a halted update.
     ///
-    /// Such a node still has to prove that kind. The last older node may be gone for a moment because it is being replaced, and its
-    /// version then returns as the newest. Passing in that moment would deploy the broken version to the end.
+    /// The last old node of such an update may be gone for a moment because it is being replaced, and its version then returns as the
+    /// newest. That must not resume the update. So a node that has failed the check for the kind `refused_for` still has to prove that
+    /// kind. And beside a version that has returned, any other node fails the check if its own version is failing.
     pub(crate) fn begin(roster: &Roster, me: InstanceId, losses: Losses, refused_for: Option<Kind>) -> Option<Rollout> {
         let own = &roster.get(me)?.record;
-        if refused_for.is_none() && roster.newest_version()? != own.version {
+        let is_on_trial = refused_for.is_some() || roster.newest_version() == Some(&own.version);
+        if !is_on_trial && !losses.has_newest_returned {
             return None;
         }
 
@@ -112,7 +116,8 @@ impl Rollout {
             has_proven: false,
             first_expects_children: may_wait && first_member.lacks_place,
             any_expects_children: may_wait && staying.any(|(_, member)| member.lacks_place),
-            crashes: losses.crashes,
+            crashes: if is_on_trial { losses.crashes } else { 0 },
+            is_on_trial,
             refused_for,
             next: None,
         })
@@ -171,7 +176,7 @@ impl Rollout {
             // A kind that only fails on the older members lacks something that both versions need.
             let is_shared_outage = progress.fails_on_older && !progress.runs_on_older;
             let is_expected = progress.is_tried && !is_shared_outage || progress.runs_on_older && expects_children;
-            if is_expected || was_refused {
+            if is_expected && self.is_on_trial || was_refused {
                 verdict = RolloutVerdict::Undecided;
             }
         }

@@ -3,7 +3,6 @@
 use super::{Member, Roster};
 use crate::proto::InstanceId;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::crdt::HostBlame;
 use crate::spec::Spec;
 
 fn is_present(member: &Member) -> bool {
@@ -12,7 +11,7 @@ fn is_present(member: &Member) -> bool {
 
 impl Roster {
     /// Returns the version that has appeared last, or `None` if all members have the same. A node of an older version that restarts, is
-    /// replaced or is rolled back to does not make that the newest: see [`inherited_appearance`](Self::inherited_appearance).
+    /// replaced or is rolled back to does not make that the newest, as long as that version is never absent.
     pub(crate) fn newest_version(&self) -> Option<&str> {
         let mut appeared: OrdMap<&str, u64> = OrdMap::new();
         for (_, member) in self.iter().filter(|(_, member)| is_present(member)) {
@@ -26,28 +25,14 @@ impl Roster {
     /// Returns when this node's version has appeared, for the record with which it settles. Otherwise an old version would become the
     /// newest when its last member from before the deploy is replaced.
     ///
-    /// Returns `None` if its version is new, or if there is no other version. Any other then appears later anyway. `was_here` says whether
-    /// a version has had a member lately.
-    pub(crate) fn inherited_appearance(&self, was_here: impl Fn(&str) -> bool) -> Option<u64> {
+    /// Returns `None` if this node is the first of its version, or if there is no other version. Any other then appears later anyway.
+    pub(crate) fn inherited_appearance(&self) -> Option<u64> {
         let version = &self.get(self.me)?.record.version;
         if self.others().all(|(_, member)| member.record.version == *version) {
             return None;
         }
-        let settled = self.others().map(|(_, member)| member).filter(|member| member.record.settled);
-        let alike = settled.clone().filter(|member| member.record.version == *version);
-        if let Some(appeared) = alike.map(|member| member.version_appeared).min() {
-            return Some(appeared);
-        }
-
-        // The last old node of a halted update has restarted, or was evicted. Its version is still older than the one that fails.
-        let is_failing = |member: &Member| {
-            let record = &member.record;
-            record.kinds.iter().any(|kind| record.host_blame(kind) != HostBlame::None)
-        };
-        if !was_here(version) || !settled.clone().any(is_failing) {
-            return None;
-        }
-        settled.map(|member| member.version_appeared.saturating_sub(1)).min()
+        let alike = self.others().filter(|(_, member)| member.record.settled && member.record.version == *version);
+        alike.map(|(_, member)| member.version_appeared).min()
     }
 
     /// Whether a deploy has replaced the version of a member that is among the `down` ones: no other has that version, and one has
