@@ -50,7 +50,7 @@ struct Accused {
     new: Vec<(ChildKey, Suspicion, InstanceId)>,
     /// Whether a child ran there whose tasks or messages have ended processes before.
     has_exempt: bool,
-    /// Whether another member has reported suspects of this very crash.
+    /// Whether another member has judged this very crash already: it has reported suspects of it, or has started one again.
     is_reported: bool,
     /// Whether a deploy was ruled out for one of the suspects, before this crash or in that report.
     is_confirmed: bool,
@@ -234,10 +234,12 @@ impl Evidence<'_> {
             let (Some(hit), Some(record)) = (hits.get(&key.hash()), entry.live()) else { continue };
             // The process has only asked for a child that another still has. A temporary child does not start again.
             let runs_elsewhere = entry.claims().any(|(_, claim)| claim.is_live());
+            let suspect = self.state.suspects.all.get(key);
+            // If this node notices the crash late, some suspects have started again. It must not take one of the rest for the only one.
+            accused.is_reported |= runs_elsewhere && suspect.is_some();
             if runs_elsewhere || record.value.spec.restart == Restart::Temporary {
                 continue;
             }
-            let suspect = self.state.suspects.all.get(key);
             accused.is_confirmed |= suspect.is_some_and(|suspect| suspect.suspicion.is_confirmed);
             match (suspect, hit) {
                 (Some(suspect), _) if suspect.suspicion.release == Release::Work => accused.has_exempt = true,
