@@ -26,7 +26,7 @@ use crate::spec::Restart;
 
 /// How long after its last ask a crash may still be caused by that start, beyond the lifetime of the permission. It is the time that
 /// the crash may take to be noticed.
-const NOTICED_WITHIN: Duration = Duration::from_secs(3);
+pub(super) const NOTICED_WITHIN: Duration = Duration::from_secs(3);
 /// What an on-demand child gets in addition, because it may end its process only when its caller tries again.
 const CALLER_RETRY: Duration = Duration::from_secs(30);
 
@@ -141,7 +141,7 @@ impl Evidence<'_> {
     fn accuse(&mut self, cx: &mut Context, crash: &mut Crash, survivors: usize, causes: &mut CrashCauses) {
         let Accused { known, mut new, has_exempt, is_reported, is_confirmed } = self.find_accused(cx, crash);
         let has_known_suspect = !known.is_empty() || has_exempt || is_reported || is_confirmed;
-        if !has_known_suspect {
+        if !has_known_suspect && self.has_seen_last_starts(cx) {
             self.doubt_suspects(crash.down.clock);
         }
         if has_known_suspect || !new.is_empty() {

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::Evidence;
+use super::accusation::NOTICED_WITHIN;
 use crate::logging::{Escaped, line};
 use crate::proto::base::time::Past;
 use crate::proto::context::Context;
@@ -23,6 +24,12 @@ const OTHER_CRASHES_MAX: usize = 6;
 const CRASHES_OF_SUSPECT: usize = 2;
 
 impl Evidence<'_> {
+    /// Whether this node would know if a process that has just crashed had started a suspect. A child that ends its process at once
+    /// shows only in its ask, and a node that has joined after that was not asked.
+    pub(super) fn has_seen_last_starts(&self, cx: &Context) -> bool {
+        self.state.flapping.steady_for(cx.now()) >= NOTICED_WITHIN
+    }
+
     /// Handles a crash without any known suspect, at this logical clock. A deploy has to be ruled out again for those that are not
     /// convicted.
     pub(super) fn doubt_suspects(&mut self, clock: u64) {
@@ -60,7 +67,7 @@ impl Evidence<'_> {
     /// trial, so it costs at most one crash for each other crash.
     pub(super) fn take_back_convictions(&mut self, cx: &mut Context, crashed: InstanceId) {
         let Some(clock) = self.state.downs.get(crashed).map(|down| down.clock) else { return };
-        if !self.is_lenient() || cx.lacks(Rule::OtherCrashesAcquit) {
+        if !self.is_lenient() || !self.has_seen_last_starts(cx) || cx.lacks(Rule::OtherCrashesAcquit) {
             return;
         }
 
