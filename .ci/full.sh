@@ -41,11 +41,16 @@ step_slow_tests() {
 }
 
 step_slowest_tests() {
-  timeout 1200 cargo test --workspace --test deploys --test metrics --test rules -- --ignored
+  timeout 1200 cargo test --workspace --test deploys --test metrics --test rules -- --ignored --skip fifty::
   timeout 1200 cargo test --workspace --lib -- --ignored --skip runtime::store
   may_skip_with '^(nothing is replayed or spoofed: .*)' part timeout 1200 cargo test --workspace --bench flood
   # The digests of an unoptimised build must be those of an optimised one.
   timeout 1200 cargo test --workspace --test virtual_time in_debug_and_release
+}
+
+step_fifty() {
+  cargo test --workspace --test deploys --no-run
+  timeout 600 cargo test --workspace --test deploys fifty:: -- --ignored --nocapture
 }
 
 # The default steps check all features together.

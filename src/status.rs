@@ -233,13 +233,15 @@ impl fmt::Display for NotRunning {
 }
 
 /// Describes why a node does not have the state of a scope.
-fn unsettled(standing: &Standing) -> String {
+pub(crate) fn unsettled(standing: &Standing) -> String {
     match standing {
         Standing::Looking => "is still looking for its cluster".into(),
         Standing::Refused { by, reason } => format!("was refused by {by}: {reason}"),
         Standing::Unheard { .. } => "cannot exchange datagrams; open its port for UDP in both directions".into(),
         Standing::OtherIpVersion { seed } => format!("uses a different IP version than its seeds, such as {seed}"),
-        Standing::Alone | Standing::Member => "does not have the state of the scope yet".into(),
+        Standing::Alone | Standing::Member => {
+            "does not have the state of the scope yet; its status says what it waits for".into()
+        }
     }
 }
 

@@ -103,6 +103,8 @@ enum Part {
     Stream,
     /// A million children come and go.
     Churn,
+    /// More calls than a child can answer.
+    Overload,
 }
 
 fn main() -> ExitCode {
@@ -137,6 +139,7 @@ async fn measure(options: &Options) -> Result<(), BoxError> {
                 Part::Handle => bench.handles(20_000 / fewer, &mut rows).await,
                 Part::Stream => bench.stream(200_000 / fewer, &mut rows).await,
                 Part::Churn => bench.churn(50_000 / fewer, &mut rows).await,
+                Part::Overload => bench.overload(&mut rows).await,
             };
             if let Err(error) = measured {
                 // Print the results so far.
@@ -286,6 +289,24 @@ impl Bench {
             };
         let cpu_nanos = (cpu_nanos(cluster).await? - used) / count as u64;
         Ok(Results { median_nanos, per_second, cpu_nanos })
+    }
+
+    async fn overload(&mut self, rows: &mut Vec<Row>) -> Result<(), BoxError> {
+        for times in [1, 3, 10] {
+            eprintln!("{times} times the capacity of a slow child ...");
+            let stats = match self.plain.processes[CALLER].call(&Request::Overload(times), LONG_TIMEOUT).await? {
+                Answer::Overload(stats) => stats,
+                other => return Err(unexpected(&other)),
+            };
+            let measured = format!(
+                "{} % of it answered, {} in doubt, refusals within {}",
+                stats.answered_percent,
+                stats.in_doubt,
+                show(stats.slowest_refusal)
+            );
+            rows.push(Row::new(format!("calls at {times} times the capacity"), measured));
+        }
+        Ok(())
     }
 
     async fn single(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {

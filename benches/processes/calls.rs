@@ -2,6 +2,8 @@
 
 #[path = "calls/on_demand.rs"]
 mod on_demand;
+#[path = "calls/overload.rs"]
+mod overload;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -15,6 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 pub(crate) use self::on_demand::{Begin, Visitor};
+pub(crate) use self::overload::{OverloadStats, Slow, overload};
 use crate::clock;
 use crate::random::Random;
 use crate::stats::quantile;

@@ -55,6 +55,8 @@ pub(crate) enum Request {
     ServeBare,
     /// Call children, or a bare echo.
     Calls(Load),
+    /// Call a slow child at so many times its capacity.
+    Overload(u32),
     /// Call the echo children in the background until the process exits.
     CallForever { echoes: usize, callers: usize },
     /// Return how many background calls were answered.
@@ -91,6 +93,7 @@ pub(crate) enum Answer {
     Downtimes(Vec<u64>),
     Bare(SocketAddr),
     Calls(CallStats),
+    Overload(calls::OverloadStats),
     CallsAnswered(u64),
     Usage(Usage),
     Members(usize),
@@ -209,7 +212,7 @@ pub(crate) async fn run(options: NodeOptions) -> Result<(), BoxError> {
     let children = if options.bystander {
         scope
     } else {
-        scope.kind::<Idle>().kind::<Stateful>().kind::<Echo>().kind::<Visitor>()
+        scope.kind::<Idle>().kind::<Stateful>().kind::<Echo>().kind::<Visitor>().kind::<calls::Slow>()
     }
     .join()
     .await?;
@@ -253,6 +256,7 @@ async fn serve(children: &Supervisor, request: Request) -> Result<Answer, BoxErr
         }
         Request::ServeBare => Answer::Bare(calls::serve_bare().await?),
         Request::Calls(load) => Answer::Calls(calls::measure(children, load).await?),
+        Request::Overload(times) => Answer::Overload(calls::overload(children, times).await?),
         Request::CallForever { echoes, callers } => {
             calls::call_forever(children, echoes, callers);
             Answer::Called { at: clock::now() }

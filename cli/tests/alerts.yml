@@ -131,6 +131,26 @@ tests:
           - exp_labels: { job: j, scope: s, child: p/7, severity: critical }
             exp_annotations:
               summary: "p/7 of s crashes its processes, and is quarantined. See `haulout explain`."
+  # An overload is named if it lasts.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_child_overloaded{job="j",scope="s",child="hot",node="a"}', values: _x2 1x8 }
+      - { series: 'haulout_starts_shed_total{job="j",node="a"}', values: 0x2 0+50x8 }
+    alert_rule_test:
+      - { alertname: HauloutChildOverloaded, eval_time: 3m, exp_alerts: [] }
+      - { alertname: HauloutNodeOverloaded, eval_time: 5m, exp_alerts: [] }
+      - alertname: HauloutChildOverloaded
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { job: j, scope: s, child: hot, severity: warning }
+            exp_annotations:
+              summary: "hot of s gets more calls than it can answer, and the excess is refused."
+      - alertname: HauloutNodeOverloaded
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { job: j, node: a, severity: warning }
+            exp_annotations:
+              summary: "a gets more first calls than it can start children for. See `haulout status`."
   # One short block raises no alert. A lasting one does for as long as it lasts, and so do repeated ones.
   - interval: 1m
     input_series:

@@ -88,6 +88,20 @@ groups:
         annotations:
           summary: "{{ $value }} children of {{ $labels.scope }} keep failing. See `haulout children --condition failing`."
 
+      - alert: HauloutChildOverloaded
+        expr: max by (job, scope, child) (haulout_child_overloaded) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.child }} of {{ $labels.scope }} gets more calls than it can answer, and the excess is refused."
+
+      - alert: HauloutNodeOverloaded
+        expr: sum by (job, node) (rate(haulout_starts_shed_total[2m])) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} gets more first calls than it can start children for. See `haulout status`."
+
       - alert: HauloutInboxesBehind
         expr: sum by (job, scope) (haulout_scope_inboxes_behind) > 0
         for: 2m

@@ -135,6 +135,7 @@ pub struct Cluster {
     children_reply: bool,
     /// The size of every reply, if a script has chosen one.
     reply_bytes: Option<usize>,
+    work_time: Option<Duration>,
     /// Calls that ended with a reply from a member that the caller's node had declared down.
     pub(crate) replies_of_the_down: Vec<usize>,
 }
@@ -273,6 +274,7 @@ impl Cluster {
             ended_by_children: Vec::new(),
             children_reply: false,
             reply_bytes: None,
+            work_time: None,
             replies_of_the_down: Vec::new(),
             options,
         };

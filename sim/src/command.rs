@@ -13,6 +13,7 @@ pub(crate) mod mutants;
 pub(crate) mod on_demand;
 pub(crate) mod plans;
 pub(crate) mod run;
+pub(crate) mod scale;
 pub(crate) mod sweep;
 
 /// Why a command could not be executed.

@@ -48,6 +48,8 @@ enum Command {
     Plans(command::plans::Plans),
     /// Measures how often children move while a service is deployed.
     Deploys(command::deploys::Deploys),
+    /// Measures starts, first calls, a deploy and a failover in clusters of several sizes.
+    Scale(command::scale::Scale),
     /// Lists scenarios, faults, invariants or rules.
     List(command::list::List),
 }
@@ -79,6 +81,7 @@ fn main() -> ExitCode {
         Command::Plans(runs) => Ok(runs.execute()),
         Command::FirstCalls(calls) => calls.execute(),
         Command::Deploys(deploys) => deploys.execute(),
+        Command::Scale(scale) => scale.execute(),
         Command::List(list) => list.execute(),
     };
     match ended {

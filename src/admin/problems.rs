@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::status::{HaltedRollout, RefusedHost};
-use super::{ChildLoad, ChildSummary, Condition, LostMember, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict};
+use super::{
+    ChildLoad, ChildSummary, Condition, LostMember, NodeReport, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict,
+};
 use crate::proto::base::sort::sort_by;
 use crate::proto::store::outside_messages::UNMOVED_TOO_LONG;
 use crate::spec::{ChildId, is_actor_of};
@@ -44,13 +46,13 @@ pub enum ProblemKind {
     Store,
     /// A member is [lost](ScopeStatus::lost_members).
     MemberLost,
-    /// A live member does not answer, can't start a kind, is flapping, or has the name of another.
+    /// A live member does not answer, can't start a kind, can't open connections, is flapping, or has the name of another.
     Member,
     /// A node or a client keeps being refused, for example because its key differs.
     Refused,
     /// Children are doubled, unplaced, failing or waiting, or an actor can't load its saved state.
     Child,
-    /// At least 10 requests wait for a child, the first for a second or longer.
+    /// At least 10 requests wait for a child, the first for a second or longer. Or the child is overloaded, and requests are refused.
     Inbox,
     /// Durable messages are overdue, or messages from outside have waited 10 s to be moved.
     Messages,
@@ -62,7 +64,8 @@ pub enum ProblemKind {
     Task = 9,
     /// The database has lost commits within the last hour, in a failover or a restore.
     LostCommits = 10,
-    /// The scope has three quarters of the children that [`Limits::children_max`](crate::Limits::children_max) allows, or more.
+    /// The scope has three quarters of the children that [`Limits::children_max`](crate::Limits::children_max) allows, or more. Or a
+    /// member is overloaded, and refuses first calls.
     Capacity = 11,
     /// A rolling update is halted, because a node of the new version fails `Supervisor::ready_for_rollout`.
     Rollout = 12,
@@ -117,6 +120,7 @@ impl ScopeStatus {
         problems.extend(self.member_problems());
         problems.extend(self.refusal_problems());
         problems.extend(self.capacity_problem());
+        problems.extend(self.first_call_problems());
         for condition in [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting] {
             problems.extend(self.child_problems(condition));
         }
@@ -124,6 +128,7 @@ impl ScopeStatus {
         problems.extend(self.handler_problems());
         problems.extend(self.task_problems());
         problems.extend(self.unknown_task_problems());
+        problems.extend(self.overload_problems());
         problems.extend(self.inbox_problems());
 
         if let Some(overdue) = self.overdue_messages() {
@@ -175,6 +180,33 @@ impl ScopeStatus {
              idle timeouts"
         );
         Some(Problem::new(ProblemKind::Capacity, text))
+    }
+
+    fn first_call_problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for (member, report) in self.reports() {
+            for kind in report.observations.iter().flat_map(|seen| &seen.overloaded_kinds) {
+                let text = format!(
+                    "{} is overloaded, and refuses first calls to children of the kind {kind}: add nodes, or raise on_demand_max or \
+                     limits.starting_max",
+                    member.name
+                );
+                problems.push(Problem::new(ProblemKind::Capacity, text));
+            }
+        }
+        let count = problems.len();
+        summarised(problems, count, ["member", "members"], "overloaded")
+    }
+
+    fn overload_problems(&self) -> Vec<Problem> {
+        let mut overloaded = Vec::from_iter(self.observations().flat_map(|seen| &seen.overloaded));
+        sort_by(&mut overloaded, Ord::cmp);
+        overloaded.dedup();
+        let problem = |id: &&ChildId| {
+            let text = format!("{id} is overloaded: it gets more calls than it can answer, and the excess is refused");
+            Problem { child: Some((*id).clone()), ..Problem::new(ProblemKind::Inbox, text) }
+        };
+        summarised(overloaded.iter().map(problem), overloaded.len(), ["child", "children"], "overloaded")
     }
 
     fn unmoved_problem(&self) -> Option<Problem> {
@@ -236,7 +268,14 @@ impl ScopeStatus {
     }
 
     fn member_problems(&self) -> Vec<Problem> {
+        let shortage = |report: &NodeReport| report.observations.as_ref()?.shortage.clone();
+        let cannot_ask = self.reports().any(|(member, report)| member.name == self.node && shortage(report).is_some());
         let own = self.members.iter().filter_map(|member| match (&member.report, &member.info.name) {
+            (Report::Answered(report), name) if shortage(report).is_some() => shortage(report).map(|error| {
+                format!("{name} can't open connections: raise its limit of open files; the error: {error}")
+            }),
+            // The node that has asked for the reports is at fault itself.
+            (Report::Silent, _) if cannot_ask => None,
             // It stops taking requests just before it is gone.
             (Report::Silent, _) if member.info.draining && member.children.is_empty() => None,
             (_, name) if member.info.flapping => {

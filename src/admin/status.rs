@@ -128,6 +128,14 @@ pub(crate) struct Observations {
     /// 0.1.6 sends none.
     #[serde(default)]
     pub(crate) halted_rollout: Option<HaltedRollout>,
+    /// The children whose requests it has lately refused, and the kinds whose starts it has. 0.1.6 sends neither.
+    #[serde(default)]
+    pub(crate) overloaded: Vec<ChildId>,
+    #[serde(default)]
+    pub(crate) overloaded_kinds: Vec<Kind>,
+    /// The error with which it has lately failed to create a socket. 0.1.6 sends none.
+    #[serde(default)]
+    pub(crate) shortage: Option<Arc<str>>,
 }
 
 /// Why a member has failed the readiness check of a rolling update, which it has not passed since.

@@ -141,7 +141,7 @@ impl CallError {
         matches!(self, CallError::Undelivered(Undelivered::Refused(text)) if is_key_conflict(text))
     }
 
-    /// Whether a retry through the same handle can help, because the cause may pass by itself: a timeout, a crash, a full inbox or an
+    /// Whether a retry through the same handle can help, because the cause may pass by itself: a timeout, a crash, an overload or an
     /// outage. It is `false` if something has to be changed first, such as the request, the configuration or the deployed code.
     ///
     /// This does not say that a retry is [safe](Self::is_safe_to_retry).
@@ -234,6 +234,12 @@ pub enum Undelivered {
     /// The call needs a stream or an on-demand child, and another node is of haulout 0.1.0 or 0.1.1. Upgrade that node.
     #[error("{0}: upgrade haulout on that node")]
     Unsupported(Arc<str>),
+    /// The child gets more calls than it can answer, or its node more first calls than it can start children for. This request was
+    /// refused early, so that the others are answered in time. Retry after a pause, or reduce the load. See
+    /// [overload](crate::manual::calls#overload).
+    #[doc(alias = "Shed", alias = "TooManyRequests")]
+    #[error("the child or its node is overloaded, and would not have answered in time")]
+    Overloaded,
     /// The child id or spec is invalid. Unlike the other variants, this one cannot be serialized.
     #[error(transparent)]
     #[serde(skip)]
@@ -262,7 +268,7 @@ impl Undelivered {
         use Undelivered::*;
         match self {
             NotRunning(self::NotRunning::Unplaced(why)) => matches!(why, Unplaced::Draining | Unplaced::NotReady),
-            NotRunning(_) | NotReached | NoInbox | InboxFull | NotTaken | NoNode(_) => true,
+            NotRunning(_) | NotReached | NoInbox | InboxFull | NotTaken | NoNode(_) | Overloaded => true,
             NotStarted { is_temporary, .. } => *is_temporary,
             Unavailable(why) => matches!(why, self::Unavailable::Busy | self::Unavailable::Store),
             NotFound | UnknownRequest | Unreadable(_) | Refused(_) | Unwritable(_) => false,

@@ -7,6 +7,7 @@ pub(crate) mod ids;
 pub(crate) mod instance_set;
 pub(crate) mod log_throttle;
 pub(crate) mod ordered;
+pub(crate) mod overload;
 pub(crate) mod rate_limit;
 pub(crate) mod round_trip;
 pub(crate) mod run_table;

@@ -234,6 +234,8 @@ pub enum Command {
         spec: Arc<Spec>,
         /// Whether only a wake call waits for the child, so that children with callers go first.
         is_wake_call: bool,
+        /// See [`Start::until`].
+        until: Option<Time>,
     },
     /// Reply when the status of a child differs from `known`.
     Watch {
@@ -275,13 +277,17 @@ pub struct Start {
     pub spec: Arc<Spec>,
     /// Whether only a wake call waits for it.
     pub is_wake_call: bool,
+    /// When the last of its callers gives up. `None` if the child's node may not refuse them, even if it is overloaded.
+    pub until: Option<Time>,
 }
 
 impl Command {
     /// Returns the command for a [`CallOutput::Seek`](super::rpc::CallOutput::Seek).
     pub fn seek(scope: ScopeId, id: ChildId, not: Option<Epoch>, start: Option<Start>) -> Self {
         match start {
-            Some(Start { spec, is_wake_call }) => Command::SeekOrStart { scope, id, not, spec, is_wake_call },
+            Some(Start { spec, is_wake_call, until }) => {
+                Command::SeekOrStart { scope, id, not, spec, is_wake_call, until }
+            }
             None => Command::Seek { scope, id, not },
         }
     }

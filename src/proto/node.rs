@@ -685,6 +685,23 @@ impl Node {
         self.scopes.get(&scope).is_some_and(|scope| scope.is_suspect(&ChildKey::new(id.clone())))
     }
 
+    /// Returns the scopes in which this node has not settled, each with what it waits for.
+    pub fn unsettled_scopes(&self) -> Vec<(Arc<str>, String)> {
+        let with_reason = |scope: &Scope| Some((scope.table().scope_name(), scope.why_unsettled(&self.cx)?));
+        self.scopes.values().filter_map(with_reason).collect()
+    }
+
+    /// Returns the kinds of which this node has lately refused to start on-demand children, because it is overloaded.
+    pub fn overloaded_kinds(&self, now: Time, scope: ScopeId) -> Vec<crate::spec::Kind> {
+        let scope = self.scopes.get(&scope).into_iter();
+        scope.flat_map(|scope| scope.waiters().first_calls().overloaded_kinds(now)).cloned().collect()
+    }
+
+    /// Notes that this process could not create a socket, so that connections which fail now are not blamed on their members.
+    pub fn note_shortage(&mut self, now: Time) {
+        self.cx.note_shortage(now);
+    }
+
     /// Returns up to `max` children that are known to end their process.
     pub fn quarantined(&self, scope: ScopeId, max: usize) -> Vec<ChildId> {
         self.scopes.get(&scope).into_iter().flat_map(Scope::quarantined).take(max).cloned().collect()

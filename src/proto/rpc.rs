@@ -206,14 +206,14 @@ impl<C, W> Calls<C, W> {
 
     /// Withdraws a call that is about to time out. If no run has taken the request, none will, and the call ends.
     pub fn withdraw(&mut self, now: Time, call: CallNo) {
-        self.calling().withdraw(call);
+        self.calling().withdraw(now, call);
         self.settle(now, &unsure);
     }
 
     /// Ends a call now, without waiting for an answer, or drops the stream that it has opened.
     pub fn give_up(&mut self, now: Time, call: CallNo) {
         self.unsubscribe(call);
-        self.calling().give_up(call);
+        self.calling().give_up(now, call);
         self.settle(now, &unsure);
     }
 
@@ -292,7 +292,7 @@ impl<C, W> Calls<C, W> {
         self.inboxes.caller_gone(conn, &mut self.conns);
         self.end_replies_on(now, conn);
         self.end_subscriptions_on(conn);
-        self.forget_client(conn);
+        self.forget_client(now, conn);
     }
 
     /// Handles a message from a caller.
@@ -443,7 +443,7 @@ impl<C, W> Calls<C, W> {
             if to.node().is_none() {
                 self.requests_taken += 1;
             }
-            self.begin_reply(now, to, *back, request.options.is_subscription);
+            self.begin_reply(now, to, *back, request);
         }
         self.settle(now, &unsure);
         taken
@@ -477,6 +477,7 @@ impl<C, W> Calls<C, W> {
     /// Adds the metrics of calls to `stats`.
     pub fn measure(&self, stats: &mut Stats) {
         stats.requests_taken += self.requests_taken;
+        stats.requests_shed += self.conns.shed.count;
         stats.calls_in_flight += self.lanes.len() as u64;
         self.relays.measure(stats);
     }

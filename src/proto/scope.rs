@@ -21,7 +21,8 @@
 //! | `durability` | keeping the scope and its store in step |
 //!
 //! Most parts are used through a short-lived view, such as [`Runner`], which borrows exactly what that part may read and change. What has
-//! to go the other way is a return value, which the `Scope` passes on at once: here, in `routing`, `timers`, `backlog` and `upkeep`.
+//! to go the other way is a return value, which the `Scope` passes on at once: here, in `routing`, `merging`, `timers`, `backlog` and
+//! `upkeep`.
 //!
 //! A change only marks children as dirty. [`Scope::reconcile_dirty`] acts on them at the end of each input.
 
@@ -67,6 +68,7 @@ mod delivery;
 mod desired;
 mod durability;
 mod evidence;
+mod merging;
 mod placement;
 mod roster;
 mod routing;
@@ -93,6 +95,7 @@ pub(crate) use evidence::CrashCauses;
 use evidence::{Evidence, EvidenceState};
 use placement::Placement;
 use roster::Roster;
+pub(crate) use routing::Arrival;
 use runner::{Runner, RunnerState};
 use state::{States, Transfers};
 pub(crate) use stops::Wait;
@@ -561,7 +564,7 @@ impl Scope {
     }
 
     fn remove_member(&mut self, cx: &mut Context, instance: InstanceId, has_released_runs: bool) {
-        self.delivery.silence().forget(instance);
+        self.delivery.forget(instance);
         if let Some(member) = self.roster.remove(cx, instance, has_released_runs) {
             self.placement.note_absence(cx.now(), member);
         }
@@ -611,6 +614,15 @@ impl Scope {
         match self.store_status() {
             None | Some(StoreStatus::Starting) => Some(NotRunning::NotSettled(cx.standing().clone())),
             Some(status) => Some(NotRunning::StoreBlocks(status.to_string().into())),
+        }
+    }
+
+    /// Returns what this node waits for before it settles, in words. `None` if it has settled.
+    pub(crate) fn why_unsettled(&self, cx: &Context) -> Option<String> {
+        let reason = self.sync.why_unsettled(cx)?;
+        match self.store_status() {
+            None | Some(StoreStatus::Starting | StoreStatus::Durable) => Some(reason),
+            Some(status) => Some(format!("{reason}; its store: {status}")),
         }
     }
 

@@ -235,6 +235,8 @@ metrics_table! {
     starts_on_demand,
     /// New on-demand children that were removed after they had waited 5 s for room on this node (`on_demand_max`).
     starts_without_room,
+    /// On-demand children that this node has refused to start, because it gets more first calls than it has room or start slots for.
+    starts_shed,
     /// Runs that were stopped as idle, after their idle timeout, to make room, or in place of a move.
     stops_idle,
     /// Runs that were stopped as idle, for a move or for a leave, and ended before their last save was committed.
@@ -448,6 +450,8 @@ metrics_table! {
     calls_retried,
     /// Requests that children on this node have taken from their inboxes.
     requests_taken,
+    /// Requests that this node has refused because their child is overloaded.
+    requests_shed,
     /// Calls that this node has relayed for clients, and that have succeeded.
     client_calls_succeeded,
     /// Calls that this node has relayed for clients, and that have failed.

@@ -371,6 +371,13 @@ pub enum ScopeMessage {
     Downs(Vec<DownReport>),
     /// These children may have ended processes. Sent only to members with the capability `Quarantine`.
     Suspects(Vec<SuspectReport>),
+    /// Like `Wanted` at level 1, for calls that give up after so many milliseconds and may be refused. Sent only to members with the
+    /// capability `Shedding`.
+    WantedWithin(ChildKey, u32),
+    /// Answers `WantedWithin`: the sender is overloaded, and removes this version of the child instead of starting it.
+    Overloaded(ChildKey, Dot),
+    /// Send me your claims on this child directly, for a minute. Sent only to members with the capability `Followers`.
+    Follow(ChildKey),
 }
 
 /// What a member knows about a watched child.

@@ -26,7 +26,7 @@ use std::time::Duration;
 pub(crate) use self::access::{LoopAccess, ScopeParts};
 use self::inputs::Inputs;
 use self::leave_timeout::LeaveTimeout;
-use self::leaving::LeaveReplies;
+use self::leaving::LeaveOutcome;
 use self::loop_lag::LoopLag;
 use self::observers::Observers;
 use self::pending::PendingRequests;
@@ -34,6 +34,7 @@ use self::stores::{StoreResult, Stores};
 use super::child::runs::Runs;
 use super::net::connections::{Connections, Inbound};
 use super::net::seeds::Seeds;
+use super::net::shortage::Shortage;
 use super::observe::activity::ActivityLog;
 use super::observe::health::Health;
 use super::observe::history::Histories;
@@ -69,6 +70,7 @@ struct Driver {
     leave_timeout: LeaveTimeout,
     datagrams: Datagrams,
     connections: Connections,
+    shortage: Shortage,
     dispatcher: Arc<Dispatcher>,
     /// Connections that are being passed to the dispatcher.
     upgrades: OrdMap<ConnId, Upgrade>,
@@ -96,7 +98,7 @@ struct Exit {
     /// Whether the state machine is waiting for the calls to drain.
     drains_calls: bool,
     left: bool,
-    leave_replies: LeaveReplies,
+    outcome: LeaveOutcome,
 }
 
 /// What woke the loop.
@@ -114,7 +116,7 @@ enum Wakeup {
 
 impl Driver {
     /// Runs until the node has left.
-    async fn run(mut self) -> LeaveReplies {
+    async fn run(mut self) -> LeaveOutcome {
         self.flush();
         while !self.exit.left {
             let due = self.next_deadline();
@@ -164,7 +166,7 @@ impl Driver {
         let closed = self.connections.finish(FLUSH_TIMEOUT, self.inputs.inbox);
         tokio::join!(self.dispatcher.finish(), closed, self.observers.flush_log());
         self.observers.finish(&self.scopes);
-        self.exit.leave_replies
+        self.exit.outcome
     }
 
     fn next_deadline(&self) -> Option<Time> {

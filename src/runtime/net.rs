@@ -6,3 +6,4 @@ pub(crate) mod framed;
 pub(crate) mod frames;
 pub(crate) mod keyring;
 pub(crate) mod seeds;
+pub(crate) mod shortage;

@@ -3,4 +3,5 @@
 mod blocked_runtime;
 mod config;
 mod one_node;
+mod own_trouble;
 mod specs;

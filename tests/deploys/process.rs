@@ -20,7 +20,21 @@ pub(crate) struct Process {
 
 impl Process {
     pub(crate) fn start(config: &Config, version: u32) -> Process {
-        let child = Command::new(std::env::current_exe().expect("this executable"))
+        Process::spawn(Command::new(std::env::current_exe().expect("this executable")), config, version)
+    }
+
+    /// The same, with the limit of open files that many systems have by default.
+    #[cfg(unix)]
+    pub(crate) fn start_with_few_descriptors(config: &Config, version: u32) -> Process {
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", r#"ulimit -n 1024 && exec "$0" "$@""#])
+            .arg(std::env::current_exe().expect("this executable"));
+        Process::spawn(command, config, version)
+    }
+
+    fn spawn(mut command: Command, config: &Config, version: u32) -> Process {
+        let child = command
             .args(["--exact", "process::a_node_of_the_service", "--nocapture", "--test-threads=1"])
             .env(VARIABLE, serde_json::to_string(&(config, version)).expect("they can be written"))
             .stdin(Stdio::piped())

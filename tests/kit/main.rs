@@ -14,6 +14,7 @@ mod leaves_in_outages;
 mod leaves_with_tasks;
 mod messages;
 mod outages_with_tasks;
+mod overload;
 mod reports;
 mod reports_guide;
 mod runtime;

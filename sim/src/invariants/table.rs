@@ -462,6 +462,13 @@ pub(super) const ROWS: &[Row] = &[
     row!(
         Safety,
         "calls to children",
+        "refusals-need-overload",
+        rpc::refusals_need_overload,
+        "a call is refused as overloaded only after three others have run out of time",
+    ),
+    row!(
+        Safety,
+        "calls to children",
         "asks-keep-order",
         rpc::asks_keep_order,
         "requests to a child through one node are taken in order, as long as the child stays where it is",

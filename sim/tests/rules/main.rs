@@ -13,6 +13,7 @@ mod calls {
     pub(crate) mod kinds_and_room;
     pub(crate) mod moves;
     pub(crate) mod on_demand;
+    pub(crate) mod overload;
     pub(crate) mod watches;
 }
 
@@ -21,6 +22,7 @@ mod cluster {
     pub(crate) mod crashes;
     pub(crate) mod evidence;
     pub(crate) mod joining;
+    pub(crate) mod large;
     pub(crate) mod membership;
     pub(crate) mod overload;
     pub(crate) mod pauses;

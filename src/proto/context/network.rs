@@ -15,6 +15,8 @@ use crate::proto::{ConnId, Identity, ScopeId, Site, Time, Transmit, Wakeup};
 
 /// How often idle connections are closed, while there are connections.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+/// How long after a lack of sockets connections may still fail for it. A handshake has timed out by then.
+const SHORTAGE_LASTS: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Network {
@@ -28,6 +30,8 @@ pub(super) struct Network {
     gossip_set: bool,
     gossip_full: Option<Time>,
     via: Option<Identity>,
+    /// When this process last failed to create a socket.
+    shortage: Option<Time>,
 }
 
 impl Network {
@@ -43,6 +47,7 @@ impl Network {
             gossip_set: false,
             gossip_full: None,
             via: None,
+            shortage: None,
         }
     }
 }
@@ -94,6 +99,15 @@ impl Context {
     /// Returns when a rumour was last dropped because the gossip queue was full.
     pub(crate) fn gossip_full(&self) -> Option<Time> {
         self.network.gossip_full
+    }
+
+    pub(crate) fn note_shortage(&mut self, now: Time) {
+        self.network.shortage = Some(now);
+    }
+
+    /// Whether this process has lately failed to create a socket, which may be why a connection fails.
+    pub(crate) fn has_shortage(&self) -> bool {
+        self.network.shortage.is_some_and(|at| self.now().since(at) < SHORTAGE_LASTS)
     }
 
     /// Returns the relaying member, while relayed messages are handled.
@@ -166,6 +180,12 @@ impl Context {
         if self.is_small() {
             self.network.outbox.push_to_all(self.members.active(), scope, message);
         }
+    }
+
+    /// Sends a message directly to every member. In a large cluster it is paced with the questions, and shares their packets.
+    pub(crate) fn broadcast(&mut self, scope: ScopeId, message: ScopeMessage) {
+        let outbox = if self.is_small() { &mut self.network.outbox } else { &mut self.network.questions.queued };
+        outbox.push_to_all(self.members.active(), scope, message);
     }
 
     /// Sends a message to every member: directly in a small cluster, by gossip in a large one.

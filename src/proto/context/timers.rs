@@ -87,6 +87,8 @@ pub(crate) enum ScopeTimer {
     Apply,
     /// A kind was at its limit of on-demand children.
     Limit(crate::spec::Kind),
+    /// Check whether the first calls that wait for a start are too many.
+    Shedding,
     /// Check the stops of runs that may save.
     Stops,
     /// Something is due in the store.

@@ -80,11 +80,15 @@ pub enum Capability {
     Quarantine,
     /// Tries suspects together on new processes while a deploy may be the cause, and takes convictions back after other crashes.
     LenientTrials,
+    /// Knows the error for an overload, and takes the deadlines of the calls that wait for a start.
+    Shedding,
+    /// Sends its claims on a child directly to the members that follow it.
+    Followers,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::LenientTrials;
+    const LAST: Capability = Capability::Followers;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];

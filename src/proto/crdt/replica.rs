@@ -166,6 +166,36 @@ impl<K, V> Span<K, V> {
     }
 }
 
+impl<K: Key, V> Span<K, V> {
+    /// Divides it into up to so many spans of equal width.
+    pub fn split(self, parts: usize) -> Vec<Self> {
+        let (first, last) = self.positions;
+        let width = (last.saturating_sub(first) / parts.max(2) as u64) + 1;
+        let mut spans = Vec::new();
+        let mut next = Some(first);
+        while let Some(from) = next.filter(|from| *from <= last) {
+            let positions = (from, from.saturating_add(width - 1).min(last));
+            spans.push(Span { positions, listed: Vec::new(), bodies: Vec::new() });
+            next = from.checked_add(width);
+        }
+
+        // A faulty peer may list keys outside the span, which no part needs.
+        let index_of = |key: &K| usize::try_from(key.position().checked_sub(first)? / width).ok();
+        for listed in self.listed {
+            let (key, ..) = &listed;
+            if let Some(span) = index_of(key).and_then(|index| spans.get_mut(index)) {
+                span.listed.push(listed);
+            }
+        }
+        for (key, record) in self.bodies {
+            if let Some(span) = index_of(&key).and_then(|index| spans.get_mut(index)) {
+                span.bodies.push((key, record));
+            }
+        }
+        spans
+    }
+}
+
 /// A pull in progress.
 #[derive(Clone, Debug)]
 struct OpenPull {
@@ -575,20 +605,44 @@ impl<K: Key, V: Value> Replica<K, V> {
         Some((dropped, changed))
     }
 
-    /// Returns the records in a span that the peer has removed. There are no tombstones, so a dot that the peer has seen but does not
-    /// list is the only sign of that.
-    fn missed_removals(&self, store: &impl RecordStore<K, V>, span: &Span<K, V>, theirs: &Seen) -> Vec<K> {
+    /// Returns into how many parts a span has to be [split](Span::split), so that each removes about `step_len` records at most.
+    pub fn parts_of(&self, store: &impl RecordStore<K, V>, span: &Span<K, V>, step_len: usize) -> usize {
+        let (first, last) = span.positions;
+        // Positions are hashes, so the width of the span says about how many records this node holds in it.
+        let held = ((store.len() as u128 * u128::from(last.saturating_sub(first))) >> u64::BITS) as usize;
+        let Some(pull) = self.pull.as_ref().filter(|_| held.saturating_sub(span.listed.len()) > step_len) else {
+            return 1;
+        };
+        let removed = self.removed_dots(store, span, pull.seen.theirs(), step_len + 1);
+        if removed.len() > step_len { held.div_ceil(step_len) } else { 1 }
+    }
+
+    /// Returns up to `max` records in a span that the peer has removed, as their positions and dots. There are no tombstones, so a dot
+    /// that the peer has seen but does not list is the only sign of that.
+    fn removed_dots(
+        &self,
+        store: &impl RecordStore<K, V>,
+        span: &Span<K, V>,
+        theirs: &Seen,
+        max: usize,
+    ) -> OrdSet<(u64, Dot)> {
         let listed: OrdSet<(u64, Dot)> = span.listed.iter().map(|(key, dot, _)| (key.position(), *dot)).collect();
         let is_removed = |&(position, dot): &(u64, Dot)| {
             theirs.contains(dot) && !listed.contains(&(position, dot)) && !self.rules.lacks(Rule::ExchangeRemoves)
         };
-        // The span of a peer that has just joined covers all records and lists none, so keys are read only for what was removed.
         let (first, last) = span.positions;
-        let removed: OrdSet<(u64, Dot)> = if last.saturating_sub(first) >= WIDE_SPAN {
-            store.dots().filter(|(position, _)| (first..=last).contains(position)).filter(is_removed).collect()
+        if last.saturating_sub(first) >= WIDE_SPAN {
+            let within = store.dots().filter(|(position, _)| (first..=last).contains(position));
+            within.filter(is_removed).take(max).collect()
         } else {
-            store.dots_within(span.positions).filter(is_removed).collect()
-        };
+            store.dots_within(span.positions).filter(is_removed).take(max).collect()
+        }
+    }
+
+    /// Returns the keys of all those records. The span of a peer that has just joined covers all records and lists none, so keys are read
+    /// only for what was removed.
+    fn missed_removals(&self, store: &impl RecordStore<K, V>, span: &Span<K, V>, theirs: &Seen) -> Vec<K> {
+        let removed = self.removed_dots(store, span, theirs, usize::MAX);
         let mut keys = Vec::new();
         for (position, dot) in removed {
             let held = store.within((position, position));

@@ -73,8 +73,8 @@ impl Request {
         self.hello.purpose != Purpose::Examine && !cx.codec().is_keyed() && !self.hello.purpose.carries_calls()
     }
 
-    /// Sends a refusal. The caller then closes the connection.
-    pub(crate) fn refuse(&self, cx: &mut Context, refusal: Refusal, has_settled: bool) {
+    /// Sends a refusal. The caller then closes the connection. `detail` follows it as a string, which clients before 0.1.7 ignore.
+    pub(crate) fn refuse(&self, cx: &mut Context, refusal: Refusal, detail: Option<&str>, has_settled: bool) {
         let is_routine =
             matches!(self.hello.purpose, Purpose::Watch | Purpose::Client(_)) || refusal == Refusal::NotReady;
         if !is_routine && cx.should_report(Notice::RefusedHost(self.from.ip())) {
@@ -84,7 +84,7 @@ impl Request {
                 warn!(%from, member = %name, ?refusal, "another node was refused; see the refusal")
             );
         }
-        self.answer(cx, &Message::Refuse(refusal), has_settled);
+        self.answer(cx, &Message::Refuse(refusal), detail, has_settled);
     }
 
     /// Sends the Welcome.
@@ -97,13 +97,15 @@ impl Request {
         }
         let table = if self.wants_membership() { cx.membership().table() } else { Vec::new() };
         let welcome = Welcome { name: cx.name().to_string(), table, nonce };
-        self.answer(cx, &Message::Welcome(welcome), has_settled);
+        self.answer(cx, &Message::Welcome(welcome), None, has_settled);
     }
 
-    fn answer(&self, cx: &mut Context, answer: &Message, has_settled: bool) {
+    fn answer(&self, cx: &mut Context, answer: &Message, detail: Option<&str>, has_settled: bool) {
         let mut frame = cx.frame();
         cx.count().encode(&mut frame, answer);
-        if self.call_back.is_some() {
+        if let Some(detail) = detail {
+            frame.extend(postcard::to_allocvec(detail).unwrap_or_default());
+        } else if self.call_back.is_some() {
             cx.count().encode(&mut frame, &Message::Settled(has_settled));
         } else if self.hello.purpose.carries_calls() && matches!(answer, Message::Welcome(_)) {
             cx.count().encode(&mut frame, &Message::Capabilities(Capabilities::ALL));

@@ -300,6 +300,12 @@ impl Node {
 
 // Connections.
 impl Node {
+    /// Returns what this node is waiting for, if it refuses a client because it has not settled.
+    pub(super) fn detail_of(&self, request: &Request, refusal: &Refusal) -> Option<String> {
+        let (Purpose::Client(scope), Refusal::NotReady) = (request.hello.purpose, refusal) else { return None };
+        self.scopes.get(&scope).or_else(|| self.scopes.values().next())?.why_unsettled(&self.cx)
+    }
+
     /// Returns why this node refuses a connection, if it does. An encrypted Hello may be a replay, so it must not change the membership.
     pub(super) fn refusal_of(&mut self, request: &Request) -> Option<Refusal> {
         let cx = &mut self.cx;

@@ -210,7 +210,8 @@ impl Node {
         let is_join = request.hello.purpose == Purpose::Join;
         if let Some(refusal) = self.refusal_of(&request) {
             self.auth.refused_hosts.note_refusal(self.cx.now(), request.from.ip(), &refusal);
-            request.refuse(&mut self.cx, refusal, scopes::has_settled(&self.scopes));
+            let detail = self.detail_of(&request, &refusal);
+            request.refuse(&mut self.cx, refusal, detail.as_deref(), scopes::has_settled(&self.scopes));
             self.close(request.conn);
         } else if is_join && (self.cx.is_shut_out() || greeting_packets::defers_membership(&self.cx)) {
             // This node is not admitted itself, so joining it would not help.
@@ -341,7 +342,8 @@ impl Node {
         if !is_stream {
             self.crashes.note_datagram(&self.cx, sender);
         }
-        self.route_member_messages(Envelope { sender, is_stream, scope: None, members: None }, packet.messages);
+        let envelope = Envelope { sender, is_stream, is_rumour: false, scope: None, members: None };
+        self.route_member_messages(envelope, packet.messages);
     }
 
     fn route_member_messages(&mut self, mut envelope: Envelope, mut rest: &[u8]) {
@@ -357,6 +359,9 @@ impl Node {
                     {
                         self.cx.count().rumours_heard_again += 1;
                         rest = after;
+                    } else {
+                        envelope.is_rumour = true;
+                        continue;
                     }
                 }
                 Ok((Message::Scoped(message), after @ [DELTA_TAG, ..])) => {
@@ -378,6 +383,7 @@ impl Node {
                     return;
                 }
             }
+            envelope.is_rumour = false;
         }
     }
 
@@ -490,7 +496,7 @@ impl Node {
         }
         self.apply_membership();
         self.cx.set_via(Some(via));
-        let mut envelope = Envelope { sender: origin, is_stream: false, scope: None, members: None };
+        let mut envelope = Envelope { sender: origin, is_stream: false, is_rumour: false, scope: None, members: None };
         while let Ok((message, after)) = postcard::take_from_bytes::<Message>(rest) {
             rest = after;
             if matches!(message, Message::Members(..) | Message::Scope(_) | Message::Scoped(_)) {

@@ -4,6 +4,7 @@ use super::scopes::Scopes;
 use crate::proto::context::Context;
 use crate::proto::joining::member_tables::{Deferred, MemberSet, MemberTables};
 use crate::proto::membership::RECENT_MAX;
+use crate::proto::scope::Arrival;
 use crate::proto::wire::delta::{DELTA_TAG, Delta};
 use crate::proto::wire::{Answer, Ask, Exchange, Fate, Message, ScopeMessage, Status, Verdict, encode};
 use crate::proto::{Identity, ScopeId, Site};
@@ -18,6 +19,8 @@ const READ_AHEAD: usize = 24;
 pub(super) struct Envelope {
     pub(super) sender: Identity,
     pub(super) is_stream: bool,
+    /// Whether the next message is gossip.
+    pub(super) is_rumour: bool,
     pub(super) scope: Option<ScopeId>,
     pub(super) members: Option<MemberSet>,
 }
@@ -43,7 +46,12 @@ impl Inbox<'_> {
         };
 
         if let ScopeMessage::Answer(answer) = &message {
-            cx.note_answered(sender.instance);
+            // Most answers come from a member that has just answered, and need no look at their round.
+            let is_late = cx.unanswered().of(cx.now(), sender.instance).is_some()
+                && self.scopes.get_mut(&id).is_some_and(|scope| scope.is_late_answer(cx, sender.instance, answer));
+            if !is_late {
+                cx.note_answered(sender.instance);
+            }
             let Some(members) = envelope.members else {
                 cx.count().refused_malformed += 1;
                 return;
@@ -61,9 +69,13 @@ impl Inbox<'_> {
             return;
         }
 
+        let arrival = match (envelope.is_stream, envelope.is_rumour) {
+            (true, _) => Arrival::Stream,
+            (false, true) => Arrival::Rumour,
+            (false, false) => Arrival::Datagram,
+        };
         match self.scopes.get_mut(&id) {
-            // What arrives on a connection is a batch. Anti-entropy spreads that more cheaply than gossip.
-            Some(scope) => scope.handle(cx, sender, message, !envelope.is_stream),
+            Some(scope) => scope.handle(cx, sender, message, arrival),
             None => answer_for_absent_scope(cx, sender, id, message),
         }
     }

@@ -253,7 +253,7 @@ impl Nodes {
         let sender = self.nodes[from].identity();
         let node = &mut self.nodes[to];
         let scope = node.scopes.get_mut(&ScopeId::of(SCOPE)).unwrap();
-        scope.handle(&mut node.cx, sender, message, true);
+        scope.handle(&mut node.cx, sender, message, crate::proto::scope::Arrival::Datagram);
         scope.reconcile_dirty(&mut node.cx);
     }
 

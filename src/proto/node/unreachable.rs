@@ -9,6 +9,11 @@ use crate::status::{Blocked, Event};
 
 /// Reports that packets between this node and a member are blocked, although others reach that member.
 pub(super) fn report(cx: &mut Context, scopes: &Scopes, member: Identity, blocked: Blocked) {
+    report_with_port(cx, scopes, member, blocked, false);
+}
+
+/// The same, where `is_port_open` says that the member's host accepts connections, so that no firewall is to blame.
+fn report_with_port(cx: &mut Context, scopes: &Scopes, member: Identity, blocked: Blocked, is_port_open: bool) {
     if !cx.should_report(Notice::Unreached(member.instance, blocked)) {
         return;
     }
@@ -34,6 +39,15 @@ pub(super) fn report(cx: &mut Context, scopes: &Scopes, member: Identity, blocke
                 "datagrams of a member that others hear do not reach this node; open this node's port for UDP"
             )
         ),
+        Blocked::StreamsTo if is_port_open => line!(
+            MEMBERSHIP,
+            [name, addr],
+            warn!(
+                member = name,
+                %addr,
+                "a member that is alive does not answer on the connections that its port accepts; see its log, and any proxy"
+            )
+        ),
         Blocked::StreamsTo => line!(
             MEMBERSHIP,
             [name, addr],
@@ -51,9 +65,12 @@ pub(super) fn note_dialled(cx: &mut Context, scopes: &Scopes, ended: Ended) {
         cx.membership_mut().reachability().opened(ended.peer);
         return;
     }
+    if cx.has_shortage() {
+        return;
+    }
     let Some(member) = cx.membership().identity_of(ended.peer) else { return };
     let now = cx.now();
     if let Some(blocked) = cx.membership_mut().reachability().failed_to_open(now, ended.peer) {
-        report(cx, scopes, member, blocked);
+        report_with_port(cx, scopes, member, blocked, ended.was_connected);
     }
 }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use super::Metadata;
 use super::framing::{Outgoing, Sequence};
 use super::keepalive::{Keepalive, Usage};
-use super::wire::{Answer, CallNo, Question, Request};
+use super::load::ShedLog;
+use super::wire::{Answer, CallNo, Ended, Question, Request};
 use crate::error::{CallError, Undelivered};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{Capabilities, Capability};
@@ -36,7 +37,8 @@ pub(super) struct Connections<W> {
     pub(super) choked_bytes: usize,
     /// Whether this is a client, whose node starts children for it.
     pub(super) is_client: bool,
-    rules: Rules,
+    pub(super) shed: ShedLog,
+    pub(super) rules: Rules,
 }
 
 pub(super) struct Connection<W> {
@@ -84,6 +86,7 @@ impl<W> Connections<W> {
             broken: Vec::new(),
             choked_bytes,
             is_client: false,
+            shed: ShedLog::default(),
             rules,
         }
     }
@@ -149,6 +152,11 @@ impl<W> Connections<W> {
 
         match &mut answer {
             Answer::Replied { body, .. } => self.adapt(conn, body),
+            Answer::Failed { call, error: CallError::Undelivered(Undelivered::Overloaded) }
+                if !self.can(conn, Capability::Shedding) =>
+            {
+                answer = Answer::Ended { call: *call, how: Ended::TimeUp };
+            }
             Answer::Failed { error, .. } if !self.can(conn, Capability::OnDemand) => to_released(error),
             Answer::Taken { .. } if !self.can(conn, Capability::CallChecks) => return,
             _ => {}

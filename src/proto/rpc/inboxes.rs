@@ -5,6 +5,8 @@
 //!
 //! Requests from a choked connection are held. They stay in the inbox, and requests from other connections pass them.
 
+mod shedding;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +19,7 @@ use super::wire::{Answer, CallNo, Ended, MarkState, Question, Request, Returned,
 use super::{CallOutput, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::overload::Overload;
 use crate::proto::base::sort::sort_by;
 use crate::proto::crdt::BucketMap;
 use crate::proto::store::carried::Carried;
@@ -82,6 +85,8 @@ struct Inbox<W> {
     is_read: bool,
     usage: Usage,
     rate: Rate,
+    /// `None` unless requests have expired in it lately.
+    overload: Option<Box<Overload>>,
 }
 
 #[derive(Debug)]
@@ -201,6 +206,7 @@ impl<W> Inboxes<W> {
             is_read: false,
             usage: Usage::default(),
             rate: Rate::default(),
+            overload: None,
         };
         if let Some(earlier) = self.open.insert(to.clone(), inbox) {
             self.return_all(&to, earlier, conns);
@@ -277,10 +283,11 @@ impl<W> Inboxes<W> {
                 let inbox = self.open.get_mut(&to)?;
                 let at = inbox.waiting.iter().position(|waiting| (waiting.conn, waiting.call) == (conn, call))?;
                 // The answer tells the caller that the request was not executed, so no run may take it afterwards.
-                if !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
-                    inbox.remove(at, &to, conns);
+                if self.rules.lacks(Rule::WithdrawnIsNotTaken) {
+                    conns.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
+                } else if let Some(withdrawn) = inbox.remove(at, &to, conns) {
+                    inbox.end_untaken(now, &withdrawn, &to, conns);
                 }
-                conns.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
             }
             Question::Track { call, to } => {
                 let mut waiting = self.open.get_mut(&to).into_iter().flat_map(|inbox| &mut inbox.waiting);
@@ -360,6 +367,9 @@ impl<W> Inboxes<W> {
             }
         }
 
+        if !inbox.admits(&waiting, &to, conns) {
+            return None;
+        }
         if inbox.is_full() {
             self.return_request(conn, call, &to, Returned::Full, conns);
             return None;
@@ -408,17 +418,21 @@ impl<W> Inboxes<W> {
 
         // A request from a choked connection stays in the inbox, or replies would accumulate without bound.
         let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
+        inbox.shed(now, 1, to, conns);
         while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && conns.is_choked(waiting.conn)))
-            && let Some(Waiting { conn, call, until, request, is_tracked, .. }) = inbox.remove(at, to, conns)
+            && let Some(next) = inbox.remove(at, to, conns)
         {
             // The caller already treats the request as in doubt, and may have sent later ones that it must not follow.
-            if !conns.is_open(conn) {
+            if !conns.is_open(next.conn) {
                 continue;
             }
-            if until <= now && !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
-                conns.answer(conn, Answer::Ended { call, how: Ended::TimeUp });
+            if next.until <= now && !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
+                inbox.end_untaken(now, &next, to, conns);
                 continue;
             }
+
+            inbox.note_served(now, &next);
+            let Waiting { conn, call, until, request, is_tracked, .. } = next;
             if is_tracked {
                 conns.answer(conn, Answer::Taken { call });
             }
@@ -489,10 +503,15 @@ impl<W> Inboxes<W> {
         self.release(conns);
     }
 
-    /// Records that no caller waits any more for a request that a run has taken.
-    pub(super) fn note_answered(&mut self, now: Time, to: &Target, run: RunMark) {
-        if let Some(usage) = self.usage_of(to, run) {
-            usage.note_answered(now);
+    /// Records the end of a request that a run has taken, or of its caller's wait. `taken` is when that was, if the run has replied now.
+    /// `was_awaited` says whether its caller has waited until now.
+    pub(super) fn note_ended(&mut self, now: Time, to: &Target, run: RunMark, taken: Option<Time>, was_awaited: bool) {
+        let Some(inbox) = self.open.get_mut(to).filter(|inbox| inbox.run == run) else { return };
+        if was_awaited {
+            inbox.usage.note_answered(now);
+        }
+        if let (Some(overload), Some(taken)) = (&mut inbox.overload, taken) {
+            overload.note_reply(now, taken, was_awaited);
         }
     }
 

@@ -14,10 +14,12 @@ use super::wire::{Answer, CallNo, MarkState, Question, Request, Returned, RunMar
 use super::{CallOutput, CheckMark, Connections, Outputs};
 use crate::error::{CallError, InDoubt, Unavailable, Undelivered};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::overload::Overload;
 use crate::proto::crdt::{BucketMap, Capability};
 use crate::proto::{ConnId, Dot, Epoch, InstanceId, Rule, Rules, Time};
 
 mod lookups;
+mod shedding;
 
 /// The most ended versions that are remembered per child.
 const VERSIONS_MAX: usize = 4;
@@ -30,8 +32,9 @@ enum Route {
     /// Not looked up yet.
     #[default]
     Unknown,
-    /// A lookup is in progress, which may start a child of the kind with this hash, and may be for a wake call alone.
-    LookingUp { starts: Option<u32>, is_wake_call: bool },
+    /// A lookup is in progress, which may start a child of the kind with this hash, and may be for a wake call alone. `until` is the
+    /// latest deadline of its calls, if the child's node may refuse all of them.
+    LookingUp { starts: Option<u32>, is_wake_call: bool, until: Option<Time> },
     /// To this node.
     To(InstanceId),
     /// The host has returned requests on this connection. Nothing is sent until it confirms that it has seen all that were in flight.
@@ -69,6 +72,8 @@ struct Lane {
     why: Option<Undelivered>,
     /// For each draining connection, how many requests on it may still be untaken. Later requests must not overtake them on another one.
     behind: OrdMap<ConnId, u32>,
+    /// `None` unless calls have expired in it lately.
+    overload: Option<Box<Overload>>,
 }
 
 impl Lane {
@@ -111,6 +116,7 @@ struct Call<C> {
     caller: Option<C>,
     to: Target,
     request: Request,
+    since: Time,
     until: Time,
     /// The connection on which it was sent.
     sent: Option<ConnId>,
@@ -284,15 +290,31 @@ impl<C, W> Calling<'_, C, W> {
     pub(super) fn call(&mut self, now: Time, until: Time, to: &Target, request: Request, caller: Option<C>) -> CallNo {
         self.state.made += 1;
         let no = self.state.made;
+        let to_child = to.clone();
+        let mut call = Call {
+            caller,
+            to: to_child,
+            request,
+            since: now,
+            until,
+            sent: None,
+            is_withdrawn: false,
+            is_tracked: false,
+        };
         let lane = self.state.lanes.get_or_insert_with(to, Lane::default);
+        let is_admitted = lane.admits(now, &call);
         lane.calls += 1;
+        if !is_admitted {
+            self.state.calls.insert(no, call);
+            self.conns.shed.note(now, to);
+            self.end(no, Err(Undelivered::Overloaded.into()));
+            return no;
+        }
+
         let seen = lane.seen;
         let route = lane.route;
         // A request must overtake neither those that wait in the lane nor those still untaken on a draining connection.
         let is_first = lane.waiting.is_empty() && lane.behind.is_empty();
-        let mut call =
-            Call { caller, to: to.clone(), request, until, sent: None, is_withdrawn: false, is_tracked: false };
-
         // Fast path: most calls are sent at once, without being queued.
         if is_first
             && let Route::To(host) = route
@@ -531,7 +553,7 @@ impl<C, W> Calling<'_, C, W> {
         };
 
         match answer {
-            Answer::Replied { call, run, body } => self.replied(conn, call, &run, body),
+            Answer::Replied { call, run, body } => self.replied(now, conn, call, &run, body),
             Answer::Taken { call } => {
                 let is_tracked =
                     self.state.calls.get(&call).is_some_and(|call| call.is_tracked && call.sent == Some(conn));
@@ -539,16 +561,16 @@ impl<C, W> Calling<'_, C, W> {
                     self.state.taken.push_back(call);
                 }
             }
-            Answer::Returned { call, why } => self.handle_returned(conn, call, why),
-            Answer::Ended { call, how } => self.failed(conn, call, how.into()),
+            Answer::Returned { call, why } => self.handle_returned(now, conn, call, why),
+            Answer::Ended { call, how } => self.failed(now, conn, call, how.into()),
             Answer::Failed { call, error: CallError::Undelivered(Undelivered::NotFound) }
                 if self.state.start_of(call).is_some() && !self.conns.can(conn, Capability::OnDemand) =>
             {
                 let why = "there is no such child, and this client's node is too old to start it on demand";
-                self.failed(conn, call, Undelivered::Unsupported(why.into()).into());
+                self.failed(now, conn, call, Undelivered::Unsupported(why.into()).into());
             }
-            Answer::Failed { call, error } => self.failed(conn, call, error),
-            Answer::Opened { call, run } => self.replied(conn, call, &run, Bytes::new()),
+            Answer::Failed { call, error } => self.failed(now, conn, call, error),
+            Answer::Opened { call, run } => self.replied(now, conn, call, &run, Bytes::new()),
             Answer::Pong | Answer::Item { .. } | Answer::StreamEnded { .. } => {}
             Answer::Bye => self.part(now, conn),
             Answer::Go { to } => {
@@ -569,21 +591,23 @@ impl<C, W> Calling<'_, C, W> {
         }
     }
 
-    fn replied(&mut self, conn: ConnId, call: CallNo, run: &RunMark, body: Bytes) {
+    fn replied(&mut self, now: Time, conn: ConnId, call: CallNo, run: &RunMark, body: Bytes) {
         let Lanes { made, rules, .. } = *self.state;
         self.end_with(call, Some(conn), |lane| {
             lane.tries = 0;
+            lane.note_served(now);
             // A reply from an older run than the last one could show the caller state that has since been undone.
             let is_in_order = lane.accept_reply(run, call, made) || rules.lacks(Rule::OlderRunsAreSilent);
             if is_in_order { Ok(body) } else { Err(InDoubt::Superseded.into()) }
         });
     }
 
-    fn failed(&mut self, conn: ConnId, call: CallNo, error: CallError) {
+    fn failed(&mut self, now: Time, conn: ConnId, call: CallNo, error: CallError) {
+        let error = self.note_failure(now, call, error);
         self.end_with(call, Some(conn), |_| Err(error));
     }
 
-    fn handle_returned(&mut self, conn: ConnId, no: CallNo, why: Returned) {
+    fn handle_returned(&mut self, now: Time, conn: ConnId, no: CallNo, why: Returned) {
         let Some(call) = self.state.calls.get(&no).filter(|call| call.sent == Some(conn)) else { return };
         let Some(lane) = self.state.lanes.get_mut(&call.to) else { return };
         let (next, reason) = match (why, lane.route) {
@@ -606,7 +630,8 @@ impl<C, W> Calling<'_, C, W> {
 
         if call.is_withdrawn {
             let reason = lane.why.clone().unwrap_or(Undelivered::NotReached);
-            self.end(no, Err(reason.into()));
+            let error = self.note_failure(now, no, reason.into());
+            self.end(no, Err(error));
         } else {
             self.wait_again(no);
         }
@@ -622,7 +647,7 @@ impl<C, W> Calling<'_, C, W> {
     }
 
     /// Withdraws a call that is about to time out. An unsent call ends, and for a sent one the host is asked to drop the request.
-    pub(super) fn withdraw(&mut self, no: CallNo) {
+    pub(super) fn withdraw(&mut self, now: Time, no: CallNo) {
         let Some(call) = self.state.calls.get_mut(&no) else { return };
         match call.sent {
             Some(conn) if !call.is_withdrawn => {
@@ -632,14 +657,15 @@ impl<C, W> Calling<'_, C, W> {
             Some(_) => {}
             None => {
                 let why = self.state.lanes.get(&call.to).and_then(|lane| lane.why.clone());
-                self.end(no, Err(why.unwrap_or(Undelivered::NotReached).into()));
+                let error = self.note_failure(now, no, why.unwrap_or(Undelivered::NotReached).into());
+                self.end(no, Err(error));
             }
         }
     }
 
     /// Ends a call whose caller has stopped waiting.
-    pub(super) fn give_up(&mut self, no: CallNo) {
-        self.withdraw(no);
+    pub(super) fn give_up(&mut self, now: Time, no: CallNo) {
+        self.withdraw(now, no);
         if let Some(Call { to, sent: Some(conn), .. }) = self.state.calls.get(&no) {
             self.conns.ask(*conn, Question::GiveUp { call: no, to: to.clone() });
         }

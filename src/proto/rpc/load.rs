@@ -9,8 +9,10 @@ use crate::admin::ChildLoad;
 use crate::proto::{ScopeId, ScopeStats, Time};
 use crate::spec::{ChildId, Kind};
 
+mod shed;
 mod unopened;
 
+pub(super) use shed::ShedLog;
 pub(super) use unopened::Unopened;
 pub use unopened::UnopenedInbox;
 
@@ -111,6 +113,11 @@ impl<C, W> Calls<C, W> {
     /// Returns the loads of the long inboxes. It passes only over those that have been long lately.
     pub fn long_inboxes(&mut self, now: Time, scope: ScopeId) -> Vec<InboxLoad> {
         self.inboxes.long(now, scope)
+    }
+
+    /// Returns up to 16 children for which requests were refused in the last 30 s, because they are overloaded.
+    pub fn overloaded(&self, now: Time, scope: ScopeId) -> Vec<ChildId> {
+        self.conns.shed.overloaded(now, scope)
     }
 
     /// Returns the children that have not opened their inbox, with how many requests wait for that, and the longest wait.

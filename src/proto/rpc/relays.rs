@@ -255,12 +255,12 @@ impl<C, W> Calls<C, W> {
             }
             Question::Withdraw { call, .. } => {
                 if let Some(no) = client.numbers.get(&call).copied() {
-                    self.calling().withdraw(no);
+                    self.calling().withdraw(now, no);
                 }
             }
             Question::GiveUp { call, .. } => {
                 if let Some(no) = client.numbers.get(&call).copied() {
-                    self.calling().give_up(no);
+                    self.calling().give_up(now, no);
                 }
                 if let Some(no) = self.subscriptions.of_client(conn, call) {
                     self.unsubscribe(no);
@@ -329,12 +329,12 @@ impl<C, W> Calls<C, W> {
 
         client.remove(&mut relay, &mut self.conns);
         if !client.has_recalled && self.conns.is_flooded(conn) {
-            self.recall(conn);
+            self.recall(now, conn);
         }
     }
 
     /// Recalls the requests of a client that does not keep up with its replies.
-    fn recall(&mut self, conn: ConnId) {
+    fn recall(&mut self, now: Time, conn: ConnId) {
         let Some(client) = self.relays.clients.get_mut(&conn) else { return };
         client.has_recalled = true;
         let mut numbers: Vec<_> = client.numbers.values().copied().collect();
@@ -345,7 +345,7 @@ impl<C, W> Calls<C, W> {
             relay.is_recalled = true;
             *client.recalled.entry(relay.to.clone()).or_default() += 1;
             let mut calling = Calling { state: &mut self.lanes, conns: &mut self.conns, out: &mut self.outputs };
-            calling.withdraw(no);
+            calling.withdraw(now, no);
             calling.track(no);
         }
     }
@@ -367,10 +367,10 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Abandons the calls of a client whose connection has ended. Does nothing for other connections.
-    pub(super) fn forget_client(&mut self, conn: ConnId) {
+    pub(super) fn forget_client(&mut self, now: Time, conn: ConnId) {
         let Some(client) = self.relays.clients.remove(&conn) else { return };
         for no in client.numbers.into_values() {
-            self.calling().give_up(no);
+            self.calling().give_up(now, no);
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::wire::{Answer, CallNo, Ended, Target};
+use super::wire::{Answer, CallNo, Ended, Request, Target};
 use super::{Calls, ReplyAddress, unsure};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{ConnId, Epoch, Time};
@@ -31,6 +31,8 @@ struct Open<W> {
     to: Target,
     back: ReplyAddress,
     state: State,
+    /// When the run took the request, if it is a call. A send and a stream have no reply that could be timed.
+    taken: Option<Time>,
     /// The task that waits for credit, or for the caller to go.
     waker: Option<W>,
 }
@@ -57,9 +59,10 @@ impl<W> Replies<W> {
 
 impl<C, W> Calls<C, W> {
     /// Records a request that a run has taken.
-    pub(super) fn begin_reply(&mut self, now: Time, to: &Target, back: ReplyAddress, is_subscription: bool) {
-        let state = if is_subscription { State::Subscription } else { State::Call };
-        let open = Open { to: to.clone(), back, state, waker: None };
+    pub(super) fn begin_reply(&mut self, now: Time, to: &Target, back: ReplyAddress, request: &Request) {
+        let state = if request.options.is_subscription { State::Subscription } else { State::Call };
+        let taken = (state == State::Call && request.wants_reply).then_some(now);
+        let open = Open { to: to.clone(), back, state, taken, waker: None };
         // Only a faulty caller uses a number twice.
         if let Some(earlier) = self.replies.open.insert((back.conn, back.call), open) {
             self.release_reply(now, earlier);
@@ -74,11 +77,9 @@ impl<C, W> Calls<C, W> {
         is_subscription
     }
 
-    fn release_reply(&mut self, now: Time, Open { to, back, state, waker }: Open<W>) {
+    fn release_reply(&mut self, now: Time, Open { to, back, state, taken, waker }: Open<W>) {
         self.conns.wake(waker);
-        if state != State::Abandoned {
-            self.inboxes.note_answered(now, &to, back.run);
-        }
+        self.inboxes.note_ended(now, &to, back.run, taken, state != State::Abandoned);
         if matches!(state, State::Stream { .. }) {
             self.replies.streams.remove(&(to, back.run.epoch, back.conn, back.call));
         }
@@ -122,7 +123,7 @@ impl<C, W> Calls<C, W> {
             State::Call | State::Subscription => {
                 open.state = State::Abandoned;
                 self.conns.wake(open.waker.take());
-                self.inboxes.note_answered(now, &open.to, open.back.run);
+                self.inboxes.note_ended(now, &open.to, open.back.run, None, true);
             }
             State::Abandoned => {}
         }

@@ -439,3 +439,19 @@ fn a_call_waits_for_all_draining_connections() {
     calls.handle_answer(at(0), new, Answer::Taken { call: 2 });
     assert_eq!(seeks(&mut calls), 1);
 }
+
+/// Goal: a caller that does not know the error for an overload gets the one for a request that was not taken.
+#[test]
+fn an_older_caller_is_told_that_its_request_was_not_taken() {
+    let overloaded = Answer::Failed { call: 1, error: Undelivered::Overloaded.into() };
+    let older = Capabilities::ALL.without(crate::proto::crdt::Capability::Shedding);
+    for (capabilities, expected) in
+        [(Capabilities::ALL, overloaded.clone()), (older, Answer::Ended { call: 1, how: Ended::TimeUp })]
+    {
+        let mut part = Part::new(me(0), Rules::default());
+        let conn = ConnId::accepted(1);
+        part.accepted(conn, me(1), capabilities);
+        part.answer(at(0), conn, overloaded.clone());
+        assert_eq!(sent::<Answer>(&mut part, conn), [expected]);
+    }
+}

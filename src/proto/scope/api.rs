@@ -185,14 +185,14 @@ impl Api<'_> {
             },
             Command::WaitUntilRunning { id, .. } => self.wait_until_running(cx, request, ChildKey::new(id)),
             Command::Seek { id, not, .. } => {
-                self.look_up(cx, request, ChildKey::new(id), Lookup { not, is_wake_call: false })
+                self.look_up(cx, request, ChildKey::new(id), Lookup { not, is_wake_call: false, until: None })
             }
-            Command::SeekOrStart { ref id, not, ref spec, is_wake_call, .. } => {
+            Command::SeekOrStart { ref id, not, ref spec, is_wake_call, until, .. } => {
                 let key = ChildKey::new(id.clone());
                 if self.table.has_store() && self.needs_start(&key, spec) {
                     self.state.for_store.push((request, command));
                 } else {
-                    self.start_on_demand(cx, request, key, Lookup { not, is_wake_call }, spec);
+                    self.start_on_demand(cx, request, key, Lookup { not, is_wake_call, until }, spec);
                 }
             }
             Command::Watch { id, known, .. } => self.watch(cx, request, &ChildKey::new(id), known),
@@ -355,6 +355,7 @@ impl Api<'_> {
             self.delivery().replicate(cx, &key);
         }
         self.answer_waiters(cx, &key);
+        self.waiters.follow(cx, self.table, self.roster, &key);
         self.waiters.begin_reminders(cx, self.table, &key);
     }
 
@@ -364,6 +365,7 @@ impl Api<'_> {
             self.answer_waiters(cx, key);
         }
         self.answer_watchers(cx, key);
+        self.waiters.follow(cx, self.table, self.roster, key);
         self.waiters.update_demand(cx, self.table, key);
     }
 

@@ -1,4 +1,4 @@
-//! Divides the work that a change of members causes into short steps.
+//! Divides the work that a change of members, or a pull that finds a mass removal, causes into short steps.
 //!
 //! Such a change can affect every child, and a node that works on a million at once answers no probe meanwhile. So one step places or
 //! reconciles only some thousand children. The rest is the scope's *backlog*, which a timer works off between the other inputs. A child
@@ -28,7 +28,10 @@ pub(super) fn step_len(cx: &mut Context) -> usize {
 impl Scope {
     /// Whether some children still wait for what a change means for them.
     pub(crate) fn has_backlog(&self) -> bool {
-        self.placement.is_reviewing() || self.table.has_postponed() || self.table.has_chores()
+        self.placement.is_reviewing()
+            || self.table.has_postponed()
+            || self.table.has_chores()
+            || self.sync.has_postponed_chunk()
     }
 
     /// Has a child reconciled at the end of this input if it may be in the backlog.
@@ -54,6 +57,8 @@ impl Scope {
             self.runner().stop_unused(cx);
         } else if self.placement.is_reviewing() {
             self.placement.continue_review(&mut self.table, &self.roster);
+        } else if let Some(chunk) = self.sync.take_postponed_chunk() {
+            self.merge_chunk(cx, chunk);
         } else {
             self.table.mark_postponed();
         }

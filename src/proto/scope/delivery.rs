@@ -7,11 +7,11 @@ use std::time::Duration;
 use super::roster::Roster;
 use super::table::Table;
 use super::waiters::Waiters;
-use crate::proto::Rule;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
+use crate::proto::{InstanceId, Rule};
 use crate::status::Event;
 
 mod acks;
@@ -47,6 +47,8 @@ pub(crate) struct DeliveryState {
     removals: Removals,
     losers: Losers,
     silence: Silence,
+    /// The members that had no record here, or had not settled, when they began a pull from this node.
+    pullers: InstanceSet,
     /// Numbers the requests that `Found` and `Report` messages answer.
     tokens: u64,
     /// In a scope with a store: the completions that all members know of. They are reported when the store does too.
@@ -82,6 +84,12 @@ impl DeliveryState {
         &mut self.silence
     }
 
+    /// Forgets a member that has gone.
+    pub(super) fn forget(&mut self, member: InstanceId) {
+        self.silence.forget(member);
+        self.pullers.remove(member);
+    }
+
     pub(super) fn losers(&mut self) -> &mut Losers {
         &mut self.losers
     }
@@ -96,9 +104,30 @@ pub(crate) struct Delivery<'a> {
 }
 
 impl Delivery<'_> {
-    /// Whether a command can be answered without informing any other member.
-    pub(super) fn is_alone(&self, cx: &Context) -> bool {
-        cx.lacks(Rule::CallsKeepOrder) || self.roster.settled_others().next().is_none()
+    /// Whether a command can be answered without informing any other member, if `copies` of them must have its change.
+    pub(super) fn is_alone(&self, cx: &Context, copies: usize) -> bool {
+        let is_alone = self.roster.settled_others().next().is_none() && self.needed_joiners(cx, copies).is_empty();
+        is_alone || cx.lacks(Rule::CallsKeepOrder)
+    }
+
+    /// Records that a member begins a pull, and so gets this node's records.
+    pub(super) fn note_pull(&mut self, from: InstanceId) {
+        if self.roster.get(from).is_none_or(|member| !member.record.settled) {
+            self.state.pullers.insert(from);
+        }
+    }
+
+    /// Returns the members that are joining, if too few have settled for so many copies of a change. They may have the old record, and
+    /// would bring it back if this node crashed.
+    fn needed_joiners(&self, cx: &Context, copies: usize) -> InstanceSet {
+        if self.roster.settled_others().take(copies).count() == copies || cx.lacks(Rule::JoinersHoldCopies) {
+            return InstanceSet::default();
+        }
+        let is_joining = |instance: &InstanceId| {
+            self.roster.get(*instance).is_none_or(|member| !member.record.settled && !member.record.left)
+        };
+        let known = self.roster.others().map(|(instance, _)| instance);
+        known.chain(self.state.pullers.iter()).filter(is_joining).collect()
     }
 
     /// Returns the other members that must act on a change of a child: its owner, and those that claim it.

@@ -1,21 +1,32 @@
 //! Routes each message about a scope to its part.
 
+use std::time::Duration;
+
 use super::sync::Handled;
 use super::{Scope, Table};
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Span;
-use crate::proto::crdt::{ChildKey, Claim, Desired, MemberRecord, Owned, OwnedKey, Record};
+use crate::proto::crdt::{ChildKey, Claim, MemberRecord, Owned, OwnedKey, Record};
 use crate::proto::transport::state_transfer::Receipt;
 use crate::proto::wire::{Answer, Ask, Exchange, Fate, ScopeMessage, Verdict};
 use crate::proto::{Epoch, Identity, InstanceId, Rule};
 
+/// How a message has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Arrival {
+    Stream,
+    /// In a datagram, for this node.
+    Datagram,
+    /// In a datagram, as gossip.
+    Rumour,
+}
+
 impl Scope {
     /// Handles a message from an active member.
     ///
-    /// In a large cluster, a change that arrives in a datagram and is new to this node is gossiped on. Otherwise most members would learn
-    /// of it only by a pull.
-    pub(crate) fn handle(&mut self, cx: &mut Context, from: Identity, message: ScopeMessage, is_datagram: bool) {
-        let rumour = if is_datagram && !cx.is_small() { rumour_of(&message, &self.table) } else { None };
+    /// In a large cluster, gossip that is new to this node is passed on. Otherwise most members would learn of it only by a pull.
+    pub(crate) fn handle(&mut self, cx: &mut Context, from: Identity, message: ScopeMessage, arrival: Arrival) {
+        let rumour = if cx.is_small() { None } else { rumour_of(&message, arrival, &self.table) };
         let rumour = rumour.map(|rumour| (self.table.root(), rumour));
         self.delivery.silence().forget(from.instance);
         self.route(cx, from, message);
@@ -106,6 +117,16 @@ impl Scope {
                 self.waiters.demand_mut().add_wanted(cx.now(), &mut self.table, &key, level);
                 self.runner().claims().tell_caller(cx, from, &key);
             }
+            ScopeMessage::WantedWithin(key, left_ms) => {
+                let until = cx.now() + Duration::from_millis(left_ms.into());
+                self.waiters.demand_mut().add_callers(cx.now(), &mut self.table, &key, sender, until);
+                self.runner().claims().tell_caller(cx, from, &key);
+            }
+            ScopeMessage::Overloaded(key, version) if self.table.holds(&key, version) => {
+                self.waiters.refuse_lookups(cx, &key);
+            }
+            ScopeMessage::Overloaded(..) => {}
+            ScopeMessage::Follow(key) => self.waiters.add_follower(cx, &self.table, from, &key),
             ScopeMessage::Offer(key) => self.runner().offers().handle_offer(cx, &key),
             ScopeMessage::Downs(reports) => {
                 let is_settled = self.is_settled();
@@ -134,6 +155,11 @@ impl Scope {
         self.runner().handle_ask(cx, from, ask);
     }
 
+    /// Whether an answer has come too late to end the silence of its member.
+    pub(crate) fn is_late_answer(&mut self, cx: &Context, from: InstanceId, answer: &Answer) -> bool {
+        self.runner().permissions().is_late(cx, from, answer)
+    }
+
     /// Handles the answer of a member whose own members are all known here.
     pub(crate) fn handle_answer(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
         if answer.to != self.table.me() {
@@ -158,43 +184,12 @@ impl Scope {
     fn handle_exchange(&mut self, cx: &mut Context, from: Identity, step: Exchange) {
         if matches!(step, Exchange::Pull { .. }) {
             self.evidence().note_pull(cx, from.instance);
+            self.delivery().note_pull(from.instance);
         }
-        let is_valid = match self.syncer().handle_step(cx, from, step) {
-            Handled::Done { is_valid } => is_valid,
-            Handled::Spans { desired, owned, is_last } => {
-                let is_valid = self.merge_spans(cx, desired, owned);
-                if is_valid && is_last {
-                    if self.syncer().finish_pull(cx) {
-                        self.settle(cx);
-                    }
-                    self.syncer().next_pull(cx);
-                } else if is_valid {
-                    self.syncer().continue_pull(cx, from);
-                }
-                is_valid
-            }
-        };
-        self.syncer().end_step(cx, from, is_valid);
-    }
-
-    /// Merges the spans of a pull. Stops and returns `false` at the first invalid one.
-    fn merge_spans(
-        &mut self,
-        cx: &mut Context,
-        desired: Vec<Span<ChildKey, Desired>>,
-        owned: Vec<Span<OwnedKey, Owned>>,
-    ) -> bool {
-        for span in Span::join_adjacent(desired) {
-            if !self.writer().merge_span(cx, span) {
-                return false;
-            }
+        match self.syncer().handle_step(cx, from, step) {
+            Handled::Done { is_valid } => self.syncer().end_step(cx, from, is_valid),
+            Handled::Chunk(chunk) => self.merge_chunk(cx, chunk),
         }
-        for span in Span::join_adjacent(owned) {
-            if !self.merge_owned_span(cx, span) {
-                return false;
-            }
-        }
-        true
     }
 
     fn merge_owned(&mut self, cx: &mut Context, key: &OwnedKey, record: Record<Owned>) {
@@ -204,7 +199,7 @@ impl Scope {
     }
 
     /// Returns `false` if the span is invalid.
-    fn merge_owned_span(&mut self, cx: &mut Context, span: Span<OwnedKey, Owned>) -> bool {
+    pub(super) fn merge_owned_span(&mut self, cx: &mut Context, span: Span<OwnedKey, Owned>) -> bool {
         let Some((removed, written)) = self.table.merge_owned_span(cx, span) else { return false };
         for (key, record) in removed {
             match (key.instance() == self.table.me(), key.child(), &record.value) {
@@ -296,10 +291,23 @@ impl Scope {
 }
 
 /// Returns the message with which a change is gossiped on. Gossip would separate the removal of a start-up child from its placeholder.
-fn rumour_of(message: &ScopeMessage, table: &Table) -> Option<ScopeMessage> {
+fn rumour_of(message: &ScopeMessage, arrival: Arrival, table: &Table) -> Option<ScopeMessage> {
+    // What arrives on a connection is a batch. Anti-entropy spreads that more cheaply than gossip.
+    if arrival == Arrival::Stream {
+        return None;
+    }
     match message {
+        // The writer of a claim has sent it to all members, or gossips it itself.
+        ScopeMessage::PutOwned(key, _) | ScopeMessage::DelOwned(key, _)
+            if arrival == Arrival::Datagram && key.child().is_some() =>
+        {
+            None
+        }
         ScopeMessage::Put(..) | ScopeMessage::PutOwned(..) | ScopeMessage::DelOwned(..) => Some(message.clone()),
-        ScopeMessage::PutDirect(key, record) => Some(ScopeMessage::Put(key.clone(), record.clone())),
+        // The asks of its owner carry an on-demand child to all members.
+        ScopeMessage::PutDirect(key, record) if !record.value.spec.is_on_demand() => {
+            Some(ScopeMessage::Put(key.clone(), record.clone()))
+        }
         ScopeMessage::Del { key, dot, birth, .. } if table.record(key).is_none_or(|record| record.birth > 0) => {
             Some(ScopeMessage::Del { key: key.clone(), dot: *dot, birth: *birth, direct: false })
         }

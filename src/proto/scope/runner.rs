@@ -45,6 +45,7 @@ mod operator;
 mod permission;
 mod reconcile;
 mod restarts;
+mod shedding;
 mod start_reason;
 mod start_wait;
 mod stopping;
@@ -60,6 +61,7 @@ use offers::OffersState;
 pub(crate) use operator::LocalWait;
 use operator::UnplacedSince;
 use permission::ask_queue::AskQueue;
+use permission::late_answers::EndedRounds;
 use permission::prepare::Preparations;
 use permission::progress::Progress;
 use permission::start_slots::SlotQueues;
@@ -70,6 +72,7 @@ pub(crate) struct RunnerState {
     downtimes: Downtimes,
     /// The number of the last round.
     rounds: u32,
+    ended_rounds: EndedRounds,
     ask_queue: AskQueue,
     slot_queues: SlotQueues,
     progress: Progress,
@@ -92,6 +95,11 @@ impl RunnerState {
         if table.live(key).is_some() {
             cx.count().orphan_nanos += nanos(lasted);
         }
+    }
+
+    /// Forgets the rounds whose last answers must have arrived.
+    pub(super) fn expire_rounds(&mut self, now: Time) {
+        self.ended_rounds.expire(now);
     }
 
     /// Since when the child with the longest ongoing downtime has not run.

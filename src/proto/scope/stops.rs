@@ -186,9 +186,10 @@ impl Stops<'_> {
         !may_be_stale || cx.lacks(Rule::StaleRunsRemoveNothing)
     }
 
-    /// Whether a run may remove its child: it is of the current version, and is the only run.
+    /// Whether a run, or a round that waits to start one, may remove its child: it is of the current version, and there is no other run.
     pub(super) fn may_remove(&self, cx: &Context, key: &ChildKey) -> bool {
-        let version = self.table.run(key).map(|run| run.version());
+        let of_round = || self.table.round(key).map(|round| round.version);
+        let version = self.table.run(key).map(|run| run.version()).or_else(of_round);
         self.table.live(key).is_some_and(|record| Some(record.dot) == version)
             && self.is_up_to_date(cx)
             && (!self.table.is_claimed_elsewhere(key) || cx.lacks(Rule::StaleRunsRemoveNothing))

@@ -109,6 +109,15 @@ impl SyncState {
         !self.has_synced_after(self.settled + SPREADS_WITHIN)
     }
 
+    /// Whether the open pull waits for the rest of a chunk to be merged.
+    pub(super) fn has_postponed_chunk(&self) -> bool {
+        self.pull.as_ref().is_some_and(|pull| pull.postponed.is_some())
+    }
+
+    pub(super) fn take_postponed_chunk(&mut self) -> Option<Chunk> {
+        self.pull.as_mut()?.postponed.take()
+    }
+
     /// Whether this node has caught up with another member after this time.
     pub(super) fn has_synced_after(&self, at: Time) -> bool {
         self.synced > at
@@ -129,11 +138,22 @@ pub(super) enum Handled {
         is_valid: bool,
     },
     /// Records that the caller has to merge before it calls [`Syncer::continue_pull`].
-    Spans {
-        desired: Vec<Span<ChildKey, Desired>>,
-        owned: Vec<Span<OwnedKey, Owned>>,
-        is_last: bool,
-    },
+    Chunk(Chunk),
+}
+
+/// The spans of one message of a pull that are not merged yet.
+#[derive(Debug)]
+pub(super) struct Chunk {
+    pub(super) from: Identity,
+    pub(super) desired: VecDeque<Span<ChildKey, Desired>>,
+    pub(super) owned: VecDeque<Span<OwnedKey, Owned>>,
+    pub(super) is_last: bool,
+}
+
+impl Chunk {
+    pub(super) fn is_empty(&self) -> bool {
+        self.desired.is_empty() && self.owned.is_empty()
+    }
 }
 
 impl Syncer<'_> {
@@ -218,8 +238,11 @@ impl Syncer<'_> {
             Exchange::Deeper { desired, owned, .. } => self.pull_deeper(cx, from, *desired, *owned),
             Exchange::Spans { last, gone, seen, desired, owned, .. } => {
                 let (desired_seen, owned_seen) = *seen;
-                if self.end_comparison(cx, &gone, desired_seen, owned_seen) {
-                    return Handled::Spans { desired, owned, is_last: last };
+                // The peer sends a chunk only when it is asked for it, which is after the previous one is merged.
+                if !self.state.has_postponed_chunk() && self.end_comparison(cx, &gone, desired_seen, owned_seen) {
+                    let desired = Span::join_adjacent(desired).into();
+                    let owned = Span::join_adjacent(owned).into();
+                    return Handled::Chunk(Chunk { from, desired, owned, is_last: last });
                 }
                 false
             }

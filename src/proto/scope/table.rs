@@ -30,7 +30,7 @@ pub(crate) use local::{
     Asker, Confirmation, Local, Permission, Phase, PreviousRun, Run, RunEnd, StartWait, Wait, WaitingFor,
 };
 pub(crate) use replication::Replicas;
-pub(crate) use round::{Round, Slot};
+pub(crate) use round::{Attempts, Round, Slot};
 pub(crate) use storage::Entry;
 use storage::Storage;
 

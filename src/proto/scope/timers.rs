@@ -55,6 +55,7 @@ impl Scope {
             ScopeTimer::Inquiry(key, token) => self.api().retry_inquiry(cx, &key, token),
             ScopeTimer::Apply => self.api().continue_applies(cx),
             ScopeTimer::Limit(kind) => self.runner().check_limit(cx, &kind),
+            ScopeTimer::Shedding => self.runner().shed_first_calls(cx),
             ScopeTimer::Stops => self.runner().check_stops(cx),
             ScopeTimer::Grace => self.runner().check_graces(cx),
             ScopeTimer::Offers => self.runner().offers().repeat_offers(cx),
@@ -91,6 +92,8 @@ impl Scope {
         let (downgrade, mut writer) = self.downgrade();
         downgrade.rewrite_some(cx, &mut writer);
         self.waiters.demand_mut().expire(cx.now(), &mut self.table);
+        self.waiters.renew_following(cx, &self.table, &self.roster);
+        self.runner.expire_rounds(cx.now());
         self.evidence.expire(cx.now());
         self.runner().offers().expire_offers(cx.now());
         self.runner().expiry().review_expiry(cx);

@@ -5,14 +5,18 @@ use crate::error::{Undelivered, WaitError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
-use crate::proto::{Epoch, InstanceId, Reply, RequestId};
+use crate::proto::{Epoch, InstanceId, Reply, RequestId, Time};
 use crate::status::{ChildStatus, Location};
 
 mod demand;
+mod first_calls;
+mod following;
 mod outcomes;
 
-pub(crate) use demand::ChildCall;
 use demand::Demand;
+pub(crate) use demand::{ChildCall, blocked_spec};
+use first_calls::FirstCalls;
+use following::Following;
 use outcomes::Outcomes;
 
 /// The waiting commands, indexed by their child and by what they wait for.
@@ -28,6 +32,8 @@ pub(crate) struct Waiters {
     watchers: OrdMap<ChildKey, OrdMap<RequestId, Option<ChildStatus>>>,
     outcomes: Outcomes,
     demand: Demand,
+    first_calls: FirstCalls,
+    following: Following,
 }
 
 /// A lookup of the member that runs a child.
@@ -37,6 +43,8 @@ pub(crate) struct Lookup {
     pub(crate) not: Option<Epoch>,
     /// Whether only durable messages wait for it, and no caller.
     pub(crate) is_wake_call: bool,
+    /// When the last of its callers gives up, if an overloaded node may refuse them.
+    pub(crate) until: Option<Time>,
 }
 
 impl Waiters {
@@ -79,7 +87,7 @@ impl Waiters {
 
     /// Marks a child as dirty if anything waits for it.
     pub(super) fn mark_if_awaited(&self, table: &mut Table, key: &ChildKey) {
-        if self.is_awaited(key) || self.is_watched(key) || self.demand.follows(key) {
+        if self.is_awaited(key) || self.is_watched(key) || self.demand.follows(key) || self.first_calls.contains(key) {
             table.mark(key);
         }
     }
@@ -128,14 +136,14 @@ impl Waiters {
         &mut self,
         cx: &mut Context,
         key: &ChildKey,
-        find: impl Fn(Option<Epoch>) -> Option<Result<InstanceId, Undelivered>>,
+        find: impl Fn(&Lookup) -> Option<Result<InstanceId, Undelivered>>,
     ) {
         if self.lookups.is_empty() {
             return;
         }
         let Some(mut waiting) = self.for_run.remove(key) else { return };
         waiting.retain(|request| {
-            let Some(found) = self.lookups.get(request).and_then(|lookup| find(lookup.not)) else { return true };
+            let Some(found) = self.lookups.get(request).and_then(&find) else { return true };
             self.lookups.remove(request);
             self.answer(cx, *request, Reply::Found(found));
             false
@@ -143,6 +151,11 @@ impl Waiters {
         if !waiting.is_empty() {
             self.for_run.insert(key.clone(), waiting);
         }
+    }
+
+    /// Fails the lookups of a child that its overloaded node does not start, except those that may not be refused.
+    pub(super) fn refuse_lookups(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.answer_lookups(cx, key, |lookup| lookup.until.map(|_| Err(Undelivered::Overloaded)));
     }
 
     /// Registers a command that waits for the status of a child to differ from `known`.
@@ -190,6 +203,14 @@ impl Waiters {
 
     pub(crate) fn demand(&self) -> &Demand {
         &self.demand
+    }
+
+    pub(crate) fn first_calls(&self) -> &FirstCalls {
+        &self.first_calls
+    }
+
+    pub(super) fn first_calls_mut(&mut self) -> &mut FirstCalls {
+        &mut self.first_calls
     }
 
     pub(super) fn demand_mut(&mut self) -> &mut Demand {

@@ -155,6 +155,8 @@ pub enum Rule {
     BusyAreAskedOnce,
     /// Expired start permissions still update the round-trip estimate, and so the retry interval.
     LateAnswersTeach,
+    /// An answer that takes longer than `confirm_timeout` does not end the silence of its member.
+    LateAnswersEndNoSilence,
     /// Under overload, starts and commands wait longer for members that have not answered.
     LatenessDelaysExcuses,
     /// A child that a call waits for starts from a reserve beyond `starting_max`.
@@ -316,6 +318,8 @@ pub enum Rule {
 
     /// A command that removes or replaces a child is answered only when every settled member knows of it.
     CallsKeepOrder,
+    /// If too few members have settled for `replicated`, those that are joining count too, because they may have the old record.
+    JoinersHoldCopies,
     /// A start that follows a removal is safe from that terminate, even if the node learnt of it from an answer or a pull.
     IndirectRemovalsCount,
     /// A terminate also removes a version that a concurrent update or start has created.
@@ -438,6 +442,8 @@ pub enum Rule {
     HandshakesKeepTheirKeys,
     /// Requests go to a child's next node only when the previous one has answered those in flight.
     MovesAwaitReplies,
+    /// While requests keep expiring before a child that takes others, those that it could not answer in time are refused.
+    OverloadIsShed,
 
     // Calls: children on demand
 
@@ -474,6 +480,8 @@ pub enum Rule {
     OvertakenRestartsAsk,
     /// A child that another child waits for may start beyond `on_demand_max`.
     AwaitedStartsExceedLimit,
+    /// While first calls keep expiring on a node that starts other children, those that it could not start in time are refused.
+    FirstCallsAreShed,
 
     // Calls: kinds
 
@@ -493,6 +501,8 @@ pub enum Rule {
 
     /// The watchers of a child are notified when other members' claims on it change.
     ClaimsWakeWatchers,
+    /// In a large cluster, a node that waits for a child or watches it asks to be sent its claims directly.
+    WaitersFollowClaims,
     /// Before a child is reported as gone to a watcher, the members are asked for its outcome.
     EndsAreAsked,
     /// The outcome of a child is forgotten when it is started again.

@@ -67,6 +67,9 @@ impl ScopeMessage {
             | ScopeMessage::StateReceipt(..)
             | ScopeMessage::Succeed
             | ScopeMessage::Wanted(..)
+            | ScopeMessage::WantedWithin(..)
+            | ScopeMessage::Overloaded(..)
+            | ScopeMessage::Follow(_)
             | ScopeMessage::Offer(..)
             | ScopeMessage::Downs(_)
             | ScopeMessage::Suspects(_)

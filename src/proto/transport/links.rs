@@ -167,6 +167,8 @@ pub(crate) struct Ended {
     pub(crate) purpose: Purpose,
     /// Whether the handshake had completed.
     pub(crate) was_open: bool,
+    /// Whether the peer's host had accepted it.
+    pub(crate) was_connected: bool,
     /// Whether this node had dialled it.
     pub(crate) was_dialled: bool,
     /// When it was last used. For a watch connection, when it was established.
@@ -371,7 +373,8 @@ impl Links {
 
         let was_open = link.stage == Stage::Open;
         let was_dialled = !conn.is_accepted();
-        Some(Ended { peer, purpose: link.purpose, was_open, was_dialled, used: link.used })
+        let was_connected = link.stage != Stage::Dialling;
+        Some(Ended { peer, purpose: link.purpose, was_open, was_connected, was_dialled, used: link.used })
     }
 
     /// If an instance has opened too many connections for messages, returns the least recently used one.

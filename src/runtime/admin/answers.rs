@@ -34,7 +34,20 @@ impl Answers<'_> {
         &self,
         read: impl Fn(&Node) -> Option<T> + Send + 'static,
     ) -> Answer<T> {
-        self.0.read(read).await.ok().flatten().ok_or_else(|| NOT_READY.into())
+        match self.0.read(read).await {
+            Ok(Some(value)) => Ok(value),
+            Ok(None) | Err(_) => Err(self.not_ready().await),
+        }
+    }
+
+    /// Returns the refusal for a scope that this node can't answer for, with what it waits for in each one where it has not settled.
+    async fn not_ready(&self) -> String {
+        let unsettled = self.0.read(Node::unsettled_scopes).await.unwrap_or_default();
+        if unsettled.is_empty() {
+            return NOT_READY.into();
+        }
+        let reasons = unsettled.iter().map(|(scope, reason)| format!("in the scope {scope}, {reason}"));
+        format!("the node has not settled: {}", Vec::from_iter(reasons).join("; "))
     }
 
     pub(super) async fn in_loop<T: Send + 'static>(

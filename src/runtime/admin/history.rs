@@ -164,15 +164,18 @@ pub(super) fn folded(entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
 }
 
 /// Sends the history of each scope to a member that stays. A leave waits for such calls, but not for longer than [`PASS_ON_TIMEOUT`].
-pub(in crate::runtime) async fn pass_on(dispatcher: &Arc<Dispatcher>) {
-    for (scope, heir) in dispatcher.read(heirs).await.unwrap_or_default() {
-        let send_rest = sender(dispatcher.clone(), scope, heir);
-        let Ok(legacy) = dispatcher.in_loop(move |access| access.histories().pass_on(scope, send_rest)).await else {
-            return;
-        };
-        let activity = dispatcher.in_loop(|access| access.activity().take()).await.ok();
-        send_legacy(dispatcher, heir, Inherit { scope, legacy, activity });
-    }
+///
+/// It does not wait for the protocol loop, which does this before any later request.
+pub(in crate::runtime) fn pass_on(dispatcher: &Arc<Dispatcher>) {
+    let in_loop = dispatcher.clone();
+    dispatcher.tell_loop(move |mut access| {
+        for (scope, heir) in access.lend().read(heirs) {
+            let send_rest = sender(in_loop.clone(), scope, heir);
+            let legacy = access.lend().histories().pass_on(scope, send_rest);
+            let activity = Some(access.lend().activity().take());
+            send_legacy(&in_loop, heir, Inherit { scope, legacy, activity });
+        }
+    });
 }
 
 /// Returns the scopes in which a member can take this node's history, each with that member.
@@ -203,7 +206,6 @@ fn sender(dispatcher: Arc<Dispatcher>, scope: ScopeId, heir: InstanceId) -> Send
     Box::new(move |legacy| send_legacy(&dispatcher, heir, Inherit { scope, legacy, activity: None }))
 }
 
-/// Not part of the `async fn`, so that a service does not compile the request's serializer and deserializer again.
 fn send_legacy(dispatcher: &Arc<Dispatcher>, heir: InstanceId, request: Inherit) {
     let heir = Access::of_node(dispatcher, request.scope).target(Target::of_node(heir));
     heir.call(request).within(PASS_ON_TIMEOUT).in_background();

@@ -291,6 +291,9 @@ impl Node {
     /// deadline that [`Config::leave_timeout`] sets. Children that are still here then are stopped according to their shutdown policies.
     /// All later requests fail with [`Unavailable::NodeGone`].
     ///
+    /// The leave begins when the future is first polled, and goes on if it is dropped. Further calls wait for the same leave and return its
+    /// outcome, also after the node has left.
+    ///
     /// The process must not be killed before this returns. The manual shows
     /// [how long a shutdown takes](crate::manual::deployments#how-long-a-shutdown-takes), and what to set.
     ///
@@ -305,11 +308,18 @@ impl Node {
     /// State that no node takes over, or whose transfer stalls, is logged and counted as lost but is not an error.
     #[doc(alias = "drain", alias = "shutdown")]
     pub async fn leave(&self) -> Result<(), LeaveError> {
-        admin::pass_on(&self.inner.dispatcher).await;
+        admin::pass_on(&self.inner.dispatcher);
         let timeout = self.inner.leave_timeout.total(self.dispatcher().tasks.grace_max());
-        match self.dispatcher().command(Command::Leave { timeout }, None).await? {
-            Reply::Left(result) => result,
-            other => Err(unexpected(other).into()),
+        match self.dispatcher().command(Command::Leave { timeout }, None).never_cancelled().await {
+            Ok(Reply::Left(result)) => result,
+            Ok(other) => Err(unexpected(other).into()),
+            // A leave that ends the node sends no reply. Its outcome follows when the sockets are closed.
+            Err(why @ Unavailable::NodeGone) => {
+                let mut left = self.inner.left.clone();
+                let outcome = left.wait_for(Option::is_some).await.ok().and_then(|outcome| outcome.clone());
+                outcome.unwrap_or(Err(why.into()))
+            }
+            Err(why) => Err(why.into()),
         }
     }
 

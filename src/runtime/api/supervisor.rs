@@ -721,8 +721,8 @@ pub struct StartChild {
 }
 
 impl StartChild {
-    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Members
-    /// that are still joining don't count. Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. A member
+    /// that is still joining counts from when it may have got the scope's records. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self
@@ -800,8 +800,8 @@ pub struct UpdateChild {
 }
 
 impl UpdateChild {
-    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Members
-    /// that are still joining don't count. Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. A member
+    /// that is still joining counts from when it may have got the scope's records. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self
@@ -853,8 +853,8 @@ pub struct TerminateChild {
 }
 
 impl TerminateChild {
-    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. Members
-    /// that are still joining don't count. Default: 0.
+    /// Also waits until `members` other members have acknowledged the command, or all of them if the scope has fewer. A member
+    /// that is still joining counts from when it may have got the scope's records. Default: 0.
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self

@@ -6,6 +6,7 @@ use bytes::BytesMut;
 
 use crate::config::Security;
 use crate::error::BoxError;
+use crate::logging::Escaped;
 use crate::proto::crdt::Capabilities;
 use crate::proto::packet::refusal_hint::RefusalHint;
 use crate::proto::packet::{Binding, Codec, Sender, StreamNonce, Turn};
@@ -90,6 +91,10 @@ impl Caller {
             Ok((Message::Refuse(Refusal::Scope), _)) if self.scope == ScopeId::none() => {
                 Err(format!("it has joined no scope yet, or {TOO_OLD}"))
             }
+            Ok((Message::Refuse(refusal @ Refusal::NotReady), after)) => match postcard::from_bytes::<&str>(after) {
+                Ok(detail) => Err(format!("it has not settled: {}", Escaped(&detail))),
+                Err(_) => Err(refusal.explain(&self.cluster)),
+            },
             Ok((Message::Refuse(refusal), _)) => Err(refusal.explain(&self.cluster)),
             _ => Err(UNREADABLE.into()),
         }

@@ -66,6 +66,11 @@ impl Dispatcher {
         Self::typed(answer.await.ok())
     }
 
+    /// Runs `act` on the protocol loop, without waiting for that.
+    pub(in crate::runtime) fn tell_loop(&self, act: impl FnOnce(LoopAccess<'_>) + Send + 'static) {
+        self.send_to_loop(with_driver(|driver| act(LoopAccess(driver))));
+    }
+
     /// Has the node forget which children it suspects of ending processes. It does not wait for the loop, which a test may have paused.
     #[allow(dead_code, reason = "only the test kit knows the cause of a crash")]
     pub(in crate::runtime) fn clear_suspects(&self) {
@@ -99,6 +104,11 @@ fn with_driver(act: impl FnOnce(&mut Driver) + Send + 'static) -> LoopRequest {
 pub(crate) struct LoopAccess<'a>(&'a mut Driver);
 
 impl<'a> LoopAccess<'a> {
+    /// Returns the same access for one use.
+    pub(crate) fn lend(&mut self) -> LoopAccess<'_> {
+        LoopAccess(self.0)
+    }
+
     pub(crate) fn read<T>(self, read: impl FnOnce(&Node) -> T) -> T {
         read(&self.0.node.read())
     }

@@ -9,6 +9,7 @@ use super::{Driver, ScopeParts};
 use crate::logging::line;
 use crate::proto::{ChildEvent, Command, ConnId, Reply, RequestId, RunId, ScopeId, ScopeSetup, StreamEvent, Time};
 use crate::runtime::net::connections::{Ending, Inbound};
+use crate::runtime::net::shortage::is_shortage;
 use crate::runtime::observe::history::Note;
 use crate::runtime::rpc::LoopRequest;
 use crate::runtime::store::{ScopeName, Store};
@@ -194,6 +195,11 @@ impl Driver {
         }
     }
 
+    fn note_shortage(&mut self, now: Time, error: &std::io::Error) {
+        self.shortage.note(now, error);
+        self.node.write().note_shortage(now);
+    }
+
     pub(super) fn on_inbound(&mut self, now: Time, inbound: Inbound) {
         match inbound {
             Inbound::Accepted { stream, from } => match self.connections.accept(stream) {
@@ -225,6 +231,7 @@ impl Driver {
                 let mut event = StreamEvent::Closed;
                 match ending {
                     Ending::Refused => event = StreamEvent::Refused,
+                    Ending::Lost(error) if is_shortage(&error) => self.note_shortage(now, &error),
                     Ending::Lost(error) => {
                         line!(NET, [conn, error = error.to_string()], trace!(?conn, %error, "connection ended"))
                     }
@@ -243,6 +250,7 @@ impl Driver {
                     self.node.write().handle_stream(now, conn, event);
                 }
             }
+            Inbound::Shortage(error) => self.note_shortage(now, &error),
             Inbound::Seed(resolved) => {
                 let seed = resolved.seed;
                 if let Some(lookup) = self.seeds.resolved(now, resolved) {

@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::Driver;
 use super::inputs::Inputs;
 use super::leave_timeout::LeaveTimeout;
-use super::leaving::LeaveReplies;
+use super::leaving::LeaveOutcome;
 use super::loop_lag::LoopLag;
 use super::node_options::NodeOptions;
 use super::observers::Observers;
@@ -53,6 +53,8 @@ pub(crate) struct NodeParts {
     pub(crate) lag: LoopLag,
     pub(crate) stall: Arc<Stall>,
     pub(crate) standing: watch::Receiver<Standing>,
+    /// Closes without an outcome if the loop has panicked.
+    pub(crate) left: watch::Receiver<LeaveOutcome>,
     /// The only strong sender. The node leaves when it is dropped.
     pub(crate) to_loop: mpsc::UnboundedSender<LoopRequest>,
     pub(crate) workers: Workers,
@@ -69,6 +71,7 @@ struct Launch {
     birth: NodeParams,
     user: Handle,
     workers: Workers,
+    left: watch::Sender<LeaveOutcome>,
 }
 
 impl Launch {
@@ -115,7 +118,8 @@ fn begin(
     let (ready, started) = oneshot::channel();
     let no_thread = |source| StartNodeError::System { what: "a thread", source };
     let workers = Workers::start(birth.addr.port()).map_err(no_thread)?;
-    let launch = Launch { config, options, handler, port, clock, birth, user, workers: workers.clone() };
+    let left = watch::Sender::new(None);
+    let launch = Launch { config, options, handler, port, clock, birth, user, workers: workers.clone(), left };
     let thread = format!("haulout-{}", launch.birth.addr.port());
     if !threads::are_available() {
         tokio::spawn(erased(run_as_task(launch, ready)));
@@ -154,8 +158,9 @@ fn run(launch: Launch, ready: Ready) {
     let user = workers.defer_drop(launch.user.clone());
     let span = launch.span();
     let log_writer = LogWriter::begin(&workers, span.clone());
-    let leave_replies = catch_unwind(AssertUnwindSafe(|| run_loop(launch, ready, span, log_writer.clone())))
-        .unwrap_or_else(|panic| {
+    let left = launch.left.clone();
+    let outcome =
+        catch_unwind(AssertUnwindSafe(|| run_loop(launch, ready, span, log_writer.clone()))).unwrap_or_else(|panic| {
             line!(
                 NODE,
                 [panic = panic_text(&*panic).to_owned()],
@@ -170,7 +175,7 @@ fn run(launch: Launch, ready: Ready) {
     drop(log_writer);
     drop(user);
     workers.finish(WORKERS_FINISH_TIMEOUT);
-    reply_to_leave(leave_replies);
+    left.send_replace(outcome);
 }
 
 /// Runs the loop of a simulated node, beside its children.
@@ -178,21 +183,16 @@ async fn run_as_task(launch: Launch, ready: Ready) {
     let span = launch.span();
     let log_writer = LogWriter::new(&launch.workers, span.clone());
     let task = tokio::spawn(erased(async {
-        let leave_replies = drive(launch, ready, span, log_writer).await;
-        reply_to_leave(leave_replies);
+        let left = launch.left.clone();
+        let outcome = drive(launch, ready, span, log_writer).await;
+        left.send_replace(outcome);
     }));
     if let Err(Ok(panic)) = task.await.map_err(|error| error.try_into_panic()) {
         trace(Trace::LoopPanic(panic_text(&*panic)));
     }
 }
 
-fn reply_to_leave(leave_replies: Option<LeaveReplies>) {
-    for (caller, reply) in leave_replies.unwrap_or_default() {
-        let _ = caller.send(reply);
-    }
-}
-
-fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWriter>) -> Option<LeaveReplies> {
+fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWriter>) -> LeaveOutcome {
     let runtime = match runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(source) => {
@@ -200,13 +200,13 @@ fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWri
             return None;
         }
     };
-    let leave_replies = runtime.block_on(drive(launch, ready, span, log_writer));
+    let outcome = runtime.block_on(drive(launch, ready, span, log_writer));
     // Closes the sockets, without waiting for a seed lookup that may still hang in the resolver.
     runtime.shutdown_background();
-    leave_replies
+    outcome
 }
 
-async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWriter>) -> Option<LeaveReplies> {
+async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWriter>) -> LeaveOutcome {
     let (sentinel, user_runtime) = watch_runtime(&launch.user);
     let handler = launch.handler;
     let (driver, parts) = match assemble(launch, span, log_writer, user_runtime) {
@@ -223,10 +223,10 @@ async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<Log
     // Fails if the caller is gone. The loop then finds that it has no handles, and leaves.
     let _ = ready.send(Ok(parts));
 
-    let leave_replies = driver.run().await;
+    let outcome = driver.run().await;
     sentinel.abort();
     line!(NODE, [name], info!(node = name, "node has left"));
-    Some(leave_replies)
+    outcome
 }
 
 /// Creates the state of the loop and of the handles. It must run on the loop's tokio runtime.
@@ -236,7 +236,7 @@ fn assemble(
     log_writer: Arc<LogWriter>,
     user_runtime: oneshot::Receiver<()>,
 ) -> Result<(Driver, NodeParts), StartNodeError> {
-    let Launch { config, options, port, clock, birth, user, workers, .. } = launch;
+    let Launch { config, options, port, clock, birth, user, workers, left, .. } = launch;
     let NodeParams { addr, instance, rules, .. } = birth;
     let buffer_bytes = port.datagram_buffer_bytes().unwrap_or(config.limits.datagram_buffer_bytes);
     let (socket, listener) = port.attach()?;
@@ -283,6 +283,7 @@ fn assemble(
         config,
         datagrams: Datagrams::new(socket),
         connections,
+        shortage: Default::default(),
         dispatcher: dispatcher.clone(),
         upgrades: Default::default(),
         runs: Runs::new(dispatcher.user.clone(), services),
@@ -297,7 +298,10 @@ fn assemble(
         leave_timeout,
         exit: Default::default(),
     };
-    Ok((driver, NodeParts { name, addr, instance, leave_timeout, lag, stall, standing, to_loop, workers, dispatcher }))
+    let left = left.subscribe();
+    let parts =
+        NodeParts { name, addr, instance, leave_timeout, lag, stall, standing, left, to_loop, workers, dispatcher };
+    Ok((driver, parts))
 }
 
 fn log_start(node: &Node, buffer_bytes: usize, wanted: usize) {

@@ -1,8 +1,6 @@
-//! Makes the node leave when its handles or the user's runtime are gone, and holds the replies to `leave` until the sockets are closed.
+//! Makes the node leave when its handles or the user's runtime are gone, and holds the outcome of a leave until the sockets are closed.
 
 use std::time::Duration;
-
-use tokio::sync::oneshot;
 
 use super::Driver;
 use crate::error::{LeaveError, Unavailable};
@@ -15,8 +13,8 @@ const LEAVE_RETRY: Duration = Duration::from_secs(1);
 /// The request id with which the loop itself makes the node leave. Other requests count up from 0.
 pub(super) const OWN_LEAVE: RequestId = RequestId(u64::MAX);
 
-/// The replies to `leave`, which are sent after the sockets are closed.
-pub(super) type LeaveReplies = Vec<(oneshot::Sender<Reply>, Reply)>;
+/// What every call of `leave` returns once the sockets are closed. `None` until then.
+pub(crate) type LeaveOutcome = Option<Result<(), LeaveError>>;
 
 impl Driver {
     /// Makes the node leave because its handles or the user's runtime are gone.
@@ -30,6 +28,7 @@ impl Driver {
         match reply {
             Reply::Left(result) if result.as_ref().err().is_none_or(LeaveError::has_left) => {
                 self.exit.left = true;
+                self.exit.outcome = Some(result);
                 return;
             }
             Reply::Left(Err(LeaveError::StillRunning { children })) => {

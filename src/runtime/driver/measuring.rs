@@ -7,7 +7,7 @@ use crate::proto::rpc::InboxLoad;
 use crate::proto::store::messages::to_system_time;
 use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::child::kinds::CheckState;
-use crate::runtime::observe::snapshot::{QUARANTINED_MAX, Quarantined, Snapshot};
+use crate::runtime::observe::snapshot::{ChildGauge, NamedChild, QUARANTINED_MAX, Snapshot};
 use crate::runtime::observe::tasks::{Clocks, STORED_MAX};
 use crate::runtime::sync::lock;
 use crate::spec::{ChildId, Kind, is_actor_of};
@@ -29,10 +29,17 @@ impl Driver {
     pub(super) fn snapshot(&mut self) -> Snapshot {
         let names = Vec::from_iter(self.scopes.iter().map(|(scope, parts)| (*scope, parts.name.clone())));
         let mut scopes = Vec::new();
-        let mut quarantined = Vec::new();
+        let mut children = Vec::new();
         for (scope, name) in names {
             for id in self.node.read().quarantined(scope, QUARANTINED_MAX) {
-                quarantined.push(Quarantined { scope: name.clone(), child: id.to_string() });
+                children.push(NamedChild {
+                    gauge: ChildGauge::Quarantined,
+                    scope: name.clone(),
+                    child: id.to_string(),
+                });
+            }
+            for id in self.dispatcher.with(|calls, now| calls.overloaded(now, scope)) {
+                children.push(NamedChild { gauge: ChildGauge::Overloaded, scope: name.clone(), child: id.to_string() });
             }
             if let Some((stats, _)) = self.measure_scope(scope) {
                 scopes.push((name, stats));
@@ -55,7 +62,7 @@ impl Driver {
 
         let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
         let handlers = self.dispatcher.handlers.totals();
-        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers, quarantined }
+        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers, children }
     }
 
     /// Returns the gauges of a scope, and its inboxes that are behind.
@@ -122,6 +129,7 @@ impl Driver {
         let clocks = self.clocks(scope);
         let (stats, mut behind) = self.measure_scope(scope)?;
         sort_by(&mut behind, |a, b| b.len.cmp(&a.len));
+        let overloaded = self.dispatcher.with(|calls, now| calls.overloaded(now, scope));
 
         let node = self.node.read();
         let health = self.health.get_mut(&scope)?;
@@ -151,6 +159,9 @@ impl Driver {
             hung: hung.into_iter().map(with_start).collect(),
             children_max: Some(stats.children_max),
             halted_rollout: lock(&self.dispatcher.halted_rollouts).get(&scope).cloned(),
+            overloaded,
+            overloaded_kinds: node.overloaded_kinds(clocks.node, scope),
+            shortage: self.shortage.current(clocks.node),
             hung_count,
             failing_tasks: self.dispatcher.tasks.failing(clocks, scope, NAMED_MAX),
             unknown_tasks: self.dispatcher.tasks.unknown(clocks, scope, STORED_MAX),

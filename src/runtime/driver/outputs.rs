@@ -310,7 +310,7 @@ impl Driver {
         match (&reply, pending.joining) {
             (Reply::Left(result), _) if result.as_ref().err().is_none_or(LeaveError::has_left) => {
                 self.exit.left = true;
-                self.exit.leave_replies.push((pending.reply, reply));
+                self.exit.outcome = Some(result.clone());
                 return;
             }
             (Reply::Joined(Ok(_)), _) | (_, None) => {}

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::frames::{self, Decoder, Oversized};
 use super::seeds::Resolved;
+use super::shortage::is_shortage;
 use crate::config::Limits;
 use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
@@ -61,6 +62,8 @@ pub(crate) enum Inbound {
     Closed(ConnId, Ending),
     /// A connection was [upgraded](Connections::upgrade). The buffer holds the bytes that were read but not delivered as frames.
     Upgraded(ConnId, DetachedStream, BytesMut),
+    /// A connection could not be accepted, because this process lacks descriptors or memory.
+    Shortage(io::Error),
     /// The lookup of a seed has finished.
     Seed(Resolved),
 }
@@ -310,12 +313,12 @@ struct Link {
 
 /// Rate-limits the warning about failed accepts.
 #[derive(Default)]
-struct Shortage {
+struct AcceptFailures {
     last: Option<Instant>,
     warned: Option<Instant>,
 }
 
-impl Shortage {
+impl AcceptFailures {
     /// Records a failure, and returns whether to log it: the first of a series, then one a minute.
     fn should_warn(&mut self, now: Instant) -> bool {
         let is_new = self.last.is_none_or(|last| now.duration_since(last) > SHORTAGE_OVER);
@@ -329,7 +332,7 @@ impl Shortage {
 }
 
 async fn accept(listener: TcpListener, inbox: mpsc::Sender<Inbound>) {
-    let mut shortage = Shortage::default();
+    let mut failures = AcceptFailures::default();
     loop {
         let accepted = tokio::select! {
             biased;
@@ -343,7 +346,7 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Inbound>) {
                 }
             }
             Err(error) => {
-                if shortage.should_warn(Instant::now()) {
+                if failures.should_warn(Instant::now()) {
                     line!(
                         NET,
                         [error = error.to_string()],
@@ -352,6 +355,9 @@ async fn accept(listener: TcpListener, inbox: mpsc::Sender<Inbound>) {
                             "connections can't be accepted; see the error, and check the limit of open files"
                         )
                     );
+                }
+                if is_shortage(&error) {
+                    let _ = inbox.send(Inbound::Shortage(error)).await;
                 }
                 sleep(ACCEPT_PAUSE).await;
             }

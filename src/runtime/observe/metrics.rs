@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::handlers::Labels;
 use super::handlers::counters::Totals;
 use super::histogram::Durations;
-use super::snapshot::{HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, QUARANTINE_GAUGE, Quarantined, Snapshot};
+use super::snapshot::{ChildGauge, HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, NamedChild, Snapshot};
 use super::workers::{DeliveryQueue, Workers};
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats, Time};
 use crate::runtime::sync::lock;
@@ -29,13 +29,13 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new(workers: &Workers) -> Self {
         let mut before = None;
-        let mut quarantined = Vec::new();
+        let mut named = Vec::new();
         let recorder = workers.queue(move |snapshot: Snapshot| {
             let is_first = before.is_none();
             let before = before.get_or_insert_with(|| lock(&COUNTED).get(&snapshot.node).cloned().unwrap_or_default());
             let total = before.and(&snapshot);
-            let mut released = std::mem::replace(&mut quarantined, snapshot.quarantined.clone());
-            released.retain(|child| !quarantined.contains(child));
+            let mut released = std::mem::replace(&mut named, snapshot.children.clone());
+            released.retain(|child| !named.contains(child));
             #[cfg(feature = "metrics")]
             v0_24::record(&snapshot, &total, &released, is_first);
             #[cfg(feature = "metrics-0-25")]
@@ -96,7 +96,7 @@ macro_rules! facade {
             use super::*;
 
             /// Counters and gauges are looked up each time, so that a recorder can be installed after the node has started.
-            pub(super) fn record(snapshot: &Snapshot, total: &Counted, released: &[Quarantined], is_first: bool) {
+            pub(super) fn record(snapshot: &Snapshot, total: &Counted, released: &[NamedChild], is_first: bool) {
                 if is_first {
                     for figure in Stats::default().figures().chain(ScopeStats::default().figures()) {
                         describe(figure);
@@ -107,8 +107,9 @@ macro_rules! facade {
                     for (name, help) in HANDLER_COUNTERS {
                         describe_counter!(name, Unit::Count, help);
                     }
-                    let (name, help) = QUARANTINE_GAUGE;
-                    describe_gauge!(name, Unit::Count, help);
+                    for (name, help) in ChildGauge::ALL.map(ChildGauge::describe) {
+                        describe_gauge!(name, Unit::Count, help);
+                    }
                 }
 
                 let node = Label::new("node", SharedString::from(snapshot.node.clone()));
@@ -121,11 +122,11 @@ macro_rules! facade {
                     set_histogram(name, durations, std::slice::from_ref(&node));
                 }
 
-                // The crate can't remove a series, so that of a child that is no longer quarantined is set to 0.
-                for (children, value) in [(released, 0.0), (&snapshot.quarantined[..], 1.0)] {
-                    for Quarantined { scope, child } in children {
+                // The crate can't remove a series, so that of a child that is no longer named is set to 0.
+                for (children, value) in [(released, 0.0), (&snapshot.children[..], 1.0)] {
+                    for NamedChild { gauge, scope, child } in children {
                         let scope = Label::new("scope", SharedString::from(scope.clone()));
-                        let (name, _) = QUARANTINE_GAUGE;
+                        let (name, _) = gauge.describe();
                         gauge!(name, vec![node.clone(), scope, Label::new("child", child.clone())]).set(value);
                     }
                 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::handlers::Labels;
 use super::handlers::counters::Totals;
 use super::histogram::Durations;
-use super::snapshot::{HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, QUARANTINE_GAUGE, Quarantined, Snapshot};
+use super::snapshot::{ChildGauge, HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, NamedChild, Snapshot};
 use crate::proto::{Figure, FigureKind, ScopeStats};
 
 /// Returns the name of a metric by the conventions of Prometheus, and whether its value has to be converted to seconds.
@@ -97,10 +97,12 @@ impl Display for Snapshot {
             write_family(f, &figure, scopes.iter().map(|(labels, values)| (labels.as_str(), values[at])))?;
         }
 
-        let (name, help) = QUARANTINE_GAUGE;
-        writeln!(f, "# HELP {name} {help}\n# TYPE {name} gauge")?;
-        for Quarantined { scope, child } in &self.quarantined {
-            writeln!(f, "{name}{{{node},{},{}}} 1", label("scope", scope), label("child", child))?;
+        for gauge in ChildGauge::ALL {
+            let (name, help) = gauge.describe();
+            writeln!(f, "# HELP {name} {help}\n# TYPE {name} gauge")?;
+            for NamedChild { scope, child, .. } in self.children.iter().filter(|child| child.gauge == gauge) {
+                writeln!(f, "{name}{{{node},{},{}}} 1", label("scope", scope), label("child", child))?;
+            }
         }
 
         for ((name, help), durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
@@ -120,9 +122,9 @@ mod tests {
         let stats = Stats { orphan_nanos: 1_500_000_000, calls_in_flight: 2, ..Stats::default() };
         let scopes = vec![("a\"b\\\n".into(), ScopeStats { orphan_nanos_max: 250_000_000, ..ScopeStats::default() })];
         let handlers = vec![(Labels { scope: "s".into(), kind: "k", request: "say \"hi\"" }, Totals::default())];
-        let quarantined = vec![Quarantined { scope: "s".into(), child: "a\"b".into() }];
+        let children = vec![NamedChild { gauge: ChildGauge::Quarantined, scope: "s".into(), child: "a\"b".into() }];
         let histograms = Default::default();
-        let text = Snapshot { node: "n".into(), stats, scopes, histograms, handlers, quarantined }.to_string();
+        let text = Snapshot { node: "n".into(), stats, scopes, histograms, handlers, children }.to_string();
         for line in [
             r#"haulout_child_quarantined{node="n",scope="s",child="a\"b"} 1"#,
             r#"haulout_orphan_seconds_total{node="n"} 1.5"#,

@@ -28,17 +28,38 @@ pub(crate) const HANDLER_COUNTERS: [(&str, &str); 4] = [
 pub(crate) const HANDLER_HISTOGRAM: (&str, &str) =
     ("haulout_handler_duration_seconds", "How long handlers have run, whatever their outcome.");
 
-/// The gauge with the labels `scope` and `child`, so that an alert can name the child.
-pub(crate) const QUARANTINE_GAUGE: (&str, &str) = (
-    "haulout_child_quarantined",
-    "1 for each child that is quarantined because it ends its process, up to 16 in a scope.",
-);
-/// How many children of a scope get that gauge. Each is a time series of its own.
+/// A gauge with the labels `scope` and `child`, so that an alert can name the child.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChildGauge {
+    Quarantined,
+    Overloaded,
+}
+
+impl ChildGauge {
+    pub(crate) const ALL: [ChildGauge; 2] = [ChildGauge::Quarantined, ChildGauge::Overloaded];
+
+    /// Returns its name and its description.
+    pub(crate) fn describe(self) -> (&'static str, &'static str) {
+        match self {
+            ChildGauge::Quarantined => (
+                "haulout_child_quarantined",
+                "1 for each child that is quarantined because it ends its process, up to 16 in a scope.",
+            ),
+            ChildGauge::Overloaded => (
+                "haulout_child_overloaded",
+                "1 for each child whose requests this node has refused for overload in the last 30 s, up to 16.",
+            ),
+        }
+    }
+}
+
+/// How many quarantined children of a scope are named. Each is a time series of its own.
 pub(crate) const QUARANTINED_MAX: usize = 16;
 
-/// A child that is quarantined.
+/// A child for which such a gauge is 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Quarantined {
+pub(crate) struct NamedChild {
+    pub(crate) gauge: ChildGauge,
     pub(crate) scope: Arc<str>,
     pub(crate) child: String,
 }
@@ -50,5 +71,5 @@ pub(crate) struct Snapshot {
     pub(crate) scopes: Vec<(Arc<str>, ScopeStats)>,
     pub(crate) histograms: [Durations; 2],
     pub(crate) handlers: Vec<(Labels, Totals)>,
-    pub(crate) quarantined: Vec<Quarantined>,
+    pub(crate) children: Vec<NamedChild>,
 }

@@ -406,6 +406,14 @@ pub(in crate::runtime) struct PendingReply<'a> {
     answer: oneshot::Receiver<Reply>,
 }
 
+impl PendingReply<'_> {
+    /// Leaves the request with the loop even if this is dropped.
+    pub(in crate::runtime) fn never_cancelled(mut self) -> Self {
+        self.unanswered = None;
+        self
+    }
+}
+
 impl Future for PendingReply<'_> {
     type Output = Result<Reply, Unavailable>;
 

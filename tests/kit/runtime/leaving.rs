@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::{Event, LeaveError, StartError, Unavailable};
+use haulout::{Event, StartError, Unavailable};
 use tokio::sync::broadcast::error::RecvError;
 
 use super::in_virtual_time;
@@ -12,7 +12,7 @@ use crate::support::journal::Run;
 use crate::support::{Act, Cluster, require, soon, until};
 
 /// Goal: a leaving node accepts no more starts, but the others do. Method: a child that is slow to stop prolongs a leave. Meanwhile a start
-/// is refused there and accepted elsewhere, and a second leave reports that the node is already leaving.
+/// is refused there and accepted elsewhere, and a second leave returns the outcome of the first.
 #[test]
 fn a_leaving_node_refuses_new_starts_and_names_the_reason() {
     in_virtual_time(async || {
@@ -31,7 +31,7 @@ fn a_leaving_node_refuses_new_starts_and_names_the_reason() {
         let refused = leaver.supervisor.start_child(cluster.journal.spec("late", Act::Live)).await;
         assert_eq!(refused, Err(StartError::Unavailable(Unavailable::Leaving)));
         assert_eq!(soon("it leaves", leaving).await.unwrap(), Ok(()));
-        assert_eq!(leaver.node.leave().await, Err(LeaveError::Unavailable(Unavailable::NodeGone)));
+        assert_eq!(leaver.node.leave().await, Ok(()));
         cluster.quiet(&ids).await;
         cluster.journal.assert_no_overlap();
         cluster.end().await;
@@ -115,5 +115,26 @@ fn a_member_that_crashes_with_children_while_it_leaves_has_not_left() {
         let down = event(&mut events, "it is down", |event| matches!(event, Event::MemberDown(_))).await;
         assert!(matches!(&down, Event::MemberDown(member) if member.draining && !member.left), "{down:?}");
         Ok(())
+    });
+}
+
+/// Goal: a leave that is dropped after its first poll goes on, and later calls return its outcome.
+#[test]
+fn a_leave_begins_at_its_first_poll() {
+    in_virtual_time(async || {
+        let mut cluster = Cluster::of(2).await;
+        let ids = ids(8);
+        cluster.run_children(&ids, &Act::Linger(Duration::from_secs(1))).await;
+        let leaver = cluster.take("n1");
+        tokio::select! {
+            biased;
+            _ = leaver.node.leave() => unreachable!("its children take a second"),
+            () = std::future::ready(()) => {}
+        }
+        until("it has left", async || require(leaver.node.lateness().is_err(), || "it is there".into())).await;
+        assert_eq!(leaver.node.leave().await, Ok(()));
+        assert_eq!(leaver.node.leave().await, Ok(()));
+        cluster.quiet(&ids).await;
+        cluster.end().await;
     });
 }

@@ -202,6 +202,11 @@ impl Cluster {
         self.reply_bytes = Some(bytes);
     }
 
+    /// Sets how long children work on each request that they take from now on. By default that is up to 3 ms, and now and then 400 ms.
+    pub fn set_work_time(&mut self, time: Option<Duration>) {
+        self.work_time = time;
+    }
+
     /// Calls a child through a node, with timeout `within`. The first call from an instance also starts a watch on the child.
     pub fn ask(&mut self, node: NodeIdx, scope: ScopeId, id: &ChildId, within: Duration) {
         let Some(instance) = self.instance(node) else { return };
@@ -230,6 +235,11 @@ impl Cluster {
     /// Returns all calls to children.
     pub fn asks(&self) -> &[Ask] {
         &self.asks
+    }
+
+    #[cfg(test)]
+    pub(crate) fn asks_mut(&mut self) -> &mut [Ask] {
+        &mut self.asks
     }
 
     /// Creates the call state of a new process, if children reply.
@@ -600,6 +610,7 @@ impl Cluster {
         let mut taken = None;
         let allowed_until = process.node.requests_allowed_until();
         let reply_bytes = self.reply_bytes;
+        let work_time = self.work_time;
         self.with_calls(at, |rpc_state, local, _| {
             let Some(reader) = rpc_state.runs.get_mut(&to).filter(|reader| reader.busy.is_none() && !reader.stops)
             else {
@@ -620,7 +631,7 @@ impl Cluster {
                 reader.busy = Some((back, reply_bytes.unwrap_or(usual)));
             }
             let range = if rpc_state.random.chance(0.03) { LONG_WORK } else { WORK };
-            let lasting = rpc_state.random.duration(range);
+            let lasting = work_time.unwrap_or_else(|| rpc_state.random.duration(range));
             taken = Some(TakenRequest { number, entry: reader.entry, lasting, stream });
         });
         let Some(TakenRequest { number, entry, lasting, stream }) = taken else { return };

@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use haulout::proto::InstanceId;
 use haulout::proto::{ScopeId, Time};
-use haulout::{CallError, ChildId};
+use haulout::{CallError, ChildId, Undelivered};
 
 use crate::checker::journal::Run;
 use crate::checker::verdict::Violation;
 use crate::cluster::Ask;
+use crate::invariants::disturbances::Disturbances;
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
@@ -111,6 +112,37 @@ pub(in crate::invariants) fn calls_end(evidence: &Evidence<'_>) -> Checked {
         let is_touched = || facts.touched(ask.node, ask.asked - evidence.bounds.reach, due);
         if lives && now > due && cases.judges(is_touched()) && !has_ended {
             return Err(violation("calls-end", due, ask, format!("did not end by its deadline: {:?}", ask.ended)));
+        }
+    }
+    Ok(cases)
+}
+
+/// How many calls must have run out of time before one is refused as overloaded.
+const EXPIRED_MIN: usize = 3;
+
+/// Checks that a call is refused as overloaded only after others have run out of time. A fault excuses that, because it can also make
+/// wake calls expire, which are not recorded as calls.
+pub(in crate::invariants) fn refusals_need_overload(evidence: &Evidence<'_>) -> Checked {
+    let asks = Asked::of(evidence).asks;
+    let disturbances = Disturbances::of(evidence.view.cluster, evidence.bounds);
+    let late_at = |ask: &Ask| ask.until - (ask.until.since(ask.asked) / 4).max(Duration::from_millis(100));
+    let has_expired = |ask: &&&Ask| ask.ended.as_ref().is_none_or(|(at, _)| *at >= late_at(ask));
+    let mut expiries = Vec::from_iter(asks.iter().filter(has_expired).map(|ask| late_at(ask)));
+    expiries.sort_unstable();
+
+    let mut cases = Cases::default();
+    for ask in &asks {
+        let Some((ended, result)) = &ask.ended else { continue };
+        let is_overloaded = expiries.get(EXPIRED_MIN - 1).is_some_and(|at| at <= ended);
+        if cases.judges(is_overloaded || disturbances.affect(ask.asked, *ended))
+            && *result == Err(Undelivered::Overloaded.into())
+        {
+            return Err(violation(
+                "refusals-need-overload",
+                *ended,
+                ask,
+                "was refused, and no calls had expired".into(),
+            ));
         }
     }
     Ok(cases)

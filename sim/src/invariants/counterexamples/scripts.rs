@@ -54,6 +54,7 @@ pub(super) const SCRIPTS: &[(&str, &str, Script)] = &[
     ("renewals-have-a-cause", QUIET, |cluster, _| renew_an_identity(cluster)),
     ("members-are-as-they-joined", QUIET, |cluster, _| join_with_other_weights(cluster)),
     ("sets-are-exact", "start-follows-a-terminate", |_, listing| listing.clear()),
+    ("refusals-need-overload", QUIET, |cluster, _| refuse_a_call(cluster)),
     ("placement", QUIET, |cluster, listing| list_on_another_node(cluster, listing)),
     ("drains-name-what-stays", "operator-drains-a-node", |cluster, _| forget_what_stays(cluster)),
     // `violation` lowers the limits.
@@ -153,6 +154,13 @@ fn pause_a_caller(cluster: &mut Cluster) {
     cluster.ask(A, cluster.scope(), &cache(), secs(1));
     cluster.pause(A);
     cluster.run_for(secs(2));
+}
+
+fn refuse_a_call(cluster: &mut Cluster) {
+    cluster.ask(A, cluster.scope(), &cache(), secs(1));
+    let now = cluster.now();
+    let ask = cluster.asks_mut().last_mut().expect("a call");
+    ask.ended = Some((now, Err(haulout::Undelivered::Overloaded.into())));
 }
 
 /// The child moves to B, whose renewals are slow.

@@ -151,3 +151,31 @@ fn a_replicated_terminate_does_not_wait_for_a_member_that_is_still_joining() {
     assert!(is_answered(false));
     assert!(!is_answered(true));
 }
+
+/// Goal: a change with `replicated(1)` is not undone by a member that was joining. Method: the only node terminates or updates a child
+/// when the second has its record but has not settled. Nothing reaches that one any more, and the first crashes.
+#[test]
+fn a_joining_member_counts_as_a_copy() {
+    for is_update in [false, true] {
+        needs(Rule::JoinersHoldCopies, |rules| {
+            let mut cluster = cluster(rules, &["a"]);
+            run_child(&mut cluster, A, spec("child", "old"));
+            cluster.add_node("b");
+            let scope = cluster.scope();
+            cluster.expect(secs(10), "b has the record", |cluster| {
+                cluster.node(B).is_some_and(|node| node.spec(scope, &child("child")).is_some())
+            });
+            cluster.cut(A, B);
+            let command = match is_update {
+                true => Command::Update { scope, spec: spec("child", "new"), replicated: 1 },
+                false => Command::Terminate { scope, id: child("child"), replicated: 1 },
+            };
+            let request = cluster.send(A, command);
+            cluster.run_for(millis(500));
+            match cluster.reply(request) {
+                None => Ok(()),
+                Some(reply) => Err(format!("b has the old record, and the command returns {reply:?}")),
+            }
+        });
+    }
+}

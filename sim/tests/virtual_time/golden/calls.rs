@@ -101,6 +101,7 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("Answer::StreamEnded", Answer::StreamEnded { call: 7, error: None }),
         ("Answer::StreamEnded", Answer::StreamEnded { call: 7, error: Some(StreamError::Unreadable("why".into())) }),
         ("Answer::Failed", failed(Undelivered::Unsupported("why".into()).into())),
+        ("Answer::Failed", failed(Undelivered::Overloaded.into())),
     ]
 }
 

@@ -251,6 +251,9 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::Suspects", suspect(Release::None)),
         ("Release::Operator", suspect(Release::Operator)),
         ("Release::Work", suspect(Release::Work)),
+        ("ScopeMessage::WantedWithin", ScopeMessage::WantedWithin(key(), 4_995)),
+        ("ScopeMessage::Overloaded", ScopeMessage::Overloaded(key(), Dot { writer: InstanceId::new(7), n: 3 })),
+        ("ScopeMessage::Follow", ScopeMessage::Follow(key())),
     ]
 }
 

@@ -95,7 +95,7 @@ impl Api<'_> {
     }
 
     fn end_apply(&mut self, cx: &mut Context, applying: &mut Applying) {
-        let is_spread = applying.refusal.is_some() || applying.applied.started == 0 || self.delivery().is_alone(cx);
+        let is_spread = applying.refusal.is_some() || applying.applied.started == 0 || self.delivery().is_alone(cx, 0);
         if is_spread {
             applying.step = Step::Done(cx.now());
         } else {

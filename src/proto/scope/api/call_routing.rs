@@ -89,6 +89,7 @@ impl Api<'_> {
         }
         self.waiters.add_lookup(request, &key, lookup);
         self.answer_lookups(cx, &key);
+        self.waiters.follow(cx, self.table, self.roster, &key);
         self.waiters.begin_reminders(cx, self.table, &key);
         if self.owners().is_dormant(&key) {
             self.waiters.remind_at_once(cx, self.table, self.roster, &key);
@@ -98,8 +99,8 @@ impl Api<'_> {
     pub(super) fn answer_lookups(&mut self, cx: &mut Context, key: &ChildKey) {
         let listing = Listing(self.placement.owners(self.table, self.roster));
         let rules = cx.rules();
-        self.waiters.answer_lookups(cx, key, |not| match listing.0.table.live(key) {
-            Some(_) => listing.host_of(key, not, rules),
+        self.waiters.answer_lookups(cx, key, |lookup| match listing.0.table.live(key) {
+            Some(_) => listing.host_of(key, lookup.not, rules),
             None => Some(Err(Undelivered::NotFound)),
         });
     }

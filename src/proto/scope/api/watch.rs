@@ -30,6 +30,7 @@ impl Api<'_> {
         }
         let is_running = matches!(known, Some(ChildStatus::Running(_)));
         self.waiters.add_watcher(request, key, known);
+        self.waiters.follow(cx, self.table, self.roster, key);
         if !is_running && !self.waiters.is_awaited(key) {
             self.waiters.begin_reminders(cx, self.table, key);
         }

@@ -98,7 +98,7 @@ impl Delivery<'_> {
         count: usize,
         reply: Reply,
     ) {
-        if self.is_replicated(cx, key) {
+        if self.is_replicated(cx, key) && self.needed_joiners(cx, count).is_empty() {
             cx.reply(request, reply);
             return;
         }
@@ -108,7 +108,7 @@ impl Delivery<'_> {
 
     /// Whether this node has made sure that every settled member has the record of a child.
     pub(crate) fn is_replicated(&self, cx: &Context, key: &ChildKey) -> bool {
-        self.table.child(key).is_some_and(Child::is_replicated) || self.is_alone(cx)
+        self.table.child(key).is_some_and(Child::is_replicated) || self.is_alone(cx, 0)
     }
 
     /// Makes sure that every settled member gets the record of a child.
@@ -121,6 +121,7 @@ impl Delivery<'_> {
     fn send_to_all(&mut self, cx: &mut Context, key: &ChildKey, wait: Option<Wait>) {
         let mut all = self.affected(key);
         all.extend(self.roster.settled_others());
+        all.extend(self.needed_joiners(cx, wait.as_ref().map_or(0, |wait| wait.count)).iter());
         let Some(put) = self.state.puts.get_mut(key).filter(|put| self.table.holds(key, put.dot)) else {
             self.begin_put(cx, key, all, wait);
             if let Some(put) = self.state.puts.get_mut(key) {
@@ -158,7 +159,8 @@ impl Delivery<'_> {
         if !is_in_asks {
             cx.send_to_all(self.table.scope(), put());
         }
-        if !is_in_asks || !cx.is_small() {
+        // In a large cluster, the asks of a batch can take seconds. But a caller waits for an on-demand child, so its asks go first.
+        if !is_in_asks || !cx.is_small() && !spec.is_on_demand() {
             cx.spread(self.table.scope(), put());
         }
     }

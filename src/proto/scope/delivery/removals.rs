@@ -73,6 +73,15 @@ impl Removal {
         self.notices.iter().any(|notice| matches!(notice, Notice::Terminated { .. }))
     }
 
+    /// Returns how many members must know of it in any case.
+    fn copies(&self) -> usize {
+        let of_notice = |notice: &Notice| match notice {
+            Notice::Terminated { replicated, .. } => *replicated,
+            Notice::Reply(..) | Notice::Event(_) | Notice::Idle => 0,
+        };
+        self.notices.iter().map(of_notice).max().unwrap_or(0)
+    }
+
     fn messages(&self, knows_idle: bool) -> impl Iterator<Item = ScopeMessage> {
         let is_idle = knows_idle && self.is_idle;
         let first = (self.first_dot != self.dot).then_some((self.first_dot, self.first_birth));
@@ -185,7 +194,7 @@ impl Delivery<'_> {
     /// Queues a removal that [`follow_removal`](Self::follow_removal) has returned.
     pub(crate) fn requeue_removal(&mut self, cx: &mut Context, mut removal: Removal) {
         self.table.log_removal(&removal.key, removal.dot);
-        if self.is_alone(cx) {
+        if self.is_alone(cx, removal.copies()) {
             self.notify(cx, std::mem::take(&mut removal.notices));
         }
         removal.birth = self.table.desired().top();
@@ -249,7 +258,9 @@ impl Delivery<'_> {
 
     fn send_group(&mut self, cx: &mut Context, removals: Vec<Removal>, is_large: bool) {
         let token = self.state.next_token();
-        let pending: InstanceSet = self.roster.settled_others().collect();
+        let copies = removals.iter().map(Removal::copies).max().unwrap_or(0);
+        let mut pending = self.needed_joiners(cx, copies);
+        pending.extend(self.roster.settled_others());
         if cx.is_small() {
             let unsettled = cx.membership().active().values().filter(|identity| !pending.contains(identity.instance));
             let unsettled: Vec<Identity> = unsettled.copied().collect();
@@ -271,11 +282,7 @@ impl Delivery<'_> {
     /// Sends a group to the members that have not acknowledged it.
     pub(crate) fn retry_removals(&mut self, cx: &mut Context, token: u64) {
         let Some(group) = self.state.removals.sent.get_mut(&token) else { return };
-        let is_replicated = |notice: &Notice| match notice {
-            Notice::Terminated { replicated, .. } => group.acks.received() >= *replicated,
-            Notice::Reply(..) | Notice::Event(_) | Notice::Idle => true,
-        };
-        let may_excuse = group.removals.iter().flat_map(|removal| &removal.notices).all(is_replicated);
+        let may_excuse = group.removals.iter().all(|removal| group.acks.received() >= removal.copies());
         let excused = group.acks.prune(cx, &self.state.silence, may_excuse);
         cx.count().answers_unconfirmed += excused;
         if group.acks.is_complete() {

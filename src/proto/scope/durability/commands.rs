@@ -346,9 +346,10 @@ impl Durability<'_> {
     /// Carries out a command whose child has been read.
     fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
         // A call promises nothing about the record, so it does not wait for the commit.
-        if let Command::SeekOrStart { not, spec, is_wake_call, .. } = &command {
+        if let Command::SeekOrStart { not, spec, is_wake_call, until, .. } = &command {
             if self.state.commands.open.remove(&request).is_some() {
-                self.api().start_on_demand(cx, request, key, Lookup { not: *not, is_wake_call: *is_wake_call }, spec);
+                let lookup = Lookup { not: *not, is_wake_call: *is_wake_call, until: *until };
+                self.api().start_on_demand(cx, request, key, lookup, spec);
             }
             return;
         }

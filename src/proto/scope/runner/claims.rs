@@ -1,7 +1,10 @@
 //! Writes and publishes this node's claims, from which the other members learn where each child runs and in which state.
 //!
-//! In a small cluster, some claims are published only if they last. Most children are up, or gone, before another node would have read that
-//! they are starting or stopping, and the next record names the one that was skipped. In a large cluster gossip has the same effect.
+//! A claim is sent to all members directly, or in a large cluster by gossip. Gossip costs each member about ten copies, so the claims of
+//! children that come and go all the time are sent directly there too: beside their asks and their removals, which go to all anyway.
+//!
+//! Some direct claims are published only if they last. Most children are up, or gone, before another node would have read that they are
+//! starting or stopping, and the next record names the one that was skipped. Gossip has the same effect.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,6 +25,8 @@ const STOP_DELAY: Duration = Duration::from_millis(10);
 const STOPS_OF_BATCH: usize = 8;
 /// A claim of this age has arrived or is lost. If it arrives later anyway, the next pull removes it.
 const ARRIVED_MS: u64 = 500;
+/// The same for a claim that is gossiped.
+const SPREAD_MS: u64 = 10_000;
 
 /// The claims that have been written and not published.
 #[derive(Debug, Default)]
@@ -65,7 +70,8 @@ impl Claims<'_> {
         let caller = (state == ClaimState::Running && run.spec().is_on_demand()).then_some(run.version().writer);
         let waiting = run.predecessor().or(caller).and_then(|instance| cx.membership().identity_of(instance));
         let scope = self.table.scope();
-        let is_delayed = self.may_delay(cx, key, state);
+        let is_direct = self.is_direct(cx, key);
+        let is_delayed = is_direct && self.may_delay(cx, key, state);
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));
         if let Some(waiting) = waiting
@@ -76,17 +82,18 @@ impl Claims<'_> {
             cx.send_scoped(waiting, scope, ScopeMessage::PutOwned(owned.clone(), record.clone()));
         }
 
-        let delayed = &mut *self.delayed;
-        if !is_delayed {
-            cx.publish(scope, ScopeMessage::PutOwned(owned, record));
+        if !is_direct {
+            self.gossip(cx, key, ScopeMessage::PutOwned(owned, record));
+        } else if !is_delayed {
+            cx.broadcast(scope, ScopeMessage::PutOwned(owned, record));
         } else if state == ClaimState::Starting {
-            delayed.fresh.push((key.clone(), record.dot));
+            self.delayed.fresh.push((key.clone(), record.dot));
         } else {
             // One timer serves all the stops that follow within the delay.
-            if delayed.stops.is_empty() {
+            if self.delayed.stops.is_empty() {
                 cx.set_scope_timer(scope, STOP_DELAY, Wakeup::Ask, ScopeTimer::StopClaims);
             }
-            delayed.stops.push((key.clone(), record.dot));
+            self.delayed.stops.push((key.clone(), record.dot));
         }
         self.waiters.mark_if_awaited(self.table, key);
     }
@@ -104,18 +111,42 @@ impl Claims<'_> {
         }
     }
 
-    /// Whether the next claim may be skipped. Not while the previous one may be in flight: a member that receives that one last would
-    /// not learn that it is outdated.
+    /// Whether a claim on this child, or its release, is sent to all members directly.
+    fn is_direct(&self, cx: &Context, key: &ChildKey) -> bool {
+        cx.is_small() || self.is_ending(cx, key) || self.is_first_on_demand(key) && self.table.is_owner(key)
+    }
+
+    fn is_first_on_demand(&self, key: &ChildKey) -> bool {
+        self.table.run(key).is_some_and(|run| run.spec().is_on_demand() && run.epoch().run <= 1)
+    }
+
+    /// Whether a child is removed, or will be when its run has stopped. No successor is waiting for it.
+    fn is_ending(&self, cx: &Context, key: &ChildKey) -> bool {
+        let is_idle = self.table.run(key).is_some_and(|run| run.is_stopped_as_idle());
+        is_idle && self.table.is_owner(key) && !cx.is_draining() || self.table.live(key).is_none()
+    }
+
+    /// Gossips a claim or its release, and sends it directly to the members that follow the child.
+    fn gossip(&self, cx: &mut Context, key: &ChildKey, message: ScopeMessage) {
+        let scope = self.table.scope();
+        for follower in self.waiters.followers(key) {
+            if let Some(to) = cx.membership().identity_of(follower) {
+                cx.send_scoped(to, scope, message.clone());
+            }
+        }
+        cx.spread(scope, message);
+    }
+
+    /// Whether the next direct claim may be skipped. Not while the previous one may be in flight: a member that receives that one last
+    /// would not learn that it is outdated.
     fn may_delay(&self, cx: &Context, key: &ChildKey, state: ClaimState) -> bool {
         let previous = || self.table.claim(key, self.table.me()).and_then(|record| record.value.claim());
-        if !cx.is_small() {
-            return false;
-        }
         match state {
             ClaimState::Starting => previous().is_none(),
             ClaimState::Stopping => {
-                self.table.live(key).is_none()
-                    && previous().is_some_and(|claim| cx.wall_ms().saturating_sub(claim.since_ms) >= ARRIVED_MS)
+                let arrived_ms = if cx.is_small() || self.is_first_on_demand(key) { ARRIVED_MS } else { SPREAD_MS };
+                let has_arrived = |claim: &Claim| cx.wall_ms().saturating_sub(claim.since_ms) >= arrived_ms;
+                self.is_ending(cx, key) && previous().is_some_and(has_arrived)
             }
             ClaimState::Running | ClaimState::Backoff | ClaimState::Declined => false,
         }
@@ -137,11 +168,15 @@ impl Claims<'_> {
 
     /// Publishes that a claim is removed. In a batch of terminates that waits for the timer, so that the releases share packets.
     fn publish_release(&mut self, cx: &mut Context, key: &ChildKey, claim: Dot) {
-        let delayed = &mut *self.delayed;
-        if delayed.stops.len() >= STOPS_OF_BATCH && self.table.live(key).is_none() {
-            delayed.releases.push((key.clone(), claim));
+        if self.delayed.stops.len() >= STOPS_OF_BATCH && self.table.live(key).is_none() {
+            self.delayed.releases.push((key.clone(), claim));
+            return;
+        }
+        let release = ScopeMessage::DelOwned(OwnedKey::claim(key, self.table.me()), claim);
+        if self.is_direct(cx, key) {
+            cx.broadcast(self.table.scope(), release);
         } else {
-            cx.publish(self.table.scope(), ScopeMessage::DelOwned(OwnedKey::claim(key, self.table.me()), claim));
+            self.gossip(cx, key, release);
         }
     }
 
@@ -175,7 +210,7 @@ impl Claims<'_> {
         let me = self.table.me();
         for (key, dot) in claims {
             if let Some(record) = self.table.claim(&key, me).filter(|record| record.dot == dot) {
-                cx.publish(self.table.scope(), ScopeMessage::PutOwned(OwnedKey::claim(&key, me), record.clone()));
+                cx.broadcast(self.table.scope(), ScopeMessage::PutOwned(OwnedKey::claim(&key, me), record.clone()));
             }
         }
     }

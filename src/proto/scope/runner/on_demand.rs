@@ -61,10 +61,14 @@ impl Runner<'_> {
         is_removed
     }
 
-    /// Removes a child that has no run at the moment, unless that is unsafe or the store is failing. Returns whether it has.
-    fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey, reason: &'static str) -> bool {
-        let is_removed =
-            self.stops().may_remove(cx, key) && self.store.as_ref().is_none_or(|store| store.lease.is_fresh(cx.now()));
+    /// Whether it is safe to remove a child that has no run at the moment. It is not while the store is failing.
+    pub(super) fn may_remove_unused(&mut self, cx: &Context, key: &ChildKey) -> bool {
+        self.stops().may_remove(cx, key) && self.store.as_ref().is_none_or(|store| store.lease.is_fresh(cx.now()))
+    }
+
+    /// Removes such a child if that is safe. Returns whether it has.
+    pub(super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey, reason: &'static str) -> bool {
+        let is_removed = self.may_remove_unused(cx, key);
         if is_removed {
             cx.note_loss(self.table.scope(), key.id(), Loss::Child(reason.into()));
             self.writer().remove(cx, key, Some(Notice::Idle));

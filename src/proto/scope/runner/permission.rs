@@ -8,6 +8,7 @@
 mod answering;
 pub(super) mod ask_queue;
 mod asking;
+pub(super) mod late_answers;
 pub(super) mod prepare;
 pub(super) mod progress;
 pub(super) mod start_slots;

@@ -26,6 +26,10 @@ use crate::spec::Kind;
 
 /// The first and the longest pause before idle children are looked for again. It doubles while none is found.
 const RETRY: Backoff = Backoff { min: Duration::from_millis(1), max: Duration::from_millis(512) };
+/// Among up to this many children a search is cheap, and an idle one that it misses is a notable part of the room. So the pause grows by
+/// only this part of itself, and that is about the share of its time for which a child stays although it is idle.
+const FEW_CHILDREN: usize = 1_024;
+const RETRY_DIVISOR: u32 = 8;
 /// After this wait for room, the reason is published. An idle child usually makes room sooner.
 const PUBLISH_AFTER: Duration = Duration::from_millis(50);
 /// After this wait a child is removed. A call that still waits starts it again.
@@ -166,7 +170,11 @@ impl StopsState {
     pub(crate) fn begin_room_check(&mut self, now: Time, kind: &Kind) -> Option<Vec<(ChildKey, bool)>> {
         let limit = self.limits.0.get_mut(kind)?;
         limit.timer.take_if(|due| *due <= now)?;
-        limit.retry = RETRY.after(limit.retry);
+        limit.retry = if limit.count <= FEW_CHILDREN {
+            (limit.retry + limit.retry / RETRY_DIVISOR).clamp(RETRY.min, RETRY.max)
+        } else {
+            RETRY.after(limit.retry)
+        };
 
         let slow = limit.waiting.iter().take_while(|(since, _)| now.since(*since) >= PUBLISH_AFTER);
         Some(slow.map(|(since, key)| (key.clone(), now.since(*since) >= WAIT_MAX)).collect())

@@ -159,6 +159,8 @@ struct User {
     confirmed: u64,
     /// When the store's answer with that number arrived.
     confirmed_at: Time,
+    /// The number of the last pass of the verification that has queued it.
+    last_pass: u32,
     /// The number of its last confirmed save that did more than fetch messages, or 0. Only the loss of such a save loses data.
     changed: u64,
     /// Whether the store has refused the run, or has been found to lack its token or its last commit.
@@ -507,7 +509,7 @@ impl Saves {
             self.queue_of(&pending).push_front(pending);
         }
 
-        self.verification.send(cx, table.scope());
+        self.send_verification(cx, table);
         for tier in [SMALL, LARGE] {
             // A turn may find nothing of its sort to send. The loop then goes on to the next sort.
             while self.due(tier).is_some_and(|due| due <= cx.now())
@@ -582,7 +584,7 @@ impl Saves {
         // A load overwrites the token and number of its slot, which are the only evidence of lost commits. So a child that waits for
         // verification has its slot read first (V3).
         if !cx.lacks(Rule::LoadsAwaitVerification) {
-            lane.verifying = self.verification.before(&lane.batch);
+            lane.verifying = self.verification.before(&lane.batch, &mut self.users);
         }
         if !lane.verifying.is_empty() {
             return Some(verification::operation(&lane.verifying));

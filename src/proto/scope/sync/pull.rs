@@ -1,7 +1,7 @@
 //! The side of a pull that asks for records.
 
 use super::descent::{LEVEL_MAX, descend, seen_bytes_max};
-use super::{PULL_TIMEOUT, Syncer};
+use super::{Chunk, PULL_TIMEOUT, Syncer};
 use crate::proto::context::Context;
 use crate::proto::crdt::comparison::SeenStep;
 use crate::proto::crdt::replica::Value;
@@ -24,6 +24,8 @@ pub(super) struct Pull {
     pub(super) from: InstanceId,
     pub(super) session: u32,
     pub(super) progress: Time,
+    /// What is left of a chunk that takes several steps.
+    pub(super) postponed: Option<Chunk>,
     /// The top-level sums that were sent with the request, until the snapshot has arrived.
     first_sums: Option<PerReplica<Sums>>,
     /// The levels at which this node asks for listings.
@@ -109,6 +111,7 @@ impl Syncer<'_> {
                 from,
                 session,
                 progress: cx.now(),
+                postponed: None,
                 first_sums: Some(PerReplica { desired: desired.records, owned: owned.records }),
                 depths: PerReplica::default(),
                 is_compared: false,
@@ -217,6 +220,14 @@ impl Syncer<'_> {
         }
         for dot in forged {
             self.table.refuse_forged(cx, dot);
+        }
+    }
+
+    /// Keeps the rest of a chunk for the next step.
+    pub(in super::super) fn postpone_chunk(&mut self, cx: &Context, chunk: Chunk) {
+        if let Some(pull) = &mut self.state.pull {
+            pull.progress = cx.now();
+            pull.postponed = Some(chunk);
         }
     }
 

@@ -9,7 +9,7 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::membership::Presence;
 use crate::proto::wire::{ScopeMessage, Status};
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
-use crate::status::Event;
+use crate::status::{Event, unsettled};
 
 /// How often a waiting node checks again. A lost request costs one more interval.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -106,6 +106,32 @@ impl SyncState {
     /// Since when this node has waited to settle.
     pub(crate) fn settling_since(&self) -> Option<Time> {
         self.settling.as_ref().map(|settling| settling.since)
+    }
+
+    /// Returns what this node waits for, in words. `None` if it has settled.
+    pub(crate) fn why_unsettled(&self, cx: &Context) -> Option<String> {
+        let settling = self.settling.as_ref()?;
+        let active = cx.membership().active();
+        let silent = active.values().find(|member| !settling.answers.contains_key(&member.instance));
+        let settled = active.values().find(|member| {
+            settling.answers.get(&member.instance).is_some_and(|(status, _)| *status == Status::Settled)
+        });
+
+        let reason = if !cx.standing().is_let_in() {
+            unsettled(cx.standing())
+        } else if let Some(member) = settled {
+            format!("is fetching the state of the scope from the member at {}", member.addr)
+        } else if settling.members_missing() > 0 {
+            let joined = settling.members_min - settling.members_missing();
+            format!("waits for more members: members_min is {}, and the scope has {joined}", settling.members_min)
+        } else if let Some(member) = silent {
+            format!("waits for an answer from the member at {}", member.addr)
+        } else if cx.config().settle_timeout.is_none() {
+            "waits for a member that has the state of the scope, because its settle_timeout is \"never\"".into()
+        } else {
+            "waits for a member that has the state of the scope, for its settle_timeout or as long as its store shows one".into()
+        };
+        Some(format!("it {reason}"))
     }
 
     fn status(&self) -> ScopeMessage {

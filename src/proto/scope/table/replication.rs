@@ -156,6 +156,16 @@ impl Table {
         self.desired.delete(&mut self.storage, key, dot, birth)
     }
 
+    /// Returns in how many parts a span of children's records has to be merged, so that none removes more than a step allows.
+    pub(crate) fn parts_of_desired(&self, span: &Span<ChildKey, Desired>) -> usize {
+        self.desired.parts_of(&self.storage, span, self.step_len)
+    }
+
+    /// The same for a span of claims and member records.
+    pub(crate) fn parts_of_owned(&self, span: &Span<OwnedKey, Owned>) -> usize {
+        self.owned.parts_of(&self.storage, span, self.step_len)
+    }
+
     /// Merges a span of children's records from a pull (R5). Returns `None` if the span is invalid.
     pub(crate) fn merge_desired_span(
         &mut self,

@@ -34,6 +34,22 @@ impl Slot {
     }
 }
 
+/// When a round has sent its latest attempts.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Attempts(SmallVec<[(u32, Time); 2]>);
+
+impl Attempts {
+    /// Returns when an attempt was sent, unless it is too old.
+    pub(crate) fn sent_at(&self, attempt: u32) -> Option<Time> {
+        self.0.iter().find(|(sent, _)| *sent == attempt).map(|(_, at)| *at)
+    }
+
+    /// Returns when the last one was sent.
+    pub(crate) fn last(&self) -> Option<Time> {
+        self.0.last().map(|(_, at)| *at)
+    }
+}
+
 /// One attempt of the owner to get the permission of all members for one version of a child.
 #[derive(Debug)]
 pub(crate) struct Round {
@@ -47,7 +63,7 @@ pub(crate) struct Round {
     pub(crate) is_repeated: bool,
     /// How often it has asked.
     pub(crate) attempt: u32,
-    sent: SmallVec<[(u32, Time); 2]>,
+    attempts: Attempts,
     /// The members that have answered Free, in order, each with the expiry of its answer.
     frees: SmallVec<[(InstanceId, Time); 2]>,
     /// The member that ran the child until it answered Free. It waits to hear of the next run.
@@ -74,7 +90,7 @@ impl Round {
             is_requeued: false,
             is_repeated: false,
             attempt: 0,
-            sent: SmallVec::new(),
+            attempts: Attempts::default(),
             frees: SmallVec::new(),
             predecessor: None,
             previous: None,
@@ -94,15 +110,15 @@ impl Round {
     /// Records that the next attempt is sent now.
     pub(crate) fn begin_attempt(&mut self, now: Time) {
         self.attempt = self.attempt.saturating_add(1);
-        self.sent.push((self.attempt, now));
-        if self.sent.len() > ATTEMPTS_KEPT {
-            self.sent.remove(0);
+        let Attempts(sent) = &mut self.attempts;
+        sent.push((self.attempt, now));
+        if sent.len() > ATTEMPTS_KEPT {
+            sent.remove(0);
         }
     }
 
-    /// Returns when an attempt was sent, unless it is too old.
-    pub(crate) fn sent_at(&self, attempt: u32) -> Option<Time> {
-        self.sent.iter().find(|(sent, _)| *sent == attempt).map(|(_, at)| *at)
+    pub(crate) fn attempts(&self) -> &Attempts {
+        &self.attempts
     }
 
     /// The number of members that have answered Free, including expired answers.
@@ -165,7 +181,7 @@ mod tests {
         let [one, two] = [1, 2].map(InstanceId::new);
         let mut round = Round::new(1, Dot { writer: one, n: 1 });
         round.begin_attempt(at(1));
-        assert_eq!((round.attempt, round.sent_at(1), round.sent_at(2)), (1, Some(at(1)), None));
+        assert_eq!((round.attempt, round.attempts.sent_at(1), round.attempts.sent_at(2)), (1, Some(at(1)), None));
         round.add_free(two, at(5));
         round.add_free(one, at(3));
         round.add_free(two, at(4));
@@ -183,7 +199,7 @@ mod tests {
         for n in 0..2 * ATTEMPTS_KEPT as u64 {
             round.begin_attempt(Time::from_nanos(n));
         }
-        assert_eq!((round.sent.len(), round.sent_at(1)), (ATTEMPTS_KEPT, None));
-        assert_eq!(round.sent_at(round.attempt), Some(Time::from_nanos(2 * ATTEMPTS_KEPT as u64 - 1)));
+        assert_eq!((round.attempts.0.len(), round.attempts.sent_at(1)), (ATTEMPTS_KEPT, None));
+        assert_eq!(round.attempts.sent_at(round.attempt), Some(Time::from_nanos(2 * ATTEMPTS_KEPT as u64 - 1)));
     }
 }

@@ -15,13 +15,14 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::Waiters;
+use super::first_calls::Callers;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::start_budget::{LEVELS, SLOW_START};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, ClaimState};
 use crate::proto::scope::roster::Roster;
-use crate::proto::scope::table::{Phase, Slot, Table, Wait};
+use crate::proto::scope::table::{Phase, Slot, Table, Wait, has_run};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
 use crate::spec::Spec;
@@ -38,6 +39,8 @@ const WANTED_FOR: Duration = Duration::from_millis(3_500);
 const DEPENDENCIES_MAX: usize = 65_536;
 /// The most slots of the reserve that one kind gets at level 0. A backlog for a kind whose starts hang would otherwise take all.
 const WOKEN_MAX: usize = 8;
+/// How often the waiting first calls are checked for an overload.
+const SHEDDING_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A level, and until when it applies.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +75,8 @@ pub(crate) struct Demand {
     reminders: OrdMap<ChildKey, Reminder>,
     /// Children that callers on any node wait for, and since when.
     wanted: OrdMap<ChildKey, (Level, Time)>,
+    /// The callers of those of them that an overloaded node may refuse to start.
+    refusable: OrdMap<ChildKey, Callers>,
     /// Those of them that need a slot, and some that no longer do: the highest level first, then the oldest.
     blocked: OrdSet<(Reverse<u8>, Time, ChildKey)>,
     /// Children that hold a slot of the reserve.
@@ -98,6 +103,7 @@ impl Demand {
         }
         self.dependencies.retain(|_, (dependency, _)| dependency.until > now);
         self.wanted.retain(|_, (wanted, _)| wanted.until > now);
+        self.refusable.retain(|key, _| self.wanted.contains_key(key));
         self.blocked.retain(|(_, _, key)| self.wanted.contains_key(key));
     }
 
@@ -123,15 +129,28 @@ impl Demand {
         let (before, since) = known.map_or((0, now), |(known, since)| (known.level, *since));
         let wanted = Level { level: level.clamp(before, LEVELS), until: now + WANTED_FOR };
         self.wanted.insert(key.clone(), (wanted, since));
+        self.refusable.remove(key);
         table.mark(key);
+    }
+
+    /// The same for calls from a node that give up at `until`, and may be refused unless others wait for the child too.
+    pub(crate) fn add_callers(&mut self, now: Time, table: &mut Table, key: &ChildKey, node: InstanceId, until: Time) {
+        let is_wanted = self.wanted_level(now, key).is_some();
+        let known = self.refusable.remove(key).filter(|_| is_wanted);
+        self.add_wanted(now, table, key, 1);
+        if table.live(key).is_none() || is_wanted && known.is_none() {
+            return;
+        }
+        let mut callers = known.unwrap_or(Callers { until, nodes: InstanceSet::default() });
+        callers.until = callers.until.max(until);
+        callers.nodes.insert(node);
+        self.refusable.insert(key.clone(), callers);
     }
 
     /// Returns at which level and since when a child is wanted, if only the budget delays it.
     fn needs_reserve(&self, now: Time, table: &Table, key: &ChildKey) -> Option<(u8, Time)> {
         let (wanted, since) = self.wanted.get(key).filter(|(wanted, _)| wanted.until > now)?;
-        let is_queued = table.round(key).is_some_and(|round| round.is_queued() || round.slot == Slot::Awaited);
-        let is_held = table.run(key).is_some_and(|run| run.phase() == Phase::Waiting(Wait::Slot));
-        ((is_queued || is_held) && !self.is_admitted(key)).then_some((wanted.level, *since))
+        (lacks_slot(table, key) && !self.is_admitted(key)).then_some((wanted.level, *since))
     }
 
     /// Returns the level of the child that is next in line for the reserve, and since when it is wanted.
@@ -206,6 +225,12 @@ impl Waiters {
         }
     }
 
+    /// Returns when the last call on this node gives up that waits for a child, if an overloaded node may refuse all that wait for it.
+    fn last_deadline(&self, key: &ChildKey) -> Option<Time> {
+        let mut waiting = self.for_run.get(key)?.iter();
+        waiting.try_fold(Time::ZERO, |latest, request| Some(latest.max(self.lookups.get(request)?.until?)))
+    }
+
     /// Schedules the first reminder, if a call on this node waits for a child.
     pub(crate) fn begin_reminders(&mut self, cx: &mut Context, table: &Table, key: &ChildKey) {
         let is_soon = self.demand.reminders.get(key).is_some_and(|next| next.due <= cx.now() + REMINDER_PAUSE_MIN);
@@ -250,12 +275,27 @@ impl Waiters {
 
         let holders = table.claims(key).filter(|(_, claim)| claim.is_live()).map(|(instance, _)| instance);
         let hosts: InstanceSet = holders.chain(table.owner(key)).collect();
+        // A child that another one waits for has to start in any case, because its caller holds room or a slot.
+        let until = self.last_deadline(key).filter(|_| level == 1 && !cx.lacks(Rule::FirstCallsAreShed));
         for host in hosts.iter() {
-            let has_reserve = roster.supports(host, Capability::StartReserve);
-            if host == table.me() {
-                self.demand.add_wanted(cx.now(), table, key, level);
-            } else if has_reserve && let Some(to) = cx.membership().identity_of(host) {
-                cx.send_scoped(to, table.scope(), ScopeMessage::Wanted(key.clone(), level));
+            let message = match until {
+                Some(until) if host == table.me() => {
+                    self.demand.add_callers(cx.now(), table, key, host, until);
+                    continue;
+                }
+                None if host == table.me() => {
+                    self.demand.add_wanted(cx.now(), table, key, level);
+                    continue;
+                }
+                Some(until) if roster.supports(host, Capability::Shedding) => {
+                    let left_ms = u32::try_from(until.since(cx.now()).as_millis()).unwrap_or(u32::MAX);
+                    ScopeMessage::WantedWithin(key.clone(), left_ms)
+                }
+                _ if roster.supports(host, Capability::StartReserve) => ScopeMessage::Wanted(key.clone(), level),
+                _ => continue,
+            };
+            if let Some(to) = cx.membership().identity_of(host) {
+                cx.send_scoped(to, table.scope(), message);
             }
         }
 
@@ -271,6 +311,9 @@ impl Waiters {
         if self.demand.reminders.get(key).is_some_and(|reminder| reminder.owner != table.owner(key)) {
             self.begin_reminders(cx, table, key);
         }
+        if self.first_calls.contains(key) || self.demand.refusable.contains_key(key) {
+            self.update_first_call(cx, table, key);
+        }
         if !self.demand.follows(key) {
             return;
         }
@@ -285,6 +328,52 @@ impl Waiters {
             self.demand.blocked.insert((Reverse(level), since, key.clone()));
         }
     }
+
+    /// Keeps a child among the waiting first calls for as long as it lacks room or a slot, and may be refused.
+    fn update_first_call(&mut self, cx: &mut Context, table: &Table, key: &ChildKey) {
+        let is_wanted = self.demand.wanted_level(cx.now(), key).is_some();
+        match (blocked_spec(table, key), self.demand.refusable.get(key)) {
+            (Some(spec), Some(callers)) => {
+                self.first_calls.insert(cx.now(), key, &spec.kind, callers.clone());
+                self.schedule_shedding(cx, table);
+            }
+            // Its callers have given up, and it still takes a place in the queue.
+            (Some(_), None) if !is_wanted => {}
+            (None, _) if table.live(key).is_some() && !table.is_idle(key) => {
+                self.first_calls.note_started(cx.now(), key)
+            }
+            (Some(_), None) | (None, _) => self.first_calls.forget(key),
+        }
+    }
+
+    /// Sets the timer that runs while first calls wait.
+    pub(crate) fn schedule_shedding(&mut self, cx: &mut Context, table: &Table) {
+        if !self.first_calls.is_empty() && !self.first_calls.has_timer {
+            self.first_calls.has_timer = true;
+            cx.set_scope_timer(table.scope(), SHEDDING_INTERVAL, Wakeup::Call, ScopeTimer::Shedding);
+        }
+    }
+
+    /// Forgets the demand for a child that is not started because of an overload. Returns the nodes of its callers.
+    pub(crate) fn note_shed(&mut self, now: Time, key: &ChildKey) -> InstanceSet {
+        self.demand.wanted.remove(key);
+        self.demand.refusable.remove(key);
+        self.first_calls.note_refused(now, key)
+    }
+}
+
+/// Returns the spec of an on-demand child that waits here for room, or for its first turn to start. One that moves here or is taken over
+/// is left out, because it may have work.
+pub(crate) fn blocked_spec<'t>(table: &'t Table, key: &ChildKey) -> Option<&'t Spec> {
+    let record = table.live(key).filter(|record| record.value.spec.is_on_demand())?;
+    let lacks_room = table.run(key).is_some_and(|run| run.lacks_room());
+    (lacks_room || !has_run(record) && lacks_slot(table, key)).then_some(&*record.value.spec)
+}
+
+/// Whether only the start budget delays a child.
+fn lacks_slot(table: &Table, key: &ChildKey) -> bool {
+    let is_queued = table.round(key).is_some_and(|round| round.is_queued() || round.slot == Slot::Awaited);
+    is_queued || table.run(key).is_some_and(|run| run.phase() == Phase::Waiting(Wait::Slot))
 }
 
 /// Sends the owner the version of an on-demand child that a call waits for, unless it is known to be starting. The owner either lacks it

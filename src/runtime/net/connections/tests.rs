@@ -235,7 +235,7 @@ async fn the_kernel_keeps_idle_connections_alive() {
 
 #[test]
 fn accept_failures_are_logged_at_first_and_once_a_minute() {
-    let mut shortage = Shortage::default();
+    let mut shortage = AcceptFailures::default();
     let began = Instant::now();
     let mut warned = |after: &[u64]| {
         let at = after.iter().map(|millis| began + Duration::from_millis(*millis));

@@ -3,6 +3,8 @@
 //! New children, moves, failover, drains and the end of a partition all use this one mechanism. Claims are only hints here; safety rests
 //! on the answers.
 
+use std::time::Duration;
+
 use smallvec::SmallVec;
 
 use crate::proto::base::instance_set::InstanceSet;
@@ -20,6 +22,8 @@ use crate::status::{Event, SilentMember};
 const CLAIMERS_MAX: usize = 8;
 /// A round that has asked more often is not waiting for a busy member, and no longer counts towards the limit.
 const COUNTED_ATTEMPTS_MAX: u32 = 6;
+/// A short `confirm_timeout` does not hasten the second attempt beyond this, which is a round trip on any link.
+const FIRST_RETRY_MIN: Duration = Duration::from_millis(600);
 
 impl Runner<'_> {
     /// Begins a new round for a child. The permissions of an earlier round are void.
@@ -43,6 +47,9 @@ impl Runner<'_> {
         // The new round takes over what the void one holds: its place in the queue, its slot and its suspended run. Only answers are lost.
         if let Some(void) = self.table.round_mut(key) {
             cx.count().rounds_voided += 1;
+            if void.attempt > 0 {
+                self.state.ended_rounds.insert(void);
+            }
             is_queued = void.is_queued();
             round.is_repeated = void.is_repeated || void.attempt > 0;
             round.is_counted = void.is_counted;
@@ -169,7 +176,14 @@ impl Runner<'_> {
         if attempt > COUNTED_ATTEMPTS_MAX {
             self.permissions().stop_counting(key);
         }
-        let retry = cx.ask_retry(attempt).max(self.permissions().overload_pause(cx));
+        let mut retry = cx.ask_retry(attempt);
+        // Silent members are skipped from the second attempt on, however long the round trips to slow ones have been.
+        if let Some(confirm_timeout) = cx.config().confirm_timeout
+            && attempt == 1
+        {
+            retry = retry.min(cx.patience(confirm_timeout).max(FIRST_RETRY_MIN));
+        }
+        let retry = retry.max(self.permissions().overload_pause(cx));
         if needs_timer {
             cx.set_ask_timer(retry, self.table.scope(), (key.clone(), number));
         }
@@ -214,6 +228,11 @@ impl Runner<'_> {
         if !has_slot && !cx.budget().may_take() {
             self.permissions().wait_for_slot(cx, key);
             return false;
+        }
+        if !silent.is_empty()
+            && let Some(round) = self.table.round(key)
+        {
+            self.state.ended_rounds.insert(round);
         }
         self.start_run(cx, key, silent);
         true
@@ -420,7 +439,7 @@ impl Permissions<'_> {
         if is_bound && round.number != answer.round {
             return false;
         }
-        let sent = match round.sent_at(answer.attempt) {
+        let sent = match round.attempts().sent_at(answer.attempt) {
             Some(sent) => sent,
             None if is_bound => return false,
             None => cx.now(),
@@ -430,8 +449,9 @@ impl Permissions<'_> {
         let expires = !cx.lacks(Rule::FreeExpires);
         let until = if expires { sent + cx.config().profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };
         let is_late = until <= cx.now();
-        // A late answer is measured too, or Asks would be repeated faster than the members can answer them.
-        if !is_late || !cx.lacks(Rule::LateAnswersTeach) {
+        // A late answer is measured too, or Asks would be repeated faster than the members can answer them. But if others have
+        // answered in time, the load is not the cause, and their permissions must be renewed before they expire.
+        if !is_late || round.frees_len() == 0 && !cx.lacks(Rule::LateAnswersTeach) {
             cx.note_round_trip(sent);
         }
         if is_late {

@@ -5,6 +5,8 @@
 //! run's last confirmed commit. A slot's token and number only rise, so lower ones prove a loss. A refusal does not say why, so a run that
 //! has met one is compared too (V1 to V3).
 
+use std::ops::Bound::{Excluded, Unbounded};
+
 use super::{BATCH_MAX, Findings, Pending, Saves, User};
 use crate::error::StoreError;
 use crate::proto::base::ordered::OrdMap;
@@ -34,6 +36,26 @@ pub(super) struct Confirmed {
 /// The runs whose slots one request reads.
 pub(super) type Batch = Vec<(ChildKey, Confirmed)>;
 
+/// The runs that a change of the database has left to be queued. A million of them would block the node, so they are queued in steps, as
+/// the store answers. A run that something happens to goes ahead.
+#[derive(Clone, Copy, Debug)]
+struct Pass {
+    number: u32,
+    /// The last run that it has passed.
+    after: Option<RunId>,
+    /// The store is known to have every commit that it had confirmed before this time.
+    intact_until: Time,
+    began: Time,
+}
+
+impl Pass {
+    /// Returns whether the last commit of a run is at risk, or `None` if the run is not left to this pass.
+    fn risk_of(&self, user: &User) -> Option<bool> {
+        let is_left = user.last_pass != self.number && user.confirmed_at <= self.began;
+        is_left.then_some(user.confirmed_at >= self.intact_until)
+    }
+}
+
 /// The runs that wait for their slots to be compared, and what is known of changes of the database.
 #[derive(Debug, Default)]
 pub(super) struct Verification {
@@ -41,6 +63,9 @@ pub(super) struct Verification {
     /// What has to be compared for each child. An entry stays until its answer has arrived, even if its run ends, so that a loss is still
     /// reported.
     unverified: OrdMap<ChildKey, Confirmed>,
+    pass: Option<Pass>,
+    /// How many passes have begun.
+    passes: u32,
     /// The entries of the request in flight on `channel`.
     sent: Batch,
     /// The [generation](crate::proto::store::Renewed::generation) in the last renewal.
@@ -53,12 +78,12 @@ pub(super) struct Verification {
 
 impl Verification {
     pub(super) fn deadline(&self) -> Option<Time> {
-        let due = if self.unverified.is_empty() { None } else { Some(Time::ZERO) };
+        let due = if self.unverified.is_empty() && self.pass.is_none() { None } else { Some(Time::ZERO) };
         self.channel.deadline(due)
     }
 
     /// Sends the next batch. Only one is in flight, so that a database that has just started is not overwhelmed.
-    pub(super) fn send(&mut self, cx: &mut Context, scope: ScopeId) {
+    fn send(&mut self, cx: &mut Context, scope: ScopeId) {
         if self.unverified.is_empty() || !self.channel.is_ready(cx.now()) {
             return;
         }
@@ -69,9 +94,12 @@ impl Verification {
     }
 
     /// Returns what has to be verified before these loads, which would replace the tokens and numbers that show a loss (V3).
-    pub(super) fn before(&self, loads: &[Pending]) -> Batch {
+    pub(super) fn before(&mut self, loads: &[Pending], users: &mut OrdMap<RunId, User>) -> Batch {
         let mut batch = Batch::new();
         for load in loads {
+            if let Some(user) = users.get_mut(&load.run) {
+                self.take_from_pass(&load.key, load.run, user);
+            }
             if let Some(confirmed) = self.unverified.get(&load.key) {
                 batch.push((load.key.clone(), *confirmed));
             }
@@ -82,6 +110,14 @@ impl Verification {
     /// Whether a request that was sent at this time may have been answered by the database from before the last change.
     pub(super) fn may_predate_change(&self, sent: Time) -> bool {
         self.changed_at.is_some_and(|changed_at| sent <= changed_at)
+    }
+
+    /// Queues a run now if it is left to the pass.
+    fn take_from_pass(&mut self, key: &ChildKey, run: RunId, user: &mut User) {
+        if let Some(is_at_risk) = self.pass.and_then(|pass| pass.risk_of(user)) {
+            user.last_pass = self.passes;
+            self.add(key, run, user, is_at_risk);
+        }
     }
 
     /// Queues a run, unless it has not loaded or is known to be outdated.
@@ -142,10 +178,43 @@ impl Saves {
         for confirmed in verification.unverified.values_mut() {
             confirmed.is_at_risk |= confirmed.at >= intact_until;
         }
-        for (key, run) in table.runs() {
-            if let Some(user) = self.users.get(&run.id()) {
-                verification.add(key, run.id(), user, user.confirmed_at >= intact_until);
+        let intact_until = verification.pass.map_or(intact_until, |earlier| earlier.intact_until.min(intact_until));
+        verification.passes = verification.passes.wrapping_add(1);
+        verification.pass = Some(Pass { number: verification.passes, after: None, intact_until, began: cx.now() });
+        self.continue_pass(table);
+    }
+
+    /// Queues the next runs of the pass.
+    fn continue_pass(&mut self, table: &Table) {
+        let Some(Pass { after, .. }) = self.verification.pass else { return };
+        let later = self.users.range((after.map_or(Unbounded, Excluded), Unbounded));
+        let runs: Vec<RunId> = later.take(table.step_len()).map(|(run, _)| *run).collect();
+        for &run in &runs {
+            if let (Some(key), Some(user)) = (table.child_of(run), self.users.get_mut(&run)) {
+                self.verification.take_from_pass(key, run, user);
             }
+        }
+        if runs.len() < table.step_len() {
+            self.verification.pass = None;
+        } else if let Some(pass) = &mut self.verification.pass {
+            pass.after = runs.last().copied();
+        }
+    }
+
+    /// Sends the next batch of the verification, if it is due.
+    pub(super) fn send_verification(&mut self, cx: &mut Context, table: &Table) {
+        if self.verification.unverified.len() < BATCH_MAX && self.verification.channel.is_ready(cx.now()) {
+            self.continue_pass(table);
+        }
+        self.verification.send(cx, table.scope());
+    }
+
+    /// Queues a run now if it is left to the pass, because what is known about its last commit is about to change.
+    fn take_from_pass(&mut self, key: &ChildKey, run: RunId) {
+        if self.verification.pass.is_some()
+            && let Some(user) = self.users.get_mut(&run)
+        {
+            self.verification.take_from_pass(key, run, user);
         }
     }
 
@@ -159,6 +228,7 @@ impl Saves {
 
     /// Verifies a run whose request has failed. It will probably end or load again, and its last commit would then be forgotten (V2).
     pub(crate) fn verify_failed(&mut self, key: &ChildKey, run: RunId) {
+        self.take_from_pass(key, run);
         if let Some(user) = self.users.get(&run) {
             self.verification.add(key, run, user, false);
         }
@@ -174,6 +244,7 @@ impl Saves {
 
     /// Keeps the last commit of a run that ends while the store fails, because a failover may be the cause (V2).
     pub(super) fn verify_ended(&mut self, table: &Table, key: &ChildKey, run: RunId) {
+        self.take_from_pass(key, run);
         // An entry that the run already has is brought up to date, because this is the last chance for that.
         let is_unverified = self.verification.unverified.get(key).is_some_and(|confirmed| confirmed.run == run);
         if is_unverified || self.health.has_failure() {

@@ -1,0 +1,94 @@
+//! Refuses the requests that an overloaded inbox can't answer in time. [`Overload`] decides which those are.
+
+use std::time::Duration;
+
+use super::{Inbox, Waiting};
+use crate::error::Undelivered;
+use crate::proto::base::overload::{Overload, Stay};
+use crate::proto::rpc::Connections;
+use crate::proto::rpc::wire::{Answer, Ended, Target};
+use crate::proto::{Rule, Time};
+
+/// A run that waits for requests takes one sooner than this. A request that has waited longer has found it busy.
+const TAKEN_AT_ONCE: Duration = Duration::from_millis(1);
+
+impl Waiting {
+    fn stay(&self) -> Stay {
+        Stay { since: self.since, until: self.until }
+    }
+
+    /// Whether it may stay behind so many others. A send always does: nobody may be waiting for it who could send it again.
+    fn is_admitted(&self, now: Time, overload: &Overload, ahead: usize) -> bool {
+        !self.request.wants_reply || overload.admits(now, self.stay(), ahead)
+    }
+}
+
+impl<W> Inbox<W> {
+    /// Whether a new request may join the inbox. Otherwise it has been refused.
+    pub(super) fn admits(&mut self, new: &Waiting, to: &Target, conns: &mut Connections<W>) -> bool {
+        let now = new.since;
+        self.overload.take_if(|overload| overload.is_over(now, self.waiting.is_empty()));
+        let Some(overload) = &mut self.overload else { return true };
+
+        let is_limited = overload.note_arrival(now);
+        self.shed(now, if is_limited { usize::MAX } else { 1 }, to, conns);
+        let is_admitted = self.overload.as_ref().is_none_or(|known| new.is_admitted(now, known, self.waiting.len()));
+        if !is_admitted {
+            self.refuse(now, new, to, conns);
+        }
+        is_admitted
+    }
+
+    /// Refuses the requests that may not stay, from the oldest on, until `kept_max` have been found that may.
+    pub(super) fn shed(&mut self, now: Time, kept_max: usize, to: &Target, conns: &mut Connections<W>) {
+        let mut kept = 0;
+        while kept < kept_max
+            && let Some(overload) = &self.overload
+            && let Some(waiting) = self.waiting.get(kept)
+        {
+            if waiting.is_admitted(now, overload, kept) {
+                kept += 1;
+            } else if let Some(refused) = self.remove(kept, to, conns) {
+                self.refuse(now, &refused, to, conns);
+            }
+        }
+    }
+
+    fn refuse(&mut self, now: Time, refused: &Waiting, to: &Target, conns: &mut Connections<W>) {
+        if let Some(overload) = &mut self.overload {
+            overload.note_refused(now, refused.stay());
+        }
+        conns.shed.note(now, to);
+        conns.answer(refused.conn, Answer::Failed { call: refused.call, error: Undelivered::Overloaded.into() });
+    }
+
+    /// Ends a request that was removed from the inbox because its caller has withdrawn it, or its time is up.
+    pub(super) fn end_untaken(&mut self, now: Time, untaken: &Waiting, to: &Target, conns: &mut Connections<W>) {
+        // A request from a choked connection has waited for its own caller, and not for the child.
+        let has_expired = untaken.stay().has_expired(now) && !conns.is_choked(untaken.conn);
+        let counts = has_expired && to.node().is_none() && !conns.rules.lacks(Rule::OverloadIsShed);
+        let mut has_begun = false;
+        if counts {
+            self.overload.take_if(|overload| overload.is_over(now, false));
+            let overload = self.overload.get_or_insert_with(|| Box::new(Overload::new(now)));
+            has_begun = overload.note_expired(now, untaken.stay());
+        }
+
+        if counts && self.overload.as_ref().is_some_and(|overload| overload.is_serving(now)) {
+            self.refuse(now, untaken, to, conns);
+        } else {
+            conns.answer(untaken.conn, Answer::Ended { call: untaken.call, how: Ended::TimeUp });
+        }
+        if has_begun {
+            self.shed(now, usize::MAX, to, conns);
+        }
+    }
+
+    /// Records that the run takes a request.
+    pub(super) fn note_served(&mut self, now: Time, taken: &Waiting) {
+        if let Some(overload) = &mut self.overload {
+            let has_waited = now.since(taken.since) >= TAKEN_AT_ONCE || overload.was_queued(taken.since);
+            overload.note_served(now, has_waited);
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! More calls than a child, an actor or a node can answer, and ordinary days that must not look like that.
+
+use std::time::Duration;
+
+use haulout::actor::{Actor, ActorContext, Handle};
+use haulout::admin::ProblemKind;
+use haulout::testing::{Cluster, Host};
+use haulout::{BoxError, CallError, Child, ChildContext, ChildRef, ChildSpec, Supervisor, Undelivered};
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, interval, sleep};
+
+use crate::{millis, secs, seeds};
+
+/// Works for so long, and returns how many requests have been handled.
+#[derive(Serialize, Deserialize)]
+struct Work {
+    millis: u64,
+}
+
+/// Is answered after so long, while the child goes on.
+#[derive(Serialize, Deserialize)]
+struct Poll {
+    millis: u64,
+}
+
+haulout::impl_request! { Work as "work" => u64; Poll as "poll" => u64; }
+
+#[derive(Serialize, Deserialize)]
+struct Worker {}
+
+impl Child for Worker {
+    const KIND: &'static str = "worker";
+
+    async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
+        let mut handled = 0;
+        let mut inbox = ctx.inbox();
+        while let Some(mut received) = inbox.next().await {
+            if let Some((Work { millis: cost }, reply)) = received.read() {
+                sleep(millis(cost)).await;
+                handled += 1;
+                reply.send(handled);
+            } else if let Some((Poll { millis: wait }, reply)) = received.read() {
+                tokio::spawn(async move {
+                    sleep(millis(wait)).await;
+                    reply.send(handled);
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Counter {
+    handled: u64,
+}
+
+impl Actor for Counter {
+    const KIND: &'static str = "counter";
+    type Requests = (Work,);
+}
+
+impl Handle<Work> for Counter {
+    async fn handle(&mut self, Work { millis: cost }: Work, _: &mut ActorContext<Self>) -> Result<u64, BoxError> {
+        sleep(millis(cost)).await;
+        self.handled += 1;
+        Ok(self.handled)
+    }
+}
+
+/// The room of a node for on-demand workers.
+const ROOM: usize = 4;
+
+async fn service(host: Host) -> Result<Supervisor, BoxError> {
+    Ok(host.scope("s").await?.kind::<Worker>().on_demand_max("worker", ROOM).actor::<Counter>().join().await?)
+}
+
+async fn worker(cluster: &Cluster) -> Result<Supervisor, BoxError> {
+    let supervisor = cluster.start(2, service).await?[0].supervisor();
+    supervisor.start_child(ChildSpec::new("hot", &Worker {})?).running(secs(10)).await?;
+    Ok(supervisor)
+}
+
+/// A call that has ended.
+struct Call {
+    made: Duration,
+    took: Duration,
+    result: Result<u64, CallError>,
+}
+
+/// Makes a call every `tick`, whether or not the earlier ones have ended. Returns them in the order in which they were made.
+async fn load<F>(tick: Duration, lasts: Duration, call: impl Fn(u32) -> F) -> Vec<Call>
+where
+    F: IntoFuture<Output = Result<u64, CallError>, IntoFuture: Send + 'static>,
+{
+    let began = Instant::now();
+    let mut ticks = interval(tick);
+    let mut calls = JoinSet::new();
+    for number in 0..lasts.div_duration_f64(tick) as u32 {
+        ticks.tick().await;
+        let made = Instant::now();
+        let call = call(number).into_future();
+        calls.spawn(async move {
+            let result = call.await;
+            Call { made: made - began, took: made.elapsed(), result }
+        });
+    }
+    let mut calls = calls.join_all().await;
+    calls.sort_by_key(|call| call.made);
+    calls
+}
+
+/// The length of an overload. Its last ten seconds are judged.
+const LOAD: Duration = secs(25);
+
+/// Checks that 80 % of the capacity was answered, and that all other calls were refused within a second.
+#[track_caller]
+fn assert_shed(calls: &[Call], per_second: usize) {
+    let judged = calls.iter().filter(|call| call.made >= LOAD - secs(10) && call.made < LOAD);
+    let answered = judged.clone().filter(|call| call.result.is_ok()).count();
+    assert!(answered >= 8 * per_second, "{answered} of {} possible calls are answered", 10 * per_second);
+    for call in judged {
+        if let Err(error) = &call.result {
+            assert_eq!(*error, Undelivered::Overloaded.into());
+            assert!(error.is_temporary() && call.took < secs(1), "a refusal took {:?}", call.took);
+        }
+    }
+}
+
+/// Goal: an overloaded child answers in order as much as it can, serves patient callers and sends, and is named to operators.
+/// Method: three times its capacity through a member, beside a detached send and a call with a long timeout each second.
+#[test]
+fn an_overloaded_child_answers_what_it_can() {
+    seeds(3, async |cluster| {
+        let supervisor = worker(&cluster).await?;
+        let hot = supervisor.child("hot");
+        let flood = load(millis(66), LOAD, |_| hot.call(Work { millis: 200 }));
+        let patient = load(secs(1), LOAD, |_| {
+            hot.send(Work { millis: 0 }).detach().unwrap();
+            hot.call(Work { millis: 0 }).within(secs(60))
+        });
+        let (calls, patient) = tokio::join!(flood, patient);
+        assert_shed(&calls, 5);
+        assert!(patient.iter().all(|call| call.result.is_ok()));
+        assert!(calls.iter().filter_map(|call| call.result.as_ref().ok()).is_sorted());
+        assert_eq!(supervisor.node().stats().await?.detached_sends_failed, 0);
+
+        let problems = supervisor.status().await?.problems();
+        assert_eq!(Vec::from_iter(problems.iter().map(|problem| problem.kind)), [ProblemKind::Inbox]);
+        assert!(problems[0].text.starts_with("hot is overloaded"), "{problems:?}");
+        let host = cluster.node_of("s", "hot").supervisor();
+        assert!(host.node().stats().await?.requests_shed > 100);
+        assert!(host.node().prometheus_text().await?.contains(r#"scope="s",child="hot"} 1"#));
+        sleep(secs(30)).await;
+        assert_eq!(supervisor.status().await?.problems(), []);
+        Ok(())
+    });
+}
+
+/// Goal: an actor whose database is slow does the same at ten times its capacity through a client, commits nothing that it has refused,
+/// and is back to normal 2 s after the load has fallen.
+#[test]
+#[ignore = "slow"]
+fn an_overloaded_actor_recovers_at_once() {
+    seeds(3, async |cluster| {
+        cluster.start(2, service).await?;
+        let hot = cluster.client("s").await?.actor::<Counter>("hot");
+        hot.call(Work { millis: 0 }).await?;
+        cluster.store().slow(millis(100));
+        let after = async {
+            sleep(LOAD).await;
+            load(millis(100), secs(6), |_| hot.call(Work { millis: 50 })).await
+        };
+        let (calls, after) = tokio::join!(load(millis(5), LOAD, |_| hot.call(Work { millis: 50 })), after);
+        assert_shed(&calls, 20);
+        for call in after.iter().filter(|call| call.made >= secs(2)) {
+            assert!(call.result.is_ok() && call.took < millis(500), "{:?} after {:?}", call.result, call.took);
+        }
+
+        let may_count = |call: &&Call| !call.result.as_ref().is_err_and(CallError::is_safe_to_retry);
+        let handled = hot.call(Work { millis: 0 }).await? - 2;
+        assert!(handled as usize <= calls.iter().chain(&after).filter(may_count).count());
+        Ok(())
+    });
+}
+
+/// Goal: calls are also refused at once where they expire before a full inbox, and not in it. Method: the inbox holds four requests of
+/// 4 MiB, which the child takes in 80 ms.
+#[test]
+#[ignore = "slow"]
+fn calls_that_wait_for_a_full_inbox_are_refused_too() {
+    #[derive(Serialize, Deserialize)]
+    struct Sink {}
+
+    impl Child for Sink {
+        const KIND: &'static str = "sink";
+
+        async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
+            let mut inbox = ctx.inbox();
+            while let Some(received) = inbox.next().await {
+                if let Some((_, reply)) = received.into_raw() {
+                    sleep(millis(20)).await;
+                    reply.send_raw("");
+                }
+            }
+            Ok(())
+        }
+    }
+
+    seeds(1, async |cluster| {
+        let nodes =
+            cluster.start(1, async |host: Host| Ok(host.scope("s").await?.kind::<Sink>().join().await?)).await?;
+        nodes[0].supervisor().start_child(ChildSpec::new("hot", &Sink {})?).running(secs(10)).await?;
+        let hot = nodes[0].supervisor().child("hot");
+        let body = bytes::Bytes::from(vec![0; 4 << 20]);
+        let call = |_| {
+            let hot = hot.clone();
+            let body = body.clone();
+            async move { hot.call_raw("drop", body, secs(5)).await.map(|_| 0) }
+        };
+        assert_shed(&load(millis(7), LOAD, call).await, 47);
+        Ok(())
+    });
+}
+
+/// Goal: a node at `on_demand_max` answers as many first calls as its room allows. Method: 3 and 10 times as many, through a client.
+#[test]
+#[ignore = "slow"]
+fn a_full_node_answers_the_first_calls_that_it_can() {
+    for tick in [millis(33), millis(10)] {
+        seeds(2, async |cluster| {
+            let node = cluster.start(1, service).await?.remove(0);
+            let client = cluster.client("s").await?;
+            let first = |number| client.on_demand(ChildSpec::new(format!("w/{number}"), &Worker {}).unwrap());
+            assert_shed(&load(tick, LOAD, |number| first(number).call(Work { millis: 400 })).await, ROOM * 10 / 4);
+
+            let problems = client.status().await?.problems();
+            let is_named = |text: &str| text.contains("refuses first calls to children of the kind worker");
+            assert!(problems.iter().any(|problem| is_named(&problem.text)), "{problems:?}");
+            sleep(secs(2)).await;
+            first(u32::MAX).call(Work { millis: 0 }).await?;
+            assert!(node.supervisor().stats().await?.children_desired <= ROOM as u64 + 1);
+            Ok(())
+        });
+    }
+}
+
+/// Keeps so many calls under way for a while, and returns the errors.
+async fn pool(hot: &ChildRef, callers: usize, cost: u64, lasts: Duration) -> Vec<CallError> {
+    let until = Instant::now() + lasts;
+    let mut pool = JoinSet::new();
+    for _ in 0..callers {
+        let hot = hot.clone();
+        pool.spawn(async move {
+            let mut errors = Vec::new();
+            while Instant::now() < until {
+                if let Err(error) = hot.call(Work { millis: cost }).await {
+                    errors.push(error);
+                }
+            }
+            errors
+        });
+    }
+    pool.join_all().await.concat()
+}
+
+/// Goal: ordinary days see no refusal. Method: a burst that just fits, then a pool that keeps a queue of 4 s beside long polls, and then
+/// that pool through a request that stalls the child for longer than the timeout.
+#[test]
+#[ignore = "slow"]
+fn bursts_pools_polls_and_stalls_are_no_overload() {
+    seeds(2, async |cluster| {
+        let hot = worker(&cluster).await?.child("hot");
+        let burst = load(millis(1), millis(45), |_| hot.call(Work { millis: 100 })).await;
+        assert!(burst.iter().all(|call| call.result.is_ok()));
+
+        let polls = load(secs(1), secs(20), |_| hot.call(Poll { millis: 20_000 }).within(secs(30)));
+        let (errors, polls) = tokio::join!(pool(&hot, 40, 100, secs(20)), polls);
+        assert!(errors.is_empty() && polls.iter().all(|call| call.result.is_ok()), "{errors:?}");
+
+        let stall = async {
+            sleep(secs(5)).await;
+            hot.call(Work { millis: 8_000 }).within(secs(20)).await
+        };
+        let (errors, stall) = tokio::join!(pool(&hot, 40, 100, secs(40)), stall);
+        stall?;
+        assert!(!errors.is_empty() && !errors.contains(&Undelivered::Overloaded.into()), "{errors:?}");
+        Ok(())
+    });
+}
