@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use haulout::{
-    BoxError, Child, ChildContext, ChildSpec, ChildState, Config, Event, JoinScopeError, LeaveError, Node, Outcome,
+    BoxError, Child, ChildContext, ChildSpec, ChildState, Config, Event, JoinScopeError, Node, Outcome,
     Profile, Restart, StartError, StartNodeError, Started, Supervisor, TerminateError, Unavailable, WaitError, Which,
 };
 use serde::{Deserialize, Serialize};
@@ -258,7 +258,7 @@ async fn leave_stops_the_children_closes_the_port_and_ends_every_handle() {
     let ended = async { while members.changed().await.is_ok() {} };
     timeout(SOON, ended).await.expect("members end");
     let gone = Unavailable::NodeGone;
-    assert_eq!(node.leave().await, Err(LeaveError::Unavailable(gone)));
+    assert_eq!(node.leave().await, Ok(()), "a second leave has nothing to do");
     assert_eq!(supervisor.which_children(Which::Global).await, Err(gone));
     assert_eq!(supervisor.start_child(spec("pup", Act::Live)).await, Err(StartError::Unavailable(gone)));
     assert_eq!(node.stats().await, Err(gone));
