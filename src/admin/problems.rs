@@ -272,7 +272,9 @@ impl ScopeStatus {
         let cannot_ask = self.reports().any(|(member, report)| member.name == self.node && shortage(report).is_some());
         let own = self.members.iter().filter_map(|member| match (&member.report, &member.info.name) {
             (Report::Answered(report), name) if shortage(report).is_some() => shortage(report).map(|error| {
-                format!("{name} can't open connections: raise its limit of open files; the error: {error}")
+                let has_gaps = *name == self.node && self.members.iter().any(|other| other.report == Report::Silent);
+                let gaps = if has_gaps { ", so this status lacks the reports of some members" } else { "" };
+                format!("{name} can't open connections{gaps}: raise its limit of open files; the error: {error}")
             }),
             // The node that has asked for the reports is at fault itself.
             (Report::Silent, _) if cannot_ask => None,

@@ -289,3 +289,34 @@ fn bursts_pools_polls_and_stalls_are_no_overload() {
         Ok(())
     });
 }
+
+/// Goal: the capacity is also answered if callers end their calls by a timeout of their own, which the child's node does not know.
+#[test]
+#[ignore = "slow"]
+fn callers_that_drop_their_calls_are_answered_too() {
+    seeds(1, async |cluster| {
+        let hot = worker(&cluster).await?.child("hot");
+        let call = |_| {
+            let call = tokio::time::timeout(secs(2), hot.call(Work { millis: 200 }).into_future());
+            async { call.await.unwrap_or(Err(Undelivered::NotTaken.into())) }
+        };
+        let calls = load(millis(66), LOAD, call).await;
+        let answered = calls.iter().filter(|call| call.made >= LOAD - secs(10) && call.result.is_ok()).count();
+        assert!(answered >= 40, "{answered} of 50 possible calls are answered");
+        Ok(())
+    });
+}
+
+/// Goal: a caller with a short timeout gets no other refused. Method: it probes a child whose pool of callers keeps a queue of 4.5 s.
+#[test]
+#[ignore = "slow"]
+fn an_impatient_caller_harms_no_other() {
+    seeds(1, async |cluster| {
+        let hot = worker(&cluster).await?.child("hot");
+        let probes = load(secs(1), secs(20), |_| hot.call(Work { millis: 0 }).within(millis(500)));
+        let (errors, probes) = tokio::join!(pool(&hot, 45, 100, secs(20)), probes);
+        assert!(probes.iter().filter(|probe| probe.result.is_err()).count() >= 15);
+        assert_eq!(errors, []);
+        Ok(())
+    });
+}

@@ -23,11 +23,10 @@ const ADMITTED_AFTER: Duration = Duration::from_millis(800);
 const SHORT_WAIT: Duration = Duration::from_millis(300);
 /// The time from one probe to the next. A limit also needs a missed request within this time.
 const LIMIT_FOR: Duration = Duration::from_millis(1_500);
-/// How long a probe lets the callers of a pool come back, before it counts what arrives.
-const RETURN_WITHIN: Duration = Duration::from_millis(50);
-/// The same for callers that pause after an error. It lets the queue grow, so only every 16th probe takes it.
-const SLOW_RETURN_WITHIN: Duration = Duration::from_secs(1);
-const SLOW_PROBE_INTERVAL: u32 = 16;
+/// How long a probe lets the callers of a pool come back, before it counts what arrives. Callers that pause after an error need longer. That
+/// lets the queue grow, so the longer times are only for every 4th, 16th and 64th probe.
+const RETURN_WITHIN: [Duration; 4] =
+    [Duration::from_millis(50), Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(4)];
 /// The surplus that ends a probe: the work of this time, and at least this many requests.
 const SURPLUS_MIN: Duration = Duration::from_millis(100);
 const SURPLUS_REQUESTS_MIN: u32 = 4;
@@ -39,6 +38,8 @@ const PACE_WINDOW: Duration = Duration::from_secs(1);
 const PACE_REQUESTS_MIN: u32 = 8;
 /// Callers withdraw a request this long before its timeout, or a tenth of the timeout if that is less.
 const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
+/// A caller that cancels the oldest request of a queue after this long has given up waiting, although it has not declared so short a timeout.
+const GIVEN_UP_AFTER: Duration = Duration::from_millis(400);
 
 /// From when until when a request may wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +62,11 @@ impl Stay {
     pub(crate) fn has_expired(self, now: Time) -> bool {
         self.until.since(now) <= (self.timeout() / 4).max(WITHDRAWN_BEFORE)
     }
+
+    /// Whether a request that is cancelled now was probably ended by a timeout of the caller's own. `next` is the oldest that is left.
+    pub(crate) fn is_given_up(self, now: Time, next: Option<Stay>) -> bool {
+        now.since(self.since) >= GIVEN_UP_AFTER && next.is_some_and(|next| next.since >= self.since)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,14 +87,19 @@ pub(crate) struct Overload {
     has_served: bool,
     /// When a request last expired or was refused.
     missed: Time,
-    /// The longest timeout of those requests.
-    missed_timeout: Duration,
+    /// The longest timeout of the requests that have expired, and when one with at least half of it was last missed.
+    expired_timeout: Duration,
+    longest_missed: Time,
+    /// The timeout of the last send that has expired.
+    send_timeout: Option<Duration>,
     served: Option<Time>,
     /// The time that the latest requests have taken together, and their number.
     busy: Duration,
     busy_with: u32,
     /// The mean time from a request's turn to its reply.
     latency: Duration,
+    /// The mean difference between that and a single request's time.
+    deviation: Duration,
     /// When the latest request that has a reply had its turn.
     answered: Time,
     arrived: Option<Time>,
@@ -107,11 +118,14 @@ impl Overload {
             expiries: 0,
             has_served: false,
             missed: now,
-            missed_timeout: Duration::ZERO,
+            expired_timeout: Duration::ZERO,
+            longest_missed: now,
+            send_timeout: None,
             served: None,
             busy: Duration::ZERO,
             busy_with: 0,
             latency: Duration::ZERO,
+            deviation: Duration::ZERO,
             answered: Time::ZERO,
             arrived: None,
             gap: Duration::ZERO,
@@ -135,7 +149,11 @@ impl Overload {
     pub(crate) fn is_over(&self, now: Time, is_empty: bool) -> bool {
         let calm = now.since(self.missed);
         let has_caught_up = is_empty && (!self.is_on() || calm >= OVER_IF_EMPTY_AFTER);
-        has_caught_up || calm >= OVER_AFTER + self.pace() * 3
+        has_caught_up || calm >= self.calm_min()
+    }
+
+    fn calm_min(&self) -> Duration {
+        OVER_AFTER + self.pace() * 3
     }
 
     /// Returns the time from one request's turn to the next.
@@ -146,6 +164,10 @@ impl Overload {
     /// Records a request that has expired in the queue. Returns whether the overload begins with it.
     pub(crate) fn note_expired(&mut self, now: Time, stay: Stay) -> bool {
         let was_on = self.is_on();
+        if now.since(self.longest_missed) >= self.calm_min() {
+            self.expired_timeout = Duration::ZERO;
+        }
+        self.expired_timeout = self.expired_timeout.max(stay.timeout());
         self.note_refused(now, stay);
         if self.has_served {
             self.has_served = false;
@@ -156,7 +178,14 @@ impl Overload {
 
     pub(crate) fn note_refused(&mut self, now: Time, stay: Stay) {
         self.missed = now;
-        self.missed_timeout = self.missed_timeout.max(stay.timeout());
+        if stay.timeout() >= self.expired_timeout / 2 {
+            self.longest_missed = now;
+        }
+    }
+
+    /// Records that an expired request was a send. Sends are never refused, so calls have to leave the queue short enough for them.
+    pub(crate) fn note_expired_send(&mut self, stay: Stay) {
+        self.send_timeout = Some(stay.timeout());
     }
 
     /// Records the turn of a request. If it has waited for that, the time since the previous turn is what a request takes.
@@ -197,7 +226,11 @@ impl Overload {
         }
         self.answered = served;
         let latency = now.since(served);
-        self.latency = if self.latency.is_zero() { latency } else { (self.latency * 3 + latency) / 4 };
+        if self.latency.is_zero() {
+            self.latency = latency;
+        }
+        self.deviation = (self.deviation * 7 + self.latency.abs_diff(latency)) / 8;
+        self.latency = (self.latency * 3 + latency) / 4;
     }
 
     /// Records a new request, whether or not it is admitted. Returns whether the queue has to be cut to a short wait now.
@@ -233,8 +266,8 @@ impl Overload {
 
     fn begin_probe(&mut self, now: Time) {
         self.probes = self.probes.wrapping_add(1);
-        let is_slow = self.probes.is_multiple_of(SLOW_PROBE_INTERVAL);
-        self.phase = Phase::Probing { counts_from: now + if is_slow { SLOW_RETURN_WITHIN } else { RETURN_WITHIN } };
+        let rarity = (self.probes.trailing_zeros() / 2) as usize;
+        self.phase = Phase::Probing { counts_from: now + RETURN_WITHIN[rarity.min(RETURN_WITHIN.len() - 1)] };
         self.surplus = 0;
         self.gap -= self.gap / 8;
     }
@@ -244,7 +277,9 @@ impl Overload {
         let timeout = stay.timeout();
         // The pace of a queue that has stalled says nothing about when it continues.
         let is_stalled = self.served.is_none_or(|served| now.since(served) > timeout.max(LIMIT_FOR));
-        if !self.is_on() || is_stalled {
+        // That impatient callers give up says nothing about patient ones, and the estimate is too rough to refuse those without a sign.
+        let is_patient = timeout / 2 > self.expired_timeout;
+        if !self.is_on() || is_stalled || is_patient {
             return true;
         }
 
@@ -258,17 +293,18 @@ impl Overload {
 
         // A new request needs a margin, so that it is not refused seconds later because the estimate was a little too low.
         let margin = if is_new { self.pace() + wait / 8 } else { Duration::ZERO };
-        let reserve = (self.latency + self.latency / 8).max(stay.until.since(stay.withdrawn_at()));
+        let reserve = (self.latency + self.latency / 8 + self.deviation * 2).max(stay.until.since(stay.withdrawn_at()));
         // However slow the replies are, a request that hardly waits gets its turn. Otherwise nothing would be served.
         let wait_max = timeout.saturating_sub(reserve).max(timeout / 10);
-        waited + wait + margin <= wait_max
+        let starves_sends = is_new && self.send_timeout.is_some_and(|timeout| wait > SHORT_WAIT.max(timeout / 2));
+        waited + wait + margin <= wait_max && !starves_sends
     }
 
     fn short_wait(&self, timeout: Duration) -> Duration {
         // Requests that come in bursts must last until the next burst.
         let between_bursts = self.gap + self.gap / 4;
         // A request that has more time than those which overload the queue may use the difference.
-        SHORT_WAIT.max(between_bursts) + timeout.saturating_sub(self.missed_timeout)
+        SHORT_WAIT.max(between_bursts) + timeout.saturating_sub(self.expired_timeout)
     }
 }
 

@@ -35,14 +35,18 @@ fn start_within(cluster: &Cluster, due: &[(String, haulout::proto::Time)], limit
     Ok(())
 }
 
-/// Starts children on b for ten seconds, and then lets c crash. Checks that d delays neither by much more than `confirm_timeout`.
+/// Starts children on b for ten seconds, and then lets c crash. Checks that d delays neither by much more than `confirm_timeout`. Other
+/// children are terminated while they wait, so that d also answers rounds that were abandoned.
 fn starts_and_fails_over(rules: Rules, profile: Profile, round_trip: Duration) -> Guarantee {
     let mut cluster = with_a_late_member(rules, profile, round_trip);
     let mut due = Vec::new();
-    for id in ids_owned(&NAMES, "b", 40) {
-        let _ = cluster.start(A, spec(&id, ""));
-        due.push((id, cluster.now()));
-        cluster.run_for(millis(250));
+    for [id, abandoned] in ids_owned(&NAMES, "b", 80).as_chunks().0 {
+        let _ = cluster.start(A, spec(id, ""));
+        due.push((id.clone(), cluster.now()));
+        let _ = cluster.start(A, spec(abandoned, ""));
+        cluster.run_for(millis(50));
+        let _ = cluster.terminate(A, abandoned);
+        cluster.run_for(millis(200));
     }
     cluster.run_for(secs(2));
     start_within(&cluster, &due, millis(1_200))
@@ -110,6 +114,29 @@ fn waiters_hear_of_a_run_at_once() {
         }
         Ok(())
     });
+}
+
+/// Goal: waits that have ended leave room for further ones. Method: more awaited starts than a node follows at once, and then a few.
+#[test]
+#[ignore = "slow"]
+fn waiters_hear_at_once_after_a_batch() {
+    let names = ["a", "b", "c", "d", "e", "f"];
+    let config = Config { profile: Profile::Lan, ..Config::default() };
+    let mut cluster = cluster_with(Options { config, fanout: Fanout::at_most(2), ..Options::default() }, &names);
+    for number in 1..=11_000 {
+        let id = format!("batch/{number}");
+        let _ = cluster.start(A, spec(&id, ""));
+        let _ = cluster.wait_until_running(A, &id);
+        if number % 500 == 0 {
+            cluster.run_for(millis(100));
+        }
+    }
+    cluster.run_for(secs(15));
+    for id in ids_owned(&names, "b", 6) {
+        let began = cluster.now();
+        run_child(&mut cluster, A, spec(&id, ""));
+        assert!(cluster.now().since(began) < millis(50), "{id}");
+    }
 }
 
 /// Goal: the start and idle stop of a child cost each node less than 1 kB, in a cluster that uses gossip, and all nodes agree soon after.

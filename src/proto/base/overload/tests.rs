@@ -175,11 +175,11 @@ fn service_is_normal_soon_after_an_overload() {
 /// an overload. Its callers go on at once, or pause after an error.
 #[test]
 fn a_pool_of_callers_recovers() {
-    for (pause, within) in [(0, 2), (500, 30)] {
+    for (pause, within) in [(0, 2), (200, 10), (500, 30), (2_000, 110)] {
         let mut queue = Queue::default();
         queue.load(3, 40, 40, 20);
-        queue.pool(80, pause, 40, 60);
-        assert_eq!(queue.failures(20 + within..80), 0, "with a pause of {pause} ms");
+        queue.pool(80, pause, 40, 130);
+        assert_eq!(queue.failures(20 + within..150), 0, "with a pause of {pause} ms");
     }
 }
 
@@ -205,4 +205,29 @@ fn each_request_is_judged_by_its_own_deadline() {
     let now = at(queue.now);
     let admits = |secs| overload.admits(now, Stay { since: now, until: now + Duration::from_secs(secs) }, 25);
     assert_eq!([admits(5), admits(15)], [false, true]);
+}
+
+/// Goal: the expiries of impatient callers refuse no patient one. Method: probes with a timeout of 500 ms keep expiring, and the estimate
+/// for a call with one of 5 s is far above that.
+#[test]
+fn impatient_callers_get_no_patient_one_refused() {
+    let mut overload = Overload::new(at(0));
+    for made in [0, 1_000, 2_000, 3_000] {
+        overload.note_served(at(made), true);
+        overload.note_expired(at(made + 500), Stay { since: at(made), until: at(made + 500) });
+    }
+    let admits = |timeout: u64| overload.admits(at(3_500), Stay { since: at(3_500), until: at(3_500 + timeout) }, 100);
+    assert_eq!([admits(500), admits(5_000)], [false, true]);
+}
+
+/// Goal: calls with long timeouts leave the queue short enough for sends. Method: a send with a timeout of 1 s expires in an overload.
+#[test]
+fn calls_do_not_starve_sends() {
+    let mut queue = Queue::default();
+    queue.load(1, 160, 200, 60);
+    let mut overload = queue.overload.unwrap();
+    let now = at(queue.now);
+    assert!(overload.admits(now, stay(queue.now), 10));
+    overload.note_expired_send(Stay { since: now, until: at(queue.now + 1_000) });
+    assert_eq!([2, 10].map(|ahead| overload.admits(now, stay(queue.now), ahead)), [true, false]);
 }

@@ -64,17 +64,24 @@ impl<W> Inbox<W> {
 
     /// Ends a request that was removed from the inbox because its caller has withdrawn it, or its time is up.
     pub(super) fn end_untaken(&mut self, now: Time, untaken: &Waiting, to: &Target, conns: &mut Connections<W>) {
+        let stay = untaken.stay();
+        let has_expired = stay.has_expired(now);
+        let is_missed = has_expired || stay.is_given_up(now, self.waiting.front().map(Waiting::stay));
         // A request from a choked connection has waited for its own caller, and not for the child.
-        let has_expired = untaken.stay().has_expired(now) && !conns.is_choked(untaken.conn);
-        let counts = has_expired && to.node().is_none() && !conns.rules.lacks(Rule::OverloadIsShed);
+        let has_waited_for_child = to.node().is_none() && !conns.is_choked(untaken.conn);
+        let counts = is_missed && has_waited_for_child && !conns.rules.lacks(Rule::OverloadIsShed);
         let mut has_begun = false;
         if counts {
             self.overload.take_if(|overload| overload.is_over(now, false));
             let overload = self.overload.get_or_insert_with(|| Box::new(Overload::new(now)));
-            has_begun = overload.note_expired(now, untaken.stay());
+            has_begun = overload.note_expired(now, stay);
+            if !untaken.request.wants_reply {
+                overload.note_expired_send(stay);
+            }
         }
 
-        if counts && self.overload.as_ref().is_some_and(|overload| overload.is_serving(now)) {
+        let is_expired_call = counts && has_expired && untaken.request.wants_reply;
+        if is_expired_call && self.overload.as_ref().is_some_and(|overload| overload.is_serving(now)) {
             self.refuse(now, untaken, to, conns);
         } else {
             conns.answer(untaken.conn, Answer::Ended { call: untaken.call, how: Ended::TimeUp });

@@ -49,6 +49,10 @@ impl<C, W> Calling<'_, C, W> {
         lane.overload.take_if(|overload| overload.is_over(now, false));
         let overload = lane.overload.get_or_insert_with(|| Box::new(Overload::new(now)));
         overload.note_expired(now, stay);
+        if !call.request.wants_reply {
+            overload.note_expired_send(stay);
+            return error;
+        }
         if !overload.is_serving(now) || error == Overloaded.into() {
             return error;
         }

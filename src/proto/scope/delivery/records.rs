@@ -129,10 +129,12 @@ impl Delivery<'_> {
             }
             return;
         };
+        // A further command may need more copies, and so members that are still joining.
+        let needs_copies = wait.as_ref().is_some_and(|wait| wait.count > 0);
         if let Some(wait) = wait {
             put.waits.push(wait);
         }
-        if put.is_for_all {
+        if put.is_for_all && !needs_copies {
             return;
         }
         put.is_for_all = true;

@@ -21,7 +21,9 @@ use crate::proto::{Identity, InstanceId, Rule, Time};
 const FOLLOWED_FOR: Duration = Duration::from_secs(60);
 const RENEW_AFTER: Duration = Duration::from_secs(30);
 /// How many children a node follows. All of them may have to be renewed in one step.
-const FOLLOWED_MAX: usize = 4_096;
+const FOLLOWED_MAX: usize = 8_192;
+/// Watches may last for ever, so they leave the rest to commands that wait.
+const WATCHED_MAX: usize = FOLLOWED_MAX / 2;
 /// For how many children it keeps followers.
 const WITH_FOLLOWERS_MAX: usize = 65_536;
 
@@ -37,7 +39,12 @@ pub(super) struct Following {
 impl Waiters {
     /// Follows a child if a command waits for it or watches it. Call it again when its owner or its claims may have changed.
     pub(crate) fn follow(&mut self, cx: &mut Context, table: &Table, roster: &Roster, key: &ChildKey) {
-        if cx.is_small() || cx.lacks(Rule::WaitersFollowClaims) || !self.is_awaited(key) && !self.is_watched(key) {
+        if cx.is_small() || cx.lacks(Rule::WaitersFollowClaims) {
+            return;
+        }
+        let is_awaited = self.is_awaited(key);
+        if !is_awaited && !self.is_watched(key) {
+            self.following.followed.remove(key);
             return;
         }
         let Some(record) = table.live(key) else { return };
@@ -46,7 +53,8 @@ impl Waiters {
             return;
         }
         let followed = &mut self.following.followed;
-        if followed.len() >= FOLLOWED_MAX && !followed.contains_key(key) {
+        let followed_max = if is_awaited { FOLLOWED_MAX } else { WATCHED_MAX };
+        if followed.len() >= followed_max && !followed.contains_key(key) {
             return;
         }
 

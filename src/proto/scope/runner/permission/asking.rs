@@ -105,6 +105,9 @@ impl Runner<'_> {
         self.permissions().drop_prepared(cx, key);
         self.permissions().end_round(cx, key);
         if let Some(mut round) = self.table.take_round(key) {
+            if round.attempt > 0 {
+                self.state.ended_rounds.insert(&round);
+            }
             self.state.end_downtime(cx, self.table, key, &mut round.downtime);
             if let Some(run) = &round.suspended {
                 self.release_run(cx, key, run);

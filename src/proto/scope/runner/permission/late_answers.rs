@@ -12,7 +12,7 @@ use crate::proto::scope::table::{Attempts, Round};
 use crate::proto::wire::{Answer, Verdict};
 use crate::proto::{InstanceId, Rule, Time};
 
-/// How many ended rounds are remembered, and for how long. The answer to any other counts as timely.
+/// How many ended rounds are remembered, and for how long.
 const ENDED_MAX: usize = 4_096;
 const ENDED_KEPT: Duration = Duration::from_secs(60);
 
@@ -50,7 +50,8 @@ impl Permissions<'_> {
             Some(round) if round.number == answer.round => Some(round.attempts()),
             _ => self.state.ended_rounds.0.get(&answer.round),
         };
-        let Some(attempts) = attempts else { return false };
+        // An unknown round has had all its answers, unless it was forgotten for lack of room.
+        let Some(attempts) = attempts else { return self.state.ended_rounds.0.len() >= ENDED_MAX };
         let timely_within = cx.patience(confirm_timeout).min(cx.config().profile.ask_ttl());
         attempts.sent_at(answer.attempt).is_none_or(|sent| cx.now().since(sent) >= timely_within)
     }
