@@ -87,6 +87,7 @@ impl Trio {
                 actors: Vec::new(),
                 has_quarantine: true,
                 may_be_reserve: true,
+                load_min: None,
                 members_min: 1,
             };
             node.command(trio.now, RequestId(u64::MAX), Command::JoinScope(setup));

@@ -18,9 +18,9 @@ mod problems;
 mod status;
 mod tasks;
 
-pub use activity::{Activity, BusyChildren, ChildLoad, Minute};
+pub use activity::{Activity, BusyChildren, ChildLoad, HeavyChild, MemberLoad, Minute};
 pub use children::{ChildFilter, ChildOrder, ChildSummary, Condition, Failures, FoundChildren};
-pub use explanation::{Candidate, Explanation, Verdict};
+pub use explanation::{Candidate, Explanation, Preference, Verdict};
 #[cfg(feature = "runtime")]
 pub(crate) use handlers::HUNG_AFTER;
 pub use handlers::{HandlerError, HandlerStats, Handlers, RunningHandler};

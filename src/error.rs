@@ -22,6 +22,8 @@ use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
 use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use admin::AdminError;
+#[cfg(feature = "runtime")]
+pub(crate) use admin::listed;
 pub use calls::{CallError, InDoubt, Undelivered};
 #[cfg(feature = "runtime")]
 pub(crate) use calls::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNAUTHORISED};

@@ -37,6 +37,7 @@ pub use crate::spec::{ChildSet, Revision};
 pub use admission::Lookup;
 pub use base::fanout::Fanout;
 pub use base::ids::{Dot, Epoch, Identity, InstanceId, RequestId, RunId, ScopeId};
+pub use base::load;
 pub use base::run_table::RunTable;
 pub use base::time::Time;
 pub use base::timer::Wakeup;

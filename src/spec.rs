@@ -12,6 +12,7 @@ mod options;
 mod set;
 mod sort;
 mod stage;
+mod suspension;
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -34,6 +35,7 @@ pub use node_wait::NODE_WAIT_MAX;
 pub(crate) use on_demand::ON_DEMAND;
 pub use set::{Applied, ChildSet, Revision};
 pub(crate) use sort::sort_by_id;
+pub(crate) use suspension::{SUSPENDED, Suspension};
 
 /// The maximum length of a child id or a kind, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;

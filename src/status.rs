@@ -1,6 +1,7 @@
 //! Plain data that is reported to users: listings, members and events.
 
 mod child_status;
+mod older_readers;
 pub(crate) mod reasons;
 mod store;
 
@@ -70,6 +71,8 @@ pub enum ChildState {
     /// The child is an actor that was not started again after a crash, a deploy or a full stop, because nothing has asked for it. It takes
     /// no memory but its record. A call, a message or a task starts it, and otherwise it is removed after its idle timeout.
     Dormant,
+    /// The child has been suspended, and does not run until it is resumed. Contains who has suspended it.
+    Suspended(Arc<str>),
 }
 
 impl fmt::Display for ChildState {
@@ -81,6 +84,7 @@ impl fmt::Display for ChildState {
             ChildState::Stopping => f.write_str("stopping"),
             ChildState::Backoff => f.write_str("backoff"),
             ChildState::Dormant => f.write_str("dormant"),
+            ChildState::Suspended(by) => write!(f, "suspended by {by}"),
             ChildState::Unplaced(reason) => write!(f, "unplaced: {reason}"),
             ChildState::WaitingForNode(node) => write!(f, "waiting for {node}"),
         }
@@ -189,6 +193,11 @@ pub enum NotRunning {
         /// The name of the node that would start it.
         node: Arc<str>,
     },
+    /// The child has been suspended, and does not run until it is resumed.
+    Suspended {
+        /// Who has suspended it.
+        by: Arc<str>,
+    },
 }
 
 impl fmt::Display for NotRunning {
@@ -204,6 +213,9 @@ impl fmt::Display for NotRunning {
             }
             NotRunning::Dormant { node } => {
                 return write!(f, "a call, a message, an alarm or a task will start it on {node}");
+            }
+            NotRunning::Suspended { by } => {
+                return write!(f, "it was suspended by {by}, and runs again when it is resumed");
             }
             NotRunning::NoLease => return f.write_str("no member that could run it has a lease: check the store"),
             NotRunning::StoreBlocks(why) => return write!(f, "the store blocks it: {why}"),
@@ -657,6 +669,29 @@ pub enum Event {
         affected: Vec<ChildId>,
         /// Children that were loaded in the lost time, and have lost no change since. An earlier run may have made some that are gone.
         maybe_affected: Vec<ChildId>,
+    },
+    /// A child was suspended through this node.
+    ChildSuspended {
+        /// The child.
+        id: ChildId,
+        /// Who has asked for it: "the service", or the name and address of a client.
+        by: Arc<str>,
+    },
+    /// A child was resumed through this node.
+    ChildResumed {
+        /// The child.
+        id: ChildId,
+        /// Who has asked for it.
+        by: Arc<str>,
+    },
+    /// A child was told through this node to move.
+    MoveRequested {
+        /// The child.
+        id: ChildId,
+        /// The name of the node, or `None` if an earlier move was undone.
+        to: Option<Arc<str>>,
+        /// Who has asked for it.
+        by: Arc<str>,
     },
 }
 

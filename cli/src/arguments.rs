@@ -12,7 +12,7 @@ use haulout_console::json;
 
 const EVENTS: &str = "started moved taken_over restarted stopped failed declined completed ran_twice removed state_lost start_requested \
                       terminated updated restart_requested applied member_joined member_left member_crashed member_down drained \
-                      undrained store_failed store_recovered";
+                      undrained store_failed store_recovered suspended resumed move_requested";
 
 const EXIT_CODES: &str = "\
 Exit codes:
@@ -61,7 +61,7 @@ pub(crate) enum Command {
     Status,
     /// Lists children
     Children(Children),
-    /// Lists the busiest children and the largest inboxes
+    /// Lists the busiest children, the largest inboxes and the loads
     Top {
         /// At most this many of each in each scope, up to 1000
         #[arg(long, default_value = "10", value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -88,6 +88,28 @@ pub(crate) enum Command {
     },
     /// Restarts a child without changing its spec
     Restart { id: String },
+    /// Stops children, and keeps them from running until they are resumed
+    Suspend {
+        #[arg(value_name = "ID", required = true)]
+        ids: Vec<String>,
+    },
+    /// Lets suspended children run again, and grants quarantined ones a trial
+    Resume {
+        #[arg(value_name = "ID", required = true)]
+        ids: Vec<String>,
+    },
+    /// Moves children to a node, where they also return after a deploy
+    #[command(group = clap::ArgGroup::new("where").required(true))]
+    Move {
+        #[arg(value_name = "ID", required = true)]
+        ids: Vec<String>,
+        /// The name of the node
+        #[arg(long, value_name = "NODE", group = "where")]
+        to: Option<String>,
+        /// Undoes an earlier move
+        #[arg(long, group = "where")]
+        back: bool,
+    },
     /// Sends a child a request and prints the reply
     Call(Call),
     /// Moves the children of all scopes off a node, which keeps running

@@ -6,6 +6,7 @@ mod console;
 mod events;
 mod handlers;
 mod members;
+mod overrides;
 mod status;
 mod store;
 mod top;
@@ -14,6 +15,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory;
 
+use self::overrides::Change;
 use crate::arguments::{Cli, Command, Common};
 use crate::context::Context;
 use crate::failure::{Exit, Result};
@@ -31,6 +33,11 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Terminate { id } => changes::terminate(context, context.id(&id)?).await,
         Command::Delete { id, with_keys } => changes::delete(context, context.id(&id)?, with_keys).await,
         Command::Restart { id } => changes::restart(context, context.id(&id)?).await,
+        Command::Suspend { ids } => overrides::run(context, &ids, Change::Suspend).await,
+        Command::Resume { ids } => overrides::run(context, &ids, Change::Resume).await,
+        Command::Move { ids, to, .. } => {
+            overrides::run(context, &ids, to.map_or(Change::MoveBack, Change::MoveTo)).await
+        }
         Command::Call(call) => changes::call(context, call).await,
         Command::Drain { node, timeout } => members::drain(context, &node, timeout).await,
         Command::Undrain { node } => members::undrain(context, &node).await,

@@ -220,6 +220,8 @@ struct Change {
     action: Action,
     /// The id of a child, or the name of a node.
     target: String,
+    /// The node to which a child is moved.
+    to: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -229,9 +231,14 @@ enum Action {
     Terminate,
     Drain,
     Undrain,
+    Suspend,
+    Resume,
+    Move,
+    MoveBack,
 }
 
-async fn change(State(app): State<Arc<App>>, Json(Change { scope, action, target }): Json<Change>) -> Answer {
+async fn change(State(app): State<Arc<App>>, Json(change): Json<Change>) -> Answer {
+    let Change { scope, action, target, to } = change;
     let scope = app.scope(&scope)?;
     with_handle!(scope.source, |handle| match action {
         Action::Restart => handle.restart_child(&resolve(scope, &target).await?).await?,
@@ -243,6 +250,20 @@ async fn change(State(app): State<Arc<App>>, Json(Change { scope, action, target
             handle.drain(&target).await?;
         }
         Action::Undrain => handle.undrain(&target).await?,
+        Action::Suspend => {
+            handle.suspend_child(&resolve(scope, &target).await?).await?;
+        }
+        Action::Resume => {
+            handle.resume_child(&resolve(scope, &target).await?).await?;
+        }
+        Action::Move => {
+            let to =
+                to.ok_or_else(|| Failure(StatusCode::BAD_REQUEST, "a move needs the name of a node in \"to\"".into()))?;
+            handle.move_child(&resolve(scope, &target).await?, &to).await?;
+        }
+        Action::MoveBack => {
+            handle.move_child_back(&resolve(scope, &target).await?).await?;
+        }
     });
     scope.invalidate().await;
     Ok(Json(json!({})))

@@ -89,6 +89,7 @@ fn lost_member(LostMember { info, at, has_crashed, .. }: &LostMember) -> Value {
 pub fn status(status: &ScopeStatus) -> Value {
     let overdue = status.overdue_messages();
     let unmoved = status.unmoved_messages();
+    let suspended = status.examples.iter().filter(|child| child.condition == Condition::Suspended);
     json!({
         "scope": status.scope,
         "answered_by": status.node,
@@ -97,6 +98,7 @@ pub fn status(status: &ScopeStatus) -> Value {
         "lost_members": status.lost_members().iter().map(lost_member).collect::<Value>(),
         "children": counts(&status.children),
         "kinds": status.kinds.iter().map(|(kind, of_kind)| json!({"kind": kind, "children": counts(of_kind)})).collect::<Value>(),
+        "suspended": suspended.map(child).collect::<Value>(),
         "messages_overdue": overdue.map_or(0, |overdue| overdue.count),
         "overdue_seconds_max": overdue.map(|overdue| overdue.oldest.as_secs_f64()),
         "messages_unmoved": unmoved.map_or(0, |unmoved| unmoved.count),
@@ -121,7 +123,16 @@ fn load(load: &ChildLoad) -> Value {
 
 pub fn busiest(busiest: &BusyChildren) -> Value {
     let list = |children: &[ChildLoad]| children.iter().map(load).collect::<Value>();
-    json!({"by_rate": list(&busiest.by_rate), "by_inbox": list(&busiest.by_inbox), "missing": busiest.missing})
+    let heavy =
+        busiest.by_load.iter().map(|child| json!({"id": id_json(&child.id), "node": child.node, "load": child.load}));
+    let members = busiest.members.iter().map(|member| json!({"node": member.node, "load": member.load}));
+    json!({
+        "by_rate": list(&busiest.by_rate),
+        "by_inbox": list(&busiest.by_inbox),
+        "by_load": heavy.collect::<Value>(),
+        "members": members.collect::<Value>(),
+        "missing": busiest.missing,
+    })
 }
 
 pub fn activity(activity: &Activity) -> Value {
@@ -167,6 +178,7 @@ pub fn explanation(explanation: &Explanation) -> Value {
         "child": child(&explanation.child),
         "summary": explanation.summary,
         "since": explanation.since.map(time),
+        "preference": explanation.preference,
         "candidates": explanation.candidates.iter().map(candidate).collect::<Value>(),
     })
 }

@@ -80,7 +80,7 @@ impl Console {
         self
     }
 
-    /// Lets browsers that have this token restart and terminate children, and drain nodes. It permits reading too.
+    /// Lets browsers that have this token restart, suspend, move and terminate children, and drain nodes. It permits reading too.
     pub fn allow_changes(mut self, token: Token) -> Self {
         self.guard.change = Some(token);
         self

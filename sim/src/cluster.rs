@@ -44,6 +44,7 @@ pub use traffic::Traffic;
 use workload::commands::LOOK;
 pub use workload::commands::Request;
 pub(crate) use workload::init_calls::InitCall;
+pub(crate) use workload::loads::BALANCE_LABEL;
 pub(crate) use workload::operator::{Change, Inspection, Planned};
 pub(crate) use workload::rpc::{ACCOUNT, ACTORS_LABEL, Demand, ON_DEMAND_MAX_LABEL, OutsideSend};
 pub use workload::rpc::{Ask, StreamPlan, Subscription};
@@ -130,6 +131,7 @@ pub struct Cluster {
     watches: Vec<Watch>,
     init_calls: Vec<InitCall>,
     pub(crate) operator: workload::operator::Operator,
+    pub(crate) loads: workload::loads::Loads,
     /// The processes that one of their children has ended.
     pub(crate) ended_by_children: Vec<InstanceId>,
     children_reply: bool,
@@ -226,6 +228,8 @@ enum Scheduled {
     Restart(NodeIdx),
     /// A shared processor is free.
     Turn,
+    /// The loads of all runs are sampled.
+    Sample,
 }
 
 impl Cluster {
@@ -271,6 +275,7 @@ impl Cluster {
             watches: Vec::new(),
             init_calls: Vec::new(),
             operator: workload::operator::Operator::default(),
+            loads: workload::loads::Loads::default(),
             ended_by_children: Vec::new(),
             children_reply: false,
             reply_bytes: None,
@@ -433,6 +438,7 @@ impl Cluster {
             Scheduled::Restart(node) if self.state(node) == NodeState::Down => self.restart(node),
             Scheduled::Restart(_) => {}
             Scheduled::Turn => self.processor_turns(),
+            Scheduled::Sample => self.sample_loads(),
         }
         true
     }

@@ -1,6 +1,7 @@
 //! The subcommands, one per file. Each returns its exit code, or an error about its arguments.
 
 pub(crate) mod args;
+pub(crate) mod balance;
 pub(crate) mod batch;
 pub(crate) mod bench;
 pub(crate) mod deploys;

@@ -13,6 +13,7 @@
 //! created. `epoch.birth` is the logical clock of that version.
 
 mod awareness;
+mod balance;
 mod cases;
 mod children;
 mod command_index;
@@ -25,6 +26,7 @@ mod messages;
 mod nodes;
 mod on_demand;
 mod operators;
+mod overrides;
 mod store;
 mod table;
 #[cfg(test)]

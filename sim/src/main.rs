@@ -50,6 +50,8 @@ enum Command {
     Deploys(command::deploys::Deploys),
     /// Measures starts, first calls, a deploy and a failover in clusters of several sizes.
     Scale(command::scale::Scale),
+    /// Measures how evenly nodes that balance share loads of several shapes, and how many moves that takes.
+    Balance(command::balance::Balance),
     /// Lists scenarios, faults, invariants or rules.
     List(command::list::List),
 }
@@ -82,6 +84,7 @@ fn main() -> ExitCode {
         Command::FirstCalls(calls) => calls.execute(),
         Command::Deploys(deploys) => deploys.execute(),
         Command::Scale(scale) => scale.execute(),
+        Command::Balance(balance) => Ok(balance.execute()),
         Command::List(list) => list.execute(),
     };
     match ended {

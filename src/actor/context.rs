@@ -240,6 +240,16 @@ impl<A: Actor> ActorContext<A> {
         }
     }
 
+    /// Sets the load of this actor, like [`ChildContext::set_load`]. It takes effect at once, even if the handler fails.
+    pub fn set_load(&self, load: f64) {
+        self.run.child.set_load(load);
+    }
+
+    /// Counts work of this actor, like [`ChildContext::add_load`]. It takes effect at once, even if the handler fails.
+    pub fn add_load(&self, work: f64) {
+        self.run.child.add_load(work);
+    }
+
     /// Returns the context of the actor's run, for its node, its fencing token, its stop signal and calls to plain children. Do not load,
     /// save or open an inbox through it.
     pub fn child_context(&self) -> &ChildContext {

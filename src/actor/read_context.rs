@@ -40,6 +40,11 @@ impl<A: Actor> ReadContext<A> {
     pub fn metadata(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.metadata()
     }
+
+    /// Counts work of this actor, like [`ActorContext::add_load`].
+    pub fn add_load(&self, work: f64) {
+        self.0.add_load(work);
+    }
 }
 
 impl<A> fmt::Debug for ReadContext<A> {

@@ -45,7 +45,40 @@ pub struct BusyChildren {
     pub by_inbox: Vec<ChildLoad>,
     /// The members whose children are missing, because they are older than 0.1.3 or have not answered.
     pub missing: Vec<Arc<str>>,
+    /// Those with the highest [loads](crate::manual::placement#balancing-by-load), the heaviest first. Children that report none are left
+    /// out.
+    #[serde(default)]
+    pub by_load: Vec<HeavyChild>,
+    /// The loads of all members that are later than 0.1.6, by name. Empty if no child has a load.
+    #[serde(default)]
+    pub members: Vec<MemberLoad>,
 }
+
+/// A child and the load that it reports.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HeavyChild {
+    /// The child.
+    pub id: ChildId,
+    /// The name of its node.
+    pub node: Arc<str>,
+    /// Its load, without short bursts. It shows a lasting change within about two minutes.
+    pub load: f64,
+}
+
+/// A member and the sum of the loads of its children in one scope.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MemberLoad {
+    /// The name of the member.
+    pub node: Arc<str>,
+    /// The sum.
+    pub load: f64,
+}
+
+// A load is never NaN.
+impl Eq for HeavyChild {}
+impl Eq for MemberLoad {}
 
 /// How much the current run of a child has to do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -33,13 +33,15 @@ pub enum Condition {
     Running,
     /// It is an actor that [starts when it is needed](crate::ChildState::Dormant).
     Dormant,
+    /// It has been [suspended](crate::ChildState::Suspended), and has no run.
+    Suspended,
 }
 
 impl Condition {
     /// All conditions, the most urgent first.
     pub const ALL: &'static [Condition] = {
         use Condition::*;
-        &[Doubled, Unplaced, Failing, Waiting, Moving, Starting, Stopping, Running, Dormant]
+        &[Doubled, Unplaced, Failing, Waiting, Moving, Starting, Stopping, Running, Dormant, Suspended]
     };
 
     /// Returns its name in lower case.
@@ -54,6 +56,7 @@ impl Condition {
             Condition::Stopping => "stopping",
             Condition::Running => "running",
             Condition::Dormant => "dormant",
+            Condition::Suspended => "suspended",
         }
     }
 }
@@ -83,10 +86,11 @@ pub struct ChildSummary {
 }
 
 impl ChildSummary {
-    /// Says why it is doubled, unplaced, failing or waiting, or returns `None` in other conditions. The wording may change.
+    /// Says why it is doubled, unplaced, failing or waiting, or who has suspended it. Returns `None` in other conditions. The wording may
+    /// change.
     pub fn reason(&self) -> Option<String> {
         let ChildSummary { info, condition, other_node, obstacle, .. } = self;
-        if *condition > Condition::Waiting {
+        if *condition > Condition::Waiting && *condition != Condition::Suspended {
             return None;
         }
         Some(match (condition, &info.state, obstacle) {
@@ -100,6 +104,7 @@ impl ChildSummary {
             (.., Some(Verdict::NoLease)) => NotRunning::NoLease.to_string(),
             (.., Some(verdict)) => format!("the member that could run it {verdict}"),
             (_, ChildState::Unplaced(why), _) => why.to_string(),
+            (_, ChildState::Suspended(by), _) => format!("it was suspended by {by}"),
             (_, ChildState::WaitingForNode(node), _) => format!("{node} has not come back yet"),
             _ => info.last_error.as_deref().unwrap_or("it keeps ending").into(),
         })

@@ -24,6 +24,21 @@ pub struct Explanation {
     pub since: Option<SystemTime>,
     /// All members, in the order in which placement prefers them for this child.
     pub candidates: Vec<Candidate>,
+    /// Where it was moved, if it was.
+    #[serde(default)]
+    pub preference: Option<Preference>,
+}
+
+/// The place that a child prefers, because an operator or the balancer has moved it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Preference {
+    /// The [place](crate::MemberInfo::place).
+    pub place: Arc<str>,
+    /// Who has moved it, or `None` for the balancer.
+    pub by: Option<Arc<str>>,
+    /// Whether that decides its owner now. It does not while the place is gone or can't have the child.
+    pub is_followed: bool,
 }
 
 /// A member, as a place for one child.

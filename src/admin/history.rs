@@ -63,6 +63,12 @@ pub enum HistoryEvent {
     Removed = 23,
     /// A state was not handed over to the next run, or a last save was not confirmed. `detail` says why.
     StateLost = 24,
+    /// A child was suspended. `detail` says by whom, as for the next event.
+    Suspended = 25,
+    /// A child was resumed.
+    Resumed = 26,
+    /// A child was told to move to `member`, or back if there is none. `detail` says by whom.
+    MoveRequested = 27,
     /// An event of a later version of haulout.
     // serde needs it last, and its discriminant is released.
     #[serde(other)]
@@ -132,14 +138,19 @@ impl HistoryEntry {
             StoreRecovered => "the store works again".into(),
             Removed => with(format!("{was} removed"), ": "),
             StateLost => with("lost state".into(), ": "),
+            Suspended => with(format!("{was} suspended"), " by "),
+            Resumed => with(format!("{was} resumed"), " by "),
+            MoveRequested if self.member.is_some() => with(format!("{was} told to move to {member}"), " by "),
+            MoveRequested => with(format!("{was} told to move back"), " by "),
             Unknown => with("something unknown happened".into(), ": "),
         }
     }
 
     /// Whether it is about one child or many.
     pub fn is_about_children(&self) -> bool {
-        self.event <= HistoryEvent::RestartRequested
-            || matches!(self.event, HistoryEvent::Removed | HistoryEvent::StateLost)
+        use HistoryEvent::*;
+        self.event <= RestartRequested
+            || matches!(self.event, Removed | StateLost | Suspended | Resumed | MoveRequested)
     }
 
     /// Adds the count and the times of a similar entry.

@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-use super::{SpecError, Unavailable};
+use super::{DurabilityError, SpecError, Unavailable};
 
-/// The error returned by the [operators' methods](crate::admin) of a supervisor or a client. Only `Unanswered` may have changed anything.
+/// How many members or kinds an error names.
+const NAMED_MAX: usize = 20;
+
+/// The error returned by the [operators' methods](crate::admin) of a supervisor or a client. Only `Unanswered` and `NotDurable` may have
+/// changed anything.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AdminError {
@@ -45,4 +49,36 @@ pub enum AdminError {
     /// The id or the kind is empty or too long.
     #[error(transparent)]
     Spec(#[from] SpecError),
+    /// A suspend or a resume is in effect, but would be lost if all nodes stopped now. The node keeps trying to store it. Contains the error
+    /// of the store.
+    #[error("the change is in effect but not yet durable, because the store failed: {0}")]
+    NotDurable(Arc<str>),
+}
+
+impl AdminError {
+    pub(crate) fn unknown_node(name: &str, members: impl Iterator<Item = Arc<str>>) -> Self {
+        let members = Vec::from_iter(members);
+        AdminError::UnknownNode {
+            name: name.into(),
+            members: listed(members.iter().map(|name| &**name).collect()).into(),
+        }
+    }
+}
+
+impl From<DurabilityError> for AdminError {
+    fn from(error: DurabilityError) -> Self {
+        match error {
+            DurabilityError::NotApplied(_) => AdminError::Refused(error.to_string().into()),
+            DurabilityError::NotDurable(cause) => AdminError::NotDurable(cause.to_string().into()),
+        }
+    }
+}
+
+/// Joins names for an error, and cuts a long list.
+pub(crate) fn listed(names: Vec<&str>) -> String {
+    match names.split_at_checked(NAMED_MAX) {
+        Some((first, rest)) if !rest.is_empty() => format!("{}, and {} more", first.join(", "), rest.len()),
+        _ if names.is_empty() => "none".into(),
+        _ => names.join(", "),
+    }
 }

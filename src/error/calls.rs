@@ -268,6 +268,7 @@ impl Undelivered {
         use Undelivered::*;
         match self {
             NotRunning(self::NotRunning::Unplaced(why)) => matches!(why, Unplaced::Draining | Unplaced::NotReady),
+            NotRunning(self::NotRunning::Suspended { .. }) => false,
             NotRunning(_) | NotReached | NoInbox | InboxFull | NotTaken | NoNode(_) | Overloaded => true,
             NotStarted { is_temporary, .. } => *is_temporary,
             Unavailable(why) => matches!(why, self::Unavailable::Busy | self::Unavailable::Store),

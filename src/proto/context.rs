@@ -202,12 +202,14 @@ impl Context {
         !self.rules.lacks(Rule::ListsAreFollowed)
     }
 
-    /// Returns the capabilities of this node: all of them, unless it simulates 0.1.0 or 0.1.1.
+    /// Returns the capabilities of this node: all of them, unless it simulates an older version.
     pub(crate) fn capabilities(&self) -> Capabilities {
         if self.rules.lacks(Rule::ListsAreFollowed) {
             Capabilities::default()
         } else if self.rules.lacks(Rule::StateIsChunked) {
             Capabilities::V0_1_1
+        } else if self.rules.lacks(Rule::OverridesAreAnnounced) {
+            Capabilities::ALL.without(super::crdt::Capability::Overrides)
         } else {
             Capabilities::ALL
         }

@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use crate::config::key::Key;
 use crate::error::{
-    ApplyError, JoinScopeError, LeaveError, LoadError, SaveError, SetKeyringError, StartError, TerminateError,
-    Undelivered, UpdateError, WaitError,
+    AdminError, ApplyError, JoinScopeError, LeaveError, LoadError, SaveError, SetKeyringError, StartError,
+    TerminateError, Undelivered, UpdateError, WaitError,
 };
 use crate::proto::packet::call_encryption::Ciphers;
 use crate::proto::store::messages::{Exchange, Fetched};
@@ -258,6 +258,17 @@ pub enum Command {
         /// The child.
         id: ChildId,
     },
+    /// Suspend, resume or move a child.
+    Override {
+        /// The scope.
+        scope: ScopeId,
+        /// The child.
+        id: ChildId,
+        /// What to do with it.
+        change: Override,
+        /// Who asks for it.
+        by: Arc<str>,
+    },
     /// Move the children of all scopes away without leaving, or own children again.
     Drain {
         /// Whether the node is to be drained.
@@ -268,6 +279,17 @@ pub enum Command {
         /// How long to wait for others to take over.
         timeout: Duration,
     },
+}
+
+/// What an operator does with a child.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Override {
+    /// Stop it, and keep it from running.
+    Suspend,
+    /// End its suspension.
+    Resume,
+    /// Make it prefer the place of the member with this name, or end that preference.
+    Move(Option<Arc<str>>),
 }
 
 /// How a lookup starts its child if there is none.
@@ -320,6 +342,8 @@ pub struct ScopeSetup {
     pub has_quarantine: bool,
     /// Whether this node becomes a reserve if it keeps going down.
     pub may_be_reserve: bool,
+    /// If this node balances: the load below which it is not worth relieving.
+    pub load_min: Option<f64>,
 }
 
 /// The reply to a [`Command`].
@@ -351,6 +375,8 @@ pub enum Reply {
     KeyringSet(Result<(), SetKeyringError>),
     /// To `Restart`: `Ok` when the run has been told to stop, or else the reason.
     Restarting(Result<(), &'static str>),
+    /// To `Override`: whether it has changed anything.
+    Overridden(Result<bool, AdminError>),
     /// To `Drain`: whether it has changed anything.
     Drained(bool),
     /// To `Leave`.

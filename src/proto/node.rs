@@ -251,6 +251,7 @@ impl Node {
             | Command::Terminate { scope, .. }
             | Command::Delete { scope, .. }
             | Command::Apply { scope, .. }
+            | Command::Override { scope, .. }
             | Command::WhichChildren { scope, .. }
             | Command::Whereis { scope, .. }
             | Command::AwaitReady { scope }
@@ -281,6 +282,14 @@ impl Node {
         let reply = self.scopes.values_mut().find_map(|scope| scope.durability()?.time_out(&mut self.cx, request));
         self.cancel(request);
         reply
+    }
+
+    /// Takes the loads of the runs in a scope that balances. Call it every [`SAMPLE_INTERVAL`](super::load::SAMPLE_INTERVAL) while any
+    /// run has a load. It has no outputs.
+    pub fn set_loads(&mut self, now: Time, scope: ScopeId, report: super::load::LoadReport) {
+        if let Some(scope) = self.scopes.get_mut(&scope) {
+            scope.set_loads(now, report);
+        }
     }
 
     /// Handles the result of a request to the store of a scope.

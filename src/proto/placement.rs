@@ -14,6 +14,7 @@
 //! Sources: Thaler and Ravishankar, "Using name-based mappings to increase hit rates" (1998), for the method; Schindelhauer and Schomaker,
 //! "Weighted distributed hash tables" (2005), for the weights.
 
+pub(crate) mod balancing;
 pub mod spreading;
 
 use std::cmp::Ordering;

@@ -18,6 +18,7 @@
 //! | `stops` | whether a run may be stopped now, and how long its stop may take |
 //! | `runner` | start permission, supervision, restarts |
 //! | `api` | the commands of users |
+//! | `balance` | the loads of the members, and moving children off this node when it is too busy |
 //! | `durability` | keeping the scope and its store in step |
 //!
 //! Most parts are used through a short-lived view, such as [`Runner`], which borrows exactly what that part may read and change. What has
@@ -34,11 +35,13 @@ use super::crdt::{Capability, ChildKey, ClaimState, MemberRecord, OwnedKey, Stor
 use super::stats::nanos;
 use super::store::StoreSetup;
 use super::wire::evidence::Release;
+use super::wire::preferences::Mover;
 use super::{
     ChildEvent, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
 };
 use crate::admin::Explanation;
 use crate::logging::line;
+use crate::proto::base::load::LoadReport;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::sort::sort_by;
 use crate::spec::{ChildId, Spec};
@@ -63,6 +66,7 @@ macro_rules! with_writer {
 
 mod api;
 mod backlog;
+mod balance;
 mod compat;
 mod delivery;
 mod desired;
@@ -87,6 +91,7 @@ mod waiters;
 use api::{Api, ApiState, Listing};
 #[cfg(feature = "runtime")]
 pub(crate) use api::{Rollout, RolloutVerdict};
+use balance::{BalanceState, Balancer};
 use compat::Downgrade;
 use delivery::{Delivery, DeliveryState};
 use desired::{Declarations, Writer};
@@ -122,6 +127,8 @@ pub(crate) struct Scope {
     stops: StopsState,
     runner: RunnerState,
     api: ApiState,
+    /// `None` unless this node balances.
+    balance: Option<Box<BalanceState>>,
     /// Both are `None` in a scope without a store.
     store: Option<Box<StoreState>>,
     durability: Option<Box<DurabilityState>>,
@@ -226,6 +233,17 @@ impl Scope {
         with_writer!(self, Api { state: &mut self.api })
     }
 
+    fn balancer(&mut self) -> Option<Balancer<'_>> {
+        let Scope { balance, table, roster, placement, waiters, delivery, .. } = self;
+        Some(Balancer { state: balance.as_deref_mut()?, table, roster, placement, waiters, delivery })
+    }
+
+    pub(crate) fn set_loads(&mut self, now: Time, report: LoadReport) {
+        if let Some(balance) = &mut self.balance {
+            balance.set_own(now, report);
+        }
+    }
+
     pub(crate) fn durability(&mut self) -> Option<Durability<'_>> {
         let state = self.durability.as_deref_mut()?;
         let store = self.store.as_deref_mut()?;
@@ -302,6 +320,7 @@ impl Scope {
             stops: StopsState::new(setup.on_demand_max),
             runner: RunnerState::new(setup.actors),
             api: ApiState::default(),
+            balance: setup.load_min.map(|load_min| Box::new(BalanceState::new(load_min))),
             store: store.map(|store| Box::new(StoreState::new(store))),
             durability: store.map(|store| Box::new(DurabilityState::new(store))),
             has_backlog_timer: false,
@@ -367,6 +386,9 @@ impl Scope {
         });
 
         self.writer().start_listed(cx);
+        if let Some(balancer) = self.balancer() {
+            balancer.schedule(cx);
+        }
         cx.event(self.id(), Event::Settled);
         if let Some(mut durability) = self.durability() {
             durability.settled(cx);
@@ -382,6 +404,10 @@ impl Scope {
     pub(crate) fn reconcile_dirty(&mut self, cx: &mut Context) {
         self.publish_host_blame(cx);
         self.refresh_members(cx);
+        self.writer().repair_suspensions(cx);
+        for key in self.api.take_resumed() {
+            self.evidence().release(cx, &key, Release::Operator);
+        }
         let mut visits = 0_usize;
         loop {
             self.evidence().plan_trials(cx);
@@ -432,6 +458,10 @@ impl Scope {
         self.placement.begin_review(&mut self.table, &self.roster, changed, actor_change, has_deferred);
         if !changed.is_empty() {
             self.runner().kinds().mark_declined_without_owner();
+            self.transfers().copy_suspended_states(cx);
+            if let Some(balance) = &mut self.balance {
+                balance.note_change(cx.now());
+            }
         }
 
         cx.output(Output::Members { scope: self.id() });
@@ -645,7 +675,8 @@ impl Scope {
         });
     }
 
-    /// Returns the metrics of the scope. The cost does not depend on the number of children, except for suspects.
+    /// Returns the metrics of the scope. The cost does not depend on the number of children, except for suspects and those that are
+    /// suspended or moved.
     pub(crate) fn stats(&self, cx: &Context) -> ScopeStats {
         let now = cx.now();
         let count = |activity| self.table.count(activity) as u64;
@@ -654,13 +685,17 @@ impl Scope {
         let wakes = self.store.as_ref().and_then(|store| store.wakes.as_ref());
         let (messages_overdue, overdue_by) = wakes.map(|wakes| wakes.overdue()).unwrap_or_default();
         let (messages_unmoved, unmoved_for) = wakes.map(|wakes| wakes.unmoved()).unwrap_or_default();
+        let suspended_unplaced = self.table.suspended().filter(|key| self.table.owner(key).is_none()).count();
 
         ScopeStats {
             members: self.roster.len() as u64,
             members_settled: self.roster.iter().filter(|(_, member)| member.record.settled).count() as u64,
             children_desired: self.table.live_len() as u64,
             children_max: cx.config().limits.children_max as u64,
-            children_unplaced: self.table.unplaced_len() as u64,
+            children_unplaced: self.table.unplaced_len().saturating_sub(suspended_unplaced) as u64,
+            children_suspended: self.table.suspended().count() as u64,
+            children_moved: self.placement.preferences().places(Mover::Operator).count() as u64,
+            children_balanced: self.placement.preferences().places(Mover::Balancer).count() as u64,
             children_waiting: count(Activity::Waiting),
             children_held: self.runner.held_len() as u64,
             held_nanos_max: lasted(self.runner.held_since()),
@@ -763,12 +798,13 @@ impl Scope {
         longest
     }
 
-    /// Whether this node need not wait for a child whose run `epoch` was here: it is terminated, has no owner, waits for this node to
-    /// return, is dormant, or has a later run elsewhere. With `must_be_up`, that run must have finished starting.
+    /// Whether this node need not wait for a child whose run `epoch` was here: it is terminated or suspended, has no owner, waits for
+    /// this node to return, is dormant, or has a later run elsewhere. With `must_be_up`, that run must have finished starting.
     pub(crate) fn has_moved(&self, now: Time, key: &ChildKey, epoch: Epoch, must_be_up: bool) -> bool {
         let counts = |state| !must_be_up || state != ClaimState::Starting;
         let owners = self.placement.owners(&self.table, &self.roster);
         self.table.record(key).is_none()
+            || self.table.is_suspended(key)
             || self.table.owner(key).is_none()
             || self.table.foreign_claims(key).any(|(_, claim)| claim.epoch > epoch && counts(claim.state))
             || owners.is_left_waiting(now, key)

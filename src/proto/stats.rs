@@ -281,6 +281,8 @@ metrics_table! {
     temporaries_ended,
     /// Runs that this node stopped because the child moved to another node.
     stops_for_move,
+    /// Children that this node has handed to other members because it was too busy.
+    balance_moves,
     /// Runs that this node stopped after a pause of its process, because the other members had declared it down and may have taken them
     /// over.
     stops_after_pause,
@@ -582,6 +584,12 @@ metrics_table! {
     children_suspected,
     /// Those of them that are known to end their process.
     children_quarantined,
+    /// Children of the whole scope that are suspended.
+    children_suspended,
+    /// Children of the whole scope that prefer a place because an operator has moved them.
+    children_moved,
+    /// Children of the whole scope that prefer a place because the balancer has moved them.
+    children_balanced,
     /// Members that are reserves because they keep going down.
     members_flapping,
     /// 1 while the requests of this node to the scope's store are failing, and otherwise 0.

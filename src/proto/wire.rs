@@ -4,6 +4,7 @@
 
 pub(crate) mod delta;
 pub mod evidence;
+pub mod preferences;
 pub(crate) mod state_chunks;
 pub mod values;
 
@@ -19,6 +20,7 @@ use smallvec::SmallVec;
 use self::delta::DELTA_TAG;
 pub use self::delta::Delta;
 use self::evidence::{DownReport, SuspectReport};
+use self::preferences::{BUCKETS, NodeLoad, PreferenceReport};
 use self::state_chunks::{Chunk, Receipt};
 use super::crdt::comparison::SeenStep;
 use super::crdt::replica::{Record, Span};
@@ -378,6 +380,24 @@ pub enum ScopeMessage {
     Overloaded(ChildKey, Dot),
     /// Send me your claims on this child directly, for a minute. Sent only to members with the capability `Followers`.
     Follow(ChildKey),
+    /// Children have been moved, or moved back. Like the next three, it is sent only to members with the capability `Overrides`.
+    Preferences {
+        /// If there is one, the receiver acknowledges the message with it.
+        token: Option<u64>,
+        /// The preferences.
+        reports: Vec<PreferenceReport>,
+    },
+    /// Acknowledges `Preferences`.
+    PreferencesHeld(u64),
+    /// Asks for the preferences of the buckets in which the receiver has something else.
+    PreferenceSums {
+        /// A hash of the sender's preferences in each bucket.
+        sums: Box<[u64; BUCKETS]>,
+        /// Whether it answers such a message.
+        is_reply: bool,
+    },
+    /// The load of the sender, which balances.
+    Load(NodeLoad),
 }
 
 /// What a member knows about a watched child.

@@ -10,6 +10,7 @@ use crate::admin::{
     ScopeStatus,
 };
 use crate::error::{AdminError, SpecError};
+use crate::proto::Override;
 use crate::runtime::rpc::actor_requests::TaskChange;
 use crate::spec::{ChildId, ChildSpec, Kind};
 
@@ -60,8 +61,8 @@ macro_rules! admin_methods {
                 self.admin().find(filter).await
             }
 
-            /// Returns the children that take the most requests, and those with the largest inboxes: `limit` of each, and at most 1,000.
-            /// Every member passes over its own children, and is awaited for at most a second.
+            /// Returns the children that take the most requests, those with the largest inboxes and those with the highest loads: `limit`
+            /// of each, and at most 1,000. Every member passes over its own children, and is awaited for at most a second.
             ///
             /// # Errors
             /// As for [`status`](Self::status).
@@ -216,6 +217,97 @@ macro_rules! admin_methods {
             {
                 let id = id.try_into().map_err(SpecError::from)?;
                 self.admin().restart(id).await
+            }
+
+            /// Stops a child, and keeps it from running until it is [resumed](Self::resume_child). Returns `false` if it was suspended
+            /// already.
+            ///
+            /// It returns when every member that responds has the change, and the store too if there is one. The run has then been told to
+            /// stop, with [`StopReason::Suspended`](crate::StopReason::Suspended), but may not have ended yet. The child stays listed, and
+            /// calls to it fail at once. The suspension lasts through updates, crashes and deploys, and ends with the child. See
+            /// [placement](crate::manual::placement#suspending-a-child).
+            ///
+            /// # Errors
+            /// [`AdminError::NotFound`]. [`AdminError::Refused`] if the child is temporary, on demand or an actor, if its node selector is
+            /// full, if a member runs 0.1.6 or earlier, or if the store fails. After [`AdminError::NotDurable`] it is suspended, and after
+            /// [`AdminError::Unanswered`] it may be. It is safe to repeat.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// scope.suspend_child("feed/7").await?;
+            /// scope.resume_child("feed/7").await?;
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "pause", alias = "disable")]
+            pub async fn suspend_child<I>(&self, id: I) -> Result<bool, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().override_child(id, Override::Suspend).await
+            }
+
+            /// Ends the suspension of a child, and grants a trial to one that the [quarantine](crate::manual::failures) holds. Returns
+            /// `false` if it was neither suspended nor held. It does not wait for the start.
+            ///
+            /// The next run gets the state that the last one handed over.
+            ///
+            /// # Errors
+            /// [`AdminError::NotFound`], and those of [`suspend_child`](Self::suspend_child) that concern members and the store.
+            #[doc(alias = "unpause", alias = "enable")]
+            pub async fn resume_child<I>(&self, id: I) -> Result<bool, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().override_child(id, Override::Resume).await
+            }
+
+            /// Moves a child to a node, with the state that it hands over. No other child moves. Returns `false` if it was moved there
+            /// before. It returns when every member that responds knows of it, and does not wait for the move.
+            ///
+            /// The child prefers that node's [place](crate::MemberInfo::place) from now on, so it follows a successor in a deploy. While the
+            /// place is gone or can't have it, it runs where it would otherwise. The preference ends with the child's record, 10 minutes
+            /// after the place has gone, and when all nodes stop. See [placement](crate::manual::placement#moving-a-child).
+            ///
+            /// # Errors
+            /// [`AdminError::NotFound`] and [`AdminError::UnknownNode`]. [`AdminError::Refused`] if the node can't run the child, if the
+            /// child is temporary, if 32,768 children are moved, or if a member runs 0.1.6 or earlier. [`AdminError::Unanswered`], after
+            /// which it is safe to repeat.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// scope.move_child("feed/7", "node-b").await?;
+            /// scope.move_child_back("feed/7").await?;
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "pin", alias = "migrate", alias = "relocate")]
+            pub async fn move_child<I>(&self, id: I, node: &str) -> Result<bool, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().override_child(id, Override::Move(Some(node.into()))).await
+            }
+
+            /// Undoes [`move_child`](Self::move_child), so that the child goes where placement puts it. A [staying](ChildSpec::staying)
+            /// child stays where it is. Returns `false` if it was not moved.
+            ///
+            /// # Errors
+            /// [`AdminError::NotFound`], [`AdminError::Refused`] if a member runs 0.1.6 or earlier, and [`AdminError::Unanswered`].
+            #[doc(alias = "unpin")]
+            pub async fn move_child_back<I>(&self, id: I) -> Result<bool, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                self.admin().override_child(id, Override::Move(None)).await
             }
 
             /// Ends the wait of an actor's [task](crate::actor::Task) with this name, for a retry or for its start time. With `None` it

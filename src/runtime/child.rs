@@ -10,6 +10,7 @@ pub(crate) mod handler_monitor;
 mod idle_timer;
 pub(crate) mod inbox;
 pub(crate) mod kinds;
+mod load;
 pub(crate) mod reply_to;
 pub(crate) mod runs;
 mod specs;

@@ -257,9 +257,13 @@ impl Client {
     /// [`ClientError`] if one of these round trips is not answered within 5 s.
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, ClientError> {
         'anew: for _ in 0..LISTINGS_MAX {
-            let mut listed = self.gateway.ask(List { end: None, reads_dormant: true }, CALL_TIMEOUT).await?;
+            let mut listed =
+                self.gateway.ask(List { end: None, reads_dormant: true, reads_suspended: true }, CALL_TIMEOUT).await?;
             while listed.next.is_some() {
-                let more = self.gateway.ask(List { end: listed.next, reads_dormant: true }, CALL_TIMEOUT).await?;
+                let more = self
+                    .gateway
+                    .ask(List { end: listed.next, reads_dormant: true, reads_suspended: true }, CALL_TIMEOUT)
+                    .await?;
                 if more.by != listed.by || more.next >= listed.next {
                     continue 'anew;
                 }

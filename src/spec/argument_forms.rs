@@ -142,7 +142,7 @@ impl<'a> Forms<'a> {
     }
 }
 
-/// Whether two specs are equivalent. All comparisons of specs end up here. Identical specs, the usual case, take the fast path.
+/// Whether two specs are equivalent, suspended or not. All comparisons of specs end up here. Identical specs, the usual case, take the fast path.
 fn are_same<'a>(one: &'a Spec, forms: impl FnOnce() -> Forms<'a>, other: &Spec) -> bool {
     if std::ptr::eq(one, other) || one == other {
         return true;
@@ -153,7 +153,7 @@ fn are_same<'a>(one: &'a Spec, forms: impl FnOnce() -> Forms<'a>, other: &Spec) 
         && *shutdown == other.shutdown
         && *max_restarts == other.max_restarts
         && *max_restart_window == other.max_restart_window
-        && *node_selector == other.node_selector
+        && (*node_selector == other.node_selector || one.own_selector() == other.own_selector())
         && forms().are_same(Forms::of(&other.args))
 }
 
@@ -181,10 +181,10 @@ impl Spec {
         }
     }
 
-    /// Returns this spec as users see it: with only the plain form, if there is one.
+    /// Returns this spec as users see it: with only the plain form, if there is one, and without its suspension.
     pub(crate) fn shown(&self) -> Spec {
         let args = Forms::of(&self.args).shortened().map_or_else(|| self.args.clone(), Bytes::copy_from_slice);
-        Spec { args, ..self.clone() }
+        Spec { args, node_selector: self.own_selector().into_owned(), kind: self.kind.clone(), ..*self }
     }
 }
 

@@ -29,9 +29,9 @@ impl Spec {
             let (name, _) = pair;
             ![LEAVE_STAGE, INIT_FIRST].contains(&&**name)
         };
-        let own = self.node_selector.iter().filter(matters);
-        let others = other.node_selector.iter().filter(matters);
-        self.kind == other.kind && own.eq(others)
+        let own = self.own_selector();
+        let others = other.own_selector();
+        self.kind == other.kind && own.iter().filter(matters).eq(others.iter().filter(matters))
     }
 
     /// Returns the error if this spec cannot join its group, which has `count` children beginning with `first`.

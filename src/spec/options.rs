@@ -21,7 +21,7 @@ pub(super) const INIT_FIRST: &str = "haulout:init-first";
 pub(super) const NODE_WAIT: &str = "haulout:node-wait";
 
 /// All options added after 0.1.1, sorted and separated by commas. They share one label because 0.1.0 and 0.1.1 allow only 8.
-const SHARED: &str = "haulout:options";
+pub(super) const SHARED: &str = "haulout:options";
 
 /// The reserved labels that this version knows. An unknown one is treated as an ordinary label, which no member has.
 const ALL: [&str; 6] = [GROUP, LEAVE_STAGE, STAYS, INIT_FIRST, NODE_WAIT, SHARED];
@@ -36,6 +36,14 @@ pub(super) fn is_label((name, _): &&Pair) -> bool {
 /// Returns the value of an option in a node selector.
 pub(super) fn option_in<'a>(selector: &'a NodeSelector, name: &str) -> Option<&'a str> {
     selector.iter().find(|(option, _)| **option == *name).map(|(_, value)| &**value)
+}
+
+/// Returns a node selector with an option set, or removed if `value` is `None`.
+pub(super) fn with_pair(selector: &NodeSelector, name: &str, value: Option<&str>) -> NodeSelector {
+    let others = selector.iter().filter(|(other, _)| **other != *name).cloned();
+    let mut pairs: Vec<_> = others.chain(value.map(|value| (name.into(), value.into()))).collect();
+    sort_by(&mut pairs, Ord::cmp);
+    pairs.into()
 }
 
 impl Spec {
@@ -123,10 +131,7 @@ impl ChildSpec {
 
     /// Sets an option, or removes it if `value` is `None`.
     pub(super) fn with_option(mut self, name: &str, value: Option<&str>) -> Result<Self, SpecError> {
-        let others = self.spec.node_selector.iter().filter(|(other, _)| **other != *name).cloned();
-        let mut selector: Vec<_> = others.chain(value.map(|value| (name.into(), value.into()))).collect();
-        sort_by(&mut selector, Ord::cmp);
-        self.spec.node_selector = selector.into();
+        self.spec.node_selector = with_pair(&self.spec.node_selector, name, value);
         self.checked()
     }
 

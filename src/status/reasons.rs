@@ -41,6 +41,8 @@ pub enum StartReason {
     },
     /// The child has run before, but this node does not know where, or how that run ended. Handle it like [`TakenOver`](Self::TakenOver).
     Unknown,
+    /// The child was suspended, and has been resumed.
+    Resumed,
 }
 
 /// What happened to the state of a child's previous run, as returned by `ChildContext::state_status`.
@@ -77,6 +79,7 @@ impl fmt::Display for StartReason {
             StartReason::TakenOver { from, crashed: false } => {
                 write!(f, "taken over from {from}, which stopped responding")
             }
+            StartReason::Resumed => f.write_str("resumed after a suspension"),
             StartReason::Unknown => f.write_str("it has run before, and the outcome is unknown"),
         }
     }
@@ -127,6 +130,8 @@ pub enum StopReason {
     Idle,
     /// An operator has asked for a restart. The child starts again as soon as this run has ended, with the state that it hands over.
     Restart,
+    /// The child has been suspended. When it is resumed, its next run gets the state that this one hands over.
+    Suspended,
 }
 
 impl fmt::Display for StopReason {
@@ -141,6 +146,7 @@ impl fmt::Display for StopReason {
             StopReason::Superseded { by: None } => f.write_str("another run may have replaced it"),
             StopReason::LeaseEnding => f.write_str("the lease of this node is ending"),
             StopReason::Restart => f.write_str("a restart was requested"),
+            StopReason::Suspended => f.write_str("it was suspended"),
             StopReason::Idle => f.write_str("it is idle"),
             StopReason::StartTimeout => f.write_str("its init timed out"),
         }

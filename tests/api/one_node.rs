@@ -9,8 +9,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use haulout::{
-    BoxError, Child, ChildContext, ChildSpec, ChildState, Config, Event, JoinScopeError, Node, Outcome,
-    Profile, Restart, StartError, StartNodeError, Started, Supervisor, TerminateError, Unavailable, WaitError, Which,
+    BoxError, Child, ChildContext, ChildSpec, ChildState, Config, Event, JoinScopeError, Node, Outcome, Profile,
+    Restart, StartError, StartNodeError, Started, Supervisor, TerminateError, Unavailable, WaitError, Which,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast;

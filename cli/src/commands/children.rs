@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use haulout::ChildId;
 use haulout::admin::{
-    ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures, HistoryEvent,
+    ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures, HistoryEvent, Preference,
 };
 use haulout_console::json::{self, id_text};
 
@@ -122,7 +122,8 @@ pub(super) async fn explain(context: &Context, id: ChildId) -> Result {
             .map(|(number, candidate)| row![number, candidate.node, candidate.verdict]);
         out.table(2, &candidates.collect::<Vec<_>>())?;
     }
-    Ok(Exit::attention_if(!matches!(explanation.child.condition, Condition::Running | Condition::Dormant)))
+    let is_well = matches!(explanation.child.condition, Condition::Running | Condition::Dormant | Condition::Suspended);
+    Ok(Exit::attention_if(!is_well))
 }
 
 pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
@@ -202,9 +203,15 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
     let pending = if is_backing_off { ", and 1 pending for the last failure" } else { "" };
     let messages = |count| format!("{count}{} pending", if count >= 1_000 { " or more" } else { "" });
 
+    let preference = description.explanation.as_ref().and_then(|explanation| explanation.preference.as_ref());
+    let moved = |Preference { place, by, .. }: &Preference| {
+        format!("to the place of {place}, by {}", by.as_deref().unwrap_or("the balancer"))
+    };
+
     let details = [
         ("kind", info.map(|info| info.kind.to_string())),
         ("node", run.and_then(|run| run.node.as_deref()).map(str::to_owned)),
+        ("moved", preference.map(moved)),
         ("uptime", run.filter(|run| run.state == haulout::ChildState::Running).and_then(|run| run.since).map(age)),
         ("epoch", run.map(|run| run.epoch.to_string())),
         ("restarts", run.map(|run| format!("{} on this node{pending}", run.restarts))),

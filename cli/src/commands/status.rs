@@ -4,7 +4,10 @@ mod attention;
 
 use std::time::Duration;
 
-use haulout::admin::{Counts, HistoryEntry, HistoryEvent, LostMember, MemberStatus, Report, ScopeStatus};
+use haulout::ChildState;
+use haulout::admin::{
+    ChildSummary, Condition, Counts, HistoryEntry, HistoryEvent, LostMember, MemberStatus, Report, ScopeStatus,
+};
 use haulout_console::json;
 use serde_json::json;
 
@@ -13,6 +16,8 @@ use crate::failure::{Exit, Result};
 use crate::output::{Output, age, children, row, span};
 
 const RECENT: Duration = Duration::from_secs(15 * 60);
+/// How many suspended children of a scope are named.
+const SUSPENDED_MAX: usize = 10;
 
 pub(super) async fn status(context: &Context) -> Result {
     let mut scopes = Vec::new();
@@ -61,6 +66,23 @@ fn counted(counts: &Counts) -> String {
     counts.iter().rev().map(|(condition, count)| format!("{count} {condition}")).collect::<Vec<_>>().join(", ")
 }
 
+fn print_suspended(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
+    let Some(&count) = status.children.get(&Condition::Suspended) else { return Ok(()) };
+    let mut rows = vec![row!["SUSPENDED", "BY", "FOR"]];
+    for ChildSummary { info, .. } in &status.examples {
+        if let ChildState::Suspended(by) = &info.state
+            && rows.len() <= SUSPENDED_MAX
+        {
+            rows.push(row![json::id_text(&info.id), by, info.since.map_or("-".into(), age)]);
+        }
+    }
+    out.table(2, &rows)?;
+    if count > SUSPENDED_MAX {
+        out.table(2, &[row![format!("haulout children --condition suspended lists all {count}.")]])?;
+    }
+    out.text("")
+}
+
 fn print_scope(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
     out.text("")?;
     let total = status.children.values().sum();
@@ -93,6 +115,8 @@ fn print_scope(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
         out.table(2, &rows)?;
         out.text("")?;
     }
+
+    print_suspended(out, status)?;
 
     let store_problems = status.members.iter().filter_map(|member| match &member.report {
         Report::Answered(report) if report.store.is_some() => Some(report.has_store_problem),

@@ -32,7 +32,8 @@ pub(super) async fn top(context: &Context, limit: usize) -> Result {
     Ok(Exit::Fine)
 }
 
-fn print(out: &Output, scope: &str, BusyChildren { by_rate, by_inbox, missing, .. }: &BusyChildren) -> io::Result<()> {
+fn print(out: &Output, scope: &str, busiest: &BusyChildren) -> io::Result<()> {
+    let BusyChildren { by_rate, by_inbox, missing, .. } = busiest;
     let child = |load: &ChildLoad| {
         let oldest = if load.inbox_len == 0 { "-".into() } else { span(load.inbox_wait) };
         row![id_text(&load.id), load.kind, load.node, load.requests_per_minute, load.inbox_len, oldest]
@@ -50,6 +51,7 @@ fn print(out: &Output, scope: &str, BusyChildren { by_rate, by_inbox, missing, .
             out.table(2, &rows)?;
         }
     }
+    print_loads(out, scope, busiest)?;
     if !missing.is_empty() {
         out.note(format_args!(
             "The children of these members are missing, because they are too old or do not answer: {}",
@@ -57,4 +59,28 @@ fn print(out: &Output, scope: &str, BusyChildren { by_rate, by_inbox, missing, .
         ));
     }
     Ok(())
+}
+
+/// Shows three significant digits or more, because the unit is up to the user.
+fn amount(load: f64) -> String {
+    match load {
+        _ if load >= 100.0 || load == 0.0 => format!("{load:.0}"),
+        _ if load >= 1.0 => format!("{load:.2}"),
+        _ => format!("{load:.4}"),
+    }
+}
+
+fn print_loads(out: &Output, scope: &str, BusyChildren { members, by_load, .. }: &BusyChildren) -> io::Result<()> {
+    if members.is_empty() {
+        return Ok(());
+    }
+    out.text(format_args!("Loads in {scope}:"))?;
+    let mut rows = vec![row!["NODE", "LOAD"]];
+    rows.extend(members.iter().map(|member| row![member.node, amount(member.load)]));
+    out.table(2, &rows)?;
+
+    out.text(format_args!("Heaviest children in {scope}:"))?;
+    let mut rows = vec![row!["ID", "NODE", "LOAD"]];
+    rows.extend(by_load.iter().map(|child| row![id_text(&child.id), child.node, amount(child.load)]));
+    out.table(2, &rows)
 }

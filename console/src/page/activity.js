@@ -1,4 +1,4 @@
-// The charts of the last hour, the busiest children, the largest inboxes and the totals of handlers.
+// The charts of the last hour, the busiest children, the largest inboxes, the loads and the totals of handlers.
 
 const HANDLERS_MAX = 20;
 const MINUTE_MS = 60_000;
@@ -42,7 +42,11 @@ function loads(answer) {
     const row = (it) => el("tr", el("td", childLink(it.id)), el("td", nodeLink(it.node)), el("td.tight", amount(it)));
     return children?.length > 0 && section(title, table(["Id", "Node", heading], children.map(row), "table.amounts"), missing(answer.busiest.missing));
   };
+  const members = answer?.busiest?.members ?? [];
+  const member = (it) => el("tr", el("td", nodeLink(it.node)), el("td.tight", compact(it.load)));
   return [
+    members.length > 0 && section("Loads", table(["Node", "Load"], members.map(member), "table.amounts")),
+    list("Heaviest children", answer?.busiest?.by_load, "Load", (it) => compact(it.load)),
     list("Largest inboxes", answer?.busiest?.by_inbox, "Waiting", (it) => [number(it.inbox), el("span.soft", ` · ${span(it.inbox_wait_seconds)}`)]),
     list("Busiest children", answer?.busiest?.by_rate, "Requests/min", (it) => number(it.requests_per_minute)),
   ];

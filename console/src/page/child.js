@@ -60,18 +60,28 @@ function taskTable(tasks = []) {
 
 function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest }, stored) {
   const child = explanation?.child;
+  const isSuspended = child?.condition === "suspended";
+  const canMove = spec?.restart !== "temporary";
+  const canSuspend = canMove && !spec?.options.includes("on demand");
+  const preference = explanation?.preference;
   const buttons = spec && [
-    changeButton("Restart", "restart", id, () => `Restart ${id}?`),
+    isSuspended ? changeButton("Resume", "resume", id, () => `Resume ${id}?`) : changeButton("Restart", "restart", id, () => `Restart ${id}?`),
+    canSuspend && !isSuspended && changeButton("Suspend", "suspend", id, () => `Suspend ${id}? It will not run until somebody resumes it.`),
+    preference?.by != null && changeButton("Move back", "move_back", id, () => `Let ${id} run where placement puts it?`),
     changeButton("Terminate", "terminate", id, () => `Terminate ${id}? It will not run again until somebody starts it.`),
   ];
   const summary = explanation?.summary ?? (load_error ? "it is not running, and can't load its saved state" : "it does not exist, or is an idle actor or on-demand child");
   const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
   const hangs = rest.handlers?.some((it) => it.is_hung);
-  const isWell = !hangs && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "moving", "starting", "stopping"].includes(child.condition));
-  const candidate = ({ node, verdict, text }, at) => el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text));
+  const isWell = !hangs && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "suspended", "moving", "starting", "stopping"].includes(child.condition));
+  const moveButton = (node, verdict) =>
+    canMove && ["eligible", "group_share_taken"].includes(verdict) && changeButton("Move here", "move", id, () => `Move ${id} to ${node}?`, { to: node });
+  const candidate = ({ node, verdict, text }, at) =>
+    el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text), el("td.tight", moveButton(node, verdict)));
   const details = facts([
     ["Kind", child?.kind],
     ["Node", nodeLink(child?.node)],
+    ["Moved", preference && `to the place of ${preference.place}, by ${preference.by ?? "the balancer"}`],
     ...failureFacts(child ?? {}),
     ["Last error", child?.last_error],
     ...handlerFacts(rest),
@@ -89,7 +99,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
     spec && section("Arguments", argumentsOf({ ...rest, spec })),
     storedPart("Saved state", stored, "state", savedState),
     stored?.tables && stored.tables.length !== 0 && storedPart("Tables", stored, "tables", actorTables),
-    spec && section("Candidates, in order", table(["", "Member", "Verdict"], explanation?.candidates.map(candidate) ?? [])),
+    spec && section("Candidates, in order", table(["", "Member", "Verdict", ""], explanation?.candidates.map(candidate) ?? [])),
   ];
   const right = [taskTable(rest.tasks), storedPart("Pending messages", stored, "messages", pendingMessages), section("What has happened", events(history, false), missing(names))];
   return [

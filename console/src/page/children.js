@@ -3,10 +3,10 @@
 const PAGE_SIZE = 100;
 const COLUMNS = { id: "Id", kind: "Kind", condition: "Condition", node: "Node", since: "For", restarts: "Restarts" };
 
-function changeButton(label, action, target, question) {
+function changeButton(label, action, target, question, more = {}) {
   const onclick = async () => {
     try {
-      if (await ask(await question(), label)) await request("change", {}, { scope: app.scope, action, target });
+      if (await ask(await question(), label)) await request("change", {}, { scope: app.scope, action, target, ...more });
     } catch (error) {
       await ask(error.message, "Close", { cancel: false });
     }

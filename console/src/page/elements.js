@@ -1,6 +1,6 @@
 // Builds elements. Everything from the cluster becomes a text node or an attribute, never markup.
 
-const CONDITIONS = ["doubled", "unplaced", "failing", "waiting", "moving", "starting", "stopping", "running", "dormant"];
+const CONDITIONS = ["doubled", "unplaced", "failing", "waiting", "moving", "starting", "stopping", "running", "dormant", "suspended"];
 
 // Makes control characters and marks that reorder text visible.
 const visible = (text) =>

@@ -6,7 +6,7 @@ const LANES = {
   Deploys: ["member_joined", "member_left", "drained", "undrained"],
   Moves: ["moved", "taken_over"],
   Failures: ["failed", "declined", "ran_twice", "removed", "state_lost"],
-  Commands: ["start_requested", "terminated", "updated", "restart_requested", "applied"],
+  Commands: ["start_requested", "terminated", "updated", "restart_requested", "applied", "suspended", "resumed", "move_requested"],
 };
 const MARKS = {
   member_crashed: "failing", member_down: "failing", store_failed: "failing", failed: "failing", declined: "unplaced", ran_twice: "doubled",

@@ -357,7 +357,7 @@ impl Cluster {
                     && self.state(run.node) == NodeState::Up
                     && child.node.as_deref() == Some(self.name(run.node))
             }
-            (ChildState::Unplaced(_) | ChildState::Dormant, []) => true,
+            (ChildState::Unplaced(_) | ChildState::Dormant | ChildState::Suspended(_), []) => true,
             _ => false,
         }
     }

@@ -207,6 +207,7 @@ pub(crate) fn scope_of(command: &Command) -> Option<ScopeId> {
         | Command::SeekOrStart { scope, .. }
         | Command::Watch { scope, .. }
         | Command::Restart { scope, .. }
+        | Command::Override { scope, .. }
         | Command::WaitUntilRunning { scope, .. } => Some(*scope),
         Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) => Some(ScopeId::of(&setup.name)),
         Command::SetKeyring { .. } | Command::Drain { .. } | Command::Leave { .. } => None,

@@ -2,6 +2,7 @@
 
 pub(super) mod commands;
 pub(super) mod init_calls;
+pub(super) mod loads;
 pub(super) mod operator;
 pub(super) mod rpc;
 pub(super) mod watches;

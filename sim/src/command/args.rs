@@ -31,7 +31,8 @@ pub(crate) struct Given {
     duration: Option<Duration>,
     /// The mix of faults: swarm (at least three kinds of fault), gentle (planned changes and mild loss), storm (most faults, often),
     /// rest (only those given with `--fault`), store (a cluster with a store, and its faults), on-demand (on-demand children and streams),
-    /// plans (an operator plans, drains and restarts), faulty (one child or host is) or messages (durable messages and alarms)
+    /// plans (an operator plans, drains and restarts), faulty (one child or host is), messages (durable messages and alarms),
+    /// overrides (operators suspend and move children) or balance (children have loads)
     /// [default: swarm].
     #[arg(long, value_parser = profile_named, conflicts_with = "scenario")]
     profile: Option<Mix>,
@@ -58,6 +59,8 @@ pub(crate) enum Mix {
     Plans,
     Faulty,
     Messages,
+    Overrides,
+    Balance,
 }
 
 impl Mix {
@@ -69,6 +72,8 @@ impl Mix {
             Mix::Plans => "plans".into(),
             Mix::Faulty => "faulty".into(),
             Mix::Messages => "messages".into(),
+            Mix::Overrides => "overrides".into(),
+            Mix::Balance => "balance".into(),
         }
     }
 }
@@ -115,6 +120,8 @@ impl Given {
                     Some(Mix::Plans) => draw.plans_scenario(),
                     Some(Mix::Faulty) => draw.faulty_scenario(),
                     Some(Mix::Messages) => draw.messages_scenario(),
+                    Some(Mix::Overrides) => draw.overrides_scenario(),
+                    Some(Mix::Balance) => draw.balance_scenario(),
                     Some(Mix::Plain(_)) | None => draw.scenario(),
                 }
             }
@@ -150,6 +157,8 @@ impl Given {
             (None, Some(Mix::Plans)) => self.draw(seed).plans_options(),
             (None, Some(Mix::Faulty)) => self.draw(seed).faulty_options(),
             (None, Some(Mix::Messages)) => self.draw(seed).messages_options(),
+            (None, Some(Mix::Overrides)) => self.draw(seed).overrides_options(),
+            (None, Some(Mix::Balance)) => self.draw(seed).balance_options(),
             (None, Some(Mix::Plain(_)) | None) => self.draw(seed).options(),
         }
     }
@@ -229,7 +238,7 @@ pub(crate) fn read(path: &Path) -> Result<Scenario, Wrong> {
 }
 
 fn profile_named(text: &str) -> Result<Mix, String> {
-    let others = [Mix::Store, Mix::OnDemand, Mix::Plans, Mix::Faulty, Mix::Messages];
+    let others = [Mix::Store, Mix::OnDemand, Mix::Plans, Mix::Faulty, Mix::Messages, Mix::Overrides, Mix::Balance];
     let all = Profile::ALL.into_iter().map(Mix::Plain).chain(others);
     let named = all.clone().find(|mix| mix.name() == text);
     named.ok_or_else(|| format!("expected one of {}", all.map(Mix::name).collect::<Vec<_>>().join(", ")))

@@ -78,7 +78,7 @@ impl<'a> Steps<'a> {
                 Command::Drain { is_drained } => Step::Drain(*is_drained),
                 Command::Restart { id, .. } => Step::Restart(id),
                 Command::Start { .. } | Command::Update { .. } | Command::Apply { .. } => Step::Other,
-                Command::Terminate { .. } | Command::Delete { .. } => Step::Other,
+                Command::Terminate { .. } | Command::Delete { .. } | Command::Override { .. } => Step::Other,
                 _ => continue,
             };
             all.push(TimedStep { at: call.called, node: call.node, step });
@@ -173,11 +173,13 @@ impl<'a> Steps<'a> {
     }
 }
 
-/// Checks that a Temporary or staying child is never stopped in order to move it. An operator may stop one with a restart or a drain, so
-/// those runs are removed from the journal before the general check.
+/// Checks that a Temporary or staying child is never stopped in order to move it. An operator may stop one with a restart, a drain, a
+/// suspend or a move, so those runs are removed from the journal before the general check.
 pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
     let View { cluster, scope, journal, history } = evidence.view;
-    let is_operators = |call: &&Call| matches!(call.command, Command::Drain { .. } | Command::Restart { .. });
+    let is_operators = |call: &&Call| {
+        matches!(call.command, Command::Drain { .. } | Command::Restart { .. } | Command::Override { .. })
+    };
     let commands: Vec<&Call> = history.calls.iter().filter(is_operators).collect();
     if commands.is_empty() {
         return supervision::temporary_stays(evidence);
@@ -187,7 +189,11 @@ pub(super) fn temporary_stays(evidence: &Evidence<'_>) -> Checked {
         let mut before =
             commands.iter().filter(|call| call.instance == Some(run.instance) && Some(call.called) <= run.signalled);
         let drain = before.clone().rfind(|call| matches!(call.command, Command::Drain { .. }));
+        let is_overridden = |call: &&Call| {
+            Some(call.called) <= run.signalled && matches!(&call.command, Command::Override { id, .. } if *id == run.id)
+        };
         drain.is_some_and(|call| matches!(call.command, Command::Drain { is_drained: true }))
+            || commands.iter().any(is_overridden)
             || before.any(|call| {
                 call.called >= run.began && matches!(&call.command, Command::Restart { id, .. } if *id == run.id)
             })

@@ -11,7 +11,7 @@ use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
 use super::on_demand::{calls, dormancy, jobs, runs, streams};
 use super::store::{backfill, durability, exclusive, half_working, liveness, lost_commits, saved_state};
-use super::{Checked, Evidence, Invariant, messages, operators};
+use super::{Checked, Evidence, Invariant, balance, messages, operators, overrides};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
 /// An invariant, and the form of its check that also counts cases. [`Invariant`] is released, so it can't gain a field.
@@ -854,6 +854,49 @@ pub(super) const ROWS: &[Row] = &[
         "restarts-run-again",
         operators::restarts_run_again,
         "a restart is refused, or gives one new run of the same version",
+    ),
+    row!(
+        Safety,
+        "operators",
+        "suspended-stays-down",
+        overrides::suspended_stays_down,
+        "when a suspend returns, every run of its child has been told to stop, and none begins before a resume or a terminate, unless a \
+         fault intervenes or all nodes stop without a store",
+    ),
+    row!(
+        Liveness,
+        "operators",
+        "suspensions-end",
+        overrides::suspensions_end,
+        "a child is not suspended after a resume, nor after it was terminated and started again",
+    ),
+    row!(
+        Safety,
+        "operators",
+        "suspended-states-are-kept",
+        overrides::suspended_states_are_kept,
+        "a resumed child gets the state that it has handed over, whichever nodes have left since, unless a fault or a crash intervenes",
+    ),
+    row!(
+        Liveness,
+        "operators",
+        "moves-are-followed",
+        overrides::moves_are_followed,
+        "a moved child runs on the node to which it was moved, if that one can run it, also after crashes and restarts",
+    ),
+    row!(
+        Safety,
+        "operators",
+        "balanced-children-rest",
+        balance::balanced_children_rest,
+        "the balancer does not move a child twice within 10 minutes",
+    ),
+    row!(
+        Liveness,
+        "operators",
+        "loads-are-balanced",
+        balance::loads_are_balanced,
+        "15 minutes after the last change, no node has over 1.2 times its share of the load while its children would fit elsewhere",
     ),
     row!(
         Safety,

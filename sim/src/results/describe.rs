@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::proto::{Command, Reply, ScopeId, Time};
+use haulout::proto::{Command, Override, Reply, ScopeId, Time};
 use haulout::{ChildId, Event, Outcome, Spec};
 
 use crate::NodeIdx;
@@ -149,6 +149,7 @@ pub(crate) fn child_called(command: &Command) -> Option<&ChildId> {
         | Command::SeekOrStart { id, .. }
         | Command::Watch { id, .. }
         | Command::Restart { id, .. }
+        | Command::Override { id, .. }
         | Command::WaitUntilRunning { id, .. } => Some(id),
         Command::JoinScope(_)
         | Command::JoinScopeWithStore(_, _)
@@ -201,6 +202,12 @@ pub(crate) fn command(command: &Command) -> String {
         Command::Watch { id, .. } => format!("watch {id}"),
         Command::SetKeyring { keys } => format!("use a new keyring with {} keys", keys.len()),
         Command::Restart { id, .. } => format!("restart {id}"),
+        Command::Override { id, change, .. } => match change {
+            Override::Suspend => format!("suspend {id}"),
+            Override::Resume => format!("resume {id}"),
+            Override::Move(Some(to)) => format!("move {id} to {to}"),
+            Override::Move(None) => format!("move {id} back"),
+        },
         Command::Drain { is_drained: true } => "drain".into(),
         Command::Drain { is_drained: false } => "undrain".into(),
         Command::Leave { timeout } => format!("leave within {}", short(*timeout)),
@@ -217,6 +224,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
         | Reply::KeyringSet(Ok(()))
         | Reply::Restarting(Ok(()))
         | Reply::Drained(_)
+        | Reply::Overridden(Ok(true))
         | Reply::Left(Ok(())) => "succeeded".into(),
         Reply::Started(Ok(true)) => "succeeded (the child is new)".into(),
         Reply::Started(Ok(false)) => "succeeded (the child already existed)".into(),
@@ -227,6 +235,8 @@ pub(crate) fn reply(reply: &Reply) -> String {
         Reply::Terminated(Err(error)) => refused(error),
         Reply::KeyringSet(Err(error)) => refused(error),
         Reply::Restarting(Err(error)) => refused(error),
+        Reply::Overridden(Ok(false)) => "succeeded (nothing was changed)".into(),
+        Reply::Overridden(Err(error)) => refused(error),
         Reply::Left(Err(error)) => refused(error),
         Reply::Applied(Ok(applied)) => format!("succeeded ({applied})"),
         Reply::Applied(Err(error)) => refused(error),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use haulout::ChildId;
 use haulout::proto::store::messages::Edit;
-use haulout::proto::{Command, InstanceId};
+use haulout::proto::{Command, InstanceId, Override};
 
 use crate::NodeIdx;
 use crate::cluster::{Change, Cluster, OutsideSend, StreamPlan};
@@ -84,6 +84,12 @@ impl Actions {
                 cluster.ask_for_plan(cluster.named(on)?, change);
             }
             Action::Inspect { on } => cluster.inspect(cluster.named(on)?),
+            Action::Suspend { id, on } => send_override(cluster, on, id, Override::Suspend),
+            Action::Resume { id, on } => send_override(cluster, on, id, Override::Resume),
+            Action::Move { id, on, to } => {
+                send_override(cluster, on, id, Override::Move(to.as_deref().map(Into::into)))
+            }
+            Action::Load { id, load } => cluster.set_load(id, *load),
         }
         None
     }
@@ -93,6 +99,13 @@ impl Actions {
         for (node, instance) in std::mem::take(&mut self.drains).into_values() {
             end_drain(cluster, node, instance);
         }
+    }
+}
+
+fn send_override(cluster: &mut Cluster, on: &str, id: &str, change: Override) {
+    if let (Some(node), Ok(id)) = (cluster.named(on), ChildId::new(id)) {
+        let scope = cluster.scope();
+        _ = cluster.send(node, Command::Override { scope, id, change, by: "an operator".into() });
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{AccountStep, Act, MessagePlan, NodePlan, Scenario, ScenarioError, SpecPlan, Timed, span};
-use crate::cluster::{ACTORS_LABEL, ON_DEMAND_MAX_LABEL};
+use crate::cluster::{ACTORS_LABEL, BALANCE_LABEL, ON_DEMAND_MAX_LABEL};
 
 /// The entry of a node selector that holds an action.
 const CARRIER: &str = "@action";
@@ -93,11 +93,24 @@ pub(crate) enum Action {
     },
     /// An operator has a node explain every child, and asks each drained node what it still runs.
     Inspect { on: String },
+    /// An operator suspends a child.
+    Suspend { id: String, on: String },
+    /// An operator resumes a child.
+    Resume { id: String, on: String },
+    /// An operator moves a child to a node, or back without `to`.
+    Move {
+        id: String,
+        on: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        to: Option<String>,
+    },
+    /// The runs of a child report this load from now on.
+    Load { id: String, load: f64 },
 }
 
 impl Action {
     /// The values of `do`.
-    pub(super) const NAMES: [&str; 11] = [
+    pub(super) const NAMES: [&str; 15] = [
         "call",
         "subscribe",
         "delete",
@@ -109,6 +122,10 @@ impl Action {
         "send",
         "retry-messages",
         "delete-messages",
+        "suspend",
+        "resume",
+        "move",
+        "load",
     ];
 
     pub(crate) fn at(self, at: Duration) -> Timed {
@@ -122,6 +139,10 @@ impl Action {
             | Action::Subscribe { id, .. }
             | Action::Delete { id, .. }
             | Action::Instruct { id, .. }
+            | Action::Suspend { id, .. }
+            | Action::Resume { id, .. }
+            | Action::Move { id, .. }
+            | Action::Load { id, .. }
             | Action::Restart { id } => Some(id),
             Action::Send { .. }
             | Action::RetryMessages { .. }
@@ -140,13 +161,17 @@ impl Action {
             | Action::Delete { on, .. }
             | Action::Instruct { on, .. }
             | Action::Drain { node: on, .. }
+            | Action::Suspend { on, .. }
+            | Action::Resume { on, .. }
             | Action::Inspect { on } => vec![on],
+            Action::Move { on, to, .. } => to.iter().chain([on]).collect(),
             Action::Plan { on, with, like, without } => {
                 [with, like, without].into_iter().flatten().chain([on]).collect()
             }
             Action::Send { .. }
             | Action::RetryMessages { .. }
             | Action::DeleteMessages { .. }
+            | Action::Load { .. }
             | Action::Restart { .. } => Vec::new(),
         }
     }
@@ -173,6 +198,11 @@ impl Action {
         }
         if let Action::Send { message, .. } = self {
             AccountStep::Send(message.clone()).check()?;
+        }
+        if let Action::Load { load, .. } = self
+            && !(0.0..1e24).contains(load)
+        {
+            return Err(ScenarioError(format!("a load must be 0 or more, and below 1e24, not {load}")));
         }
         if let Action::Plan { with, like, without, .. } = self
             && (with.is_some() == without.is_some() || like.is_some() && with.is_none())
@@ -225,6 +255,10 @@ impl Scenario {
         let mut limits = nodes.iter().filter_map(|node| node.labels.get(ON_DEMAND_MAX_LABEL));
         if let Some(wrong) = limits.find(|max| !max.parse().is_ok_and(|max: usize| max > 0)) {
             return Err(ScenarioError(format!("{ON_DEMAND_MAX_LABEL} must be a positive number, not {wrong}")));
+        }
+        let mut loads = nodes.iter().filter_map(|node| node.labels.get(BALANCE_LABEL));
+        if let Some(wrong) = loads.find(|load| load.parse::<f64>().is_err()) {
+            return Err(ScenarioError(format!("{BALANCE_LABEL} must be a number, not {wrong}")));
         }
         let mut timeouts = nodes.iter().filter_map(|node| node.labels.get(ACTORS_LABEL));
         if let Some(wrong) = timeouts.find(|timeout| super::span::parse(timeout).is_err()) {

@@ -4,6 +4,7 @@
 //! Every fault, the users and every node have their own random streams, so removing one does not shift the others. Generation runs no
 //! nodes. It uses a model of which nodes are up when.
 
+mod balance;
 mod fault_patterns;
 mod faulty;
 mod incidents;
@@ -12,6 +13,7 @@ mod messages;
 mod network;
 mod nodes;
 pub(crate) mod on_demand;
+mod overrides;
 mod plans;
 mod scopes;
 mod store;

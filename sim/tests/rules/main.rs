@@ -31,11 +31,13 @@ mod cluster {
 
 /// Placement, state transfer and draining.
 mod moves {
+    pub(crate) mod balance;
     pub(crate) mod declines;
     pub(crate) mod groups;
     pub(crate) mod handed_over_state;
     pub(crate) mod leave_stages;
     pub(crate) mod operators;
+    pub(crate) mod overrides;
     pub(crate) mod state_transfer;
     pub(crate) mod succession;
 }

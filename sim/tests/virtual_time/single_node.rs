@@ -72,6 +72,7 @@ impl SingleNode {
             actors: Vec::new(),
             has_quarantine: true,
             may_be_reserve: true,
+            load_min: None,
             members_min: 1,
         };
         single.node.command(single.now, RequestId(1), Command::JoinScope(setup));

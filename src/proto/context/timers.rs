@@ -107,6 +107,10 @@ pub(crate) enum ScopeTimer {
     Steady,
     /// Follows the children that this node has passed on, and tests whether it has recovered.
     Fitness,
+    /// Send an announcement of preferences again.
+    Preferences(u64),
+    /// Publish this node's load, and move children if it is too busy.
+    Balance,
 }
 
 impl Timer {

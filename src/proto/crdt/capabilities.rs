@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::records::{MemberRecord, RECORD_BYTES_MAX, record_bytes};
-use crate::spec::{EXCLUSIVE, KEEP_STATE, Kind, ON_DEMAND, Spec};
+use crate::spec::{EXCLUSIVE, KEEP_STATE, Kind, ON_DEMAND, SUSPENDED, Spec};
 
 /// The prefix of reserved labels. Users can neither see them nor select by them.
 const RESERVED: &str = "haulout:";
@@ -84,11 +84,13 @@ pub enum Capability {
     Shedding,
     /// Sends its claims on a child directly to the members that follow it.
     Followers,
+    /// Knows suspended children, and follows the preferences of moved ones.
+    Overrides,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::Followers;
+    const LAST: Capability = Capability::Overrides;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
@@ -124,11 +126,11 @@ impl Capabilities {
     /// Whether the member can run a child with the options of this spec. Always `false` for an option that this version does not know.
     pub(crate) fn knows_options_of(self, spec: &Spec) -> bool {
         // An exclusive child also needs a lease, which only members that know the option have.
-        let knows = |option| match option {
+        let knows = |option: &str| match option {
             EXCLUSIVE => true,
             KEEP_STATE => self.has(Capability::StateTransfer),
             ON_DEMAND => self.has(Capability::OnDemand),
-            _ => false,
+            _ => option.starts_with(SUSPENDED) && self.has(Capability::Overrides),
         };
         !spec.has_options() || self.knows_options() && spec.shared_options().all(knows)
     }

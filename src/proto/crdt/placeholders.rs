@@ -87,6 +87,11 @@ impl Record<Desired> {
         self.birth == 0 && self.value.spec.kind.as_str() == ENDED
     }
 
+    /// Whether the record follows the lists of the members: it is a start-up child, also a suspended one, a placeholder or a revision.
+    pub fn is_declared(&self) -> bool {
+        self.birth == 0 || self.value.spec.suspension().is_some_and(|suspension| suspension.is_listed)
+    }
+
     /// Whether the record is the placeholder for this entry.
     pub fn ends(&self, entry: EntryName) -> bool {
         self.is_ended() && EntryName::from_bytes(&self.value.spec.args).is_some_and(|ended| ended.is_same(entry))

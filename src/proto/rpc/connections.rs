@@ -150,6 +150,11 @@ impl<W> Connections<W> {
             return;
         }
 
+        if let Answer::Failed { error: CallError::Undelivered(Undelivered::NotRunning(why)), .. } = &mut answer
+            && !self.can(conn, Capability::Overrides)
+        {
+            why.hide_suspension();
+        }
         match &mut answer {
             Answer::Replied { body, .. } => self.adapt(conn, body),
             Answer::Failed { call, error: CallError::Undelivered(Undelivered::Overloaded) }

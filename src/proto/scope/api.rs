@@ -1,4 +1,4 @@
-//! Carries out the commands of users: start, update, terminate, apply, wait, watch and list.
+//! Carries out the commands of users: start, update, terminate, apply, suspend, move, wait, watch and list.
 
 use super::compat::restore_arguments;
 use super::delivery::{Delivery, DeliveryState, Notice};
@@ -13,7 +13,7 @@ use crate::error::{ApplyError, DurabilityError, SpecError, StartError, StoreErro
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::{Command, Reply, RequestId, Time};
+use crate::proto::{Command, Override, Reply, RequestId, Time};
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::ChildInfo;
 
@@ -22,6 +22,7 @@ mod call_routing;
 mod inspection;
 mod listing;
 mod on_demand;
+mod overrides;
 #[cfg(feature = "runtime")]
 mod rollout;
 mod search;
@@ -41,6 +42,8 @@ pub(crate) struct ApiState {
     queued: OrdMap<RequestId, Command>,
     /// The changes that have to wait for the store. `durability` gives them back as subcommands.
     for_store: Vec<(RequestId, Command)>,
+    /// The children that have just been resumed. Those that are suspects get a trial.
+    resumed: Vec<ChildKey>,
     searches: OrdMap<u64, Search>,
     inquiries: OrdMap<ChildKey, Inquiry>,
     pub(super) unmerged: Unmerged,
@@ -72,6 +75,10 @@ impl ApiState {
         std::mem::take(&mut self.for_store)
     }
 
+    pub(super) fn take_resumed(&mut self) -> Vec<ChildKey> {
+        std::mem::take(&mut self.resumed)
+    }
+
     pub(super) fn searches_len(&self) -> usize {
         self.searches.len()
     }
@@ -94,6 +101,7 @@ fn is_change(command: &Command) -> bool {
             | Command::Terminate { .. }
             | Command::Delete { .. }
             | Command::Apply { .. }
+            | Command::Override { .. }
     )
 }
 
@@ -147,7 +155,8 @@ impl Api<'_> {
             self.queue(cx, request, command);
             return;
         }
-        if self.table.has_store() && is_change(&command) && !request.is_subcommand() {
+        let is_stored = is_change(&command) && !matches!(command, Command::Override { change: Override::Move(_), .. });
+        if self.table.has_store() && is_stored && !request.is_subcommand() {
             self.state.for_store.push((request, command));
             return;
         }
@@ -172,6 +181,7 @@ impl Api<'_> {
             }
             Command::Delete { id, .. } => self.delete_child(cx, request, ChildKey::new(id)),
             Command::Apply { set, .. } => self.apply(cx, request, set),
+            Command::Override { id, change, by, .. } => self.override_child(cx, request, ChildKey::new(id), change, by),
             Command::WhichChildren { which, .. } => {
                 let all = self.listing().page(cx.now(), which, None, usize::MAX);
                 cx.reply(request, Reply::Children(ChildInfo::sorted(all.children)))
@@ -318,7 +328,13 @@ impl Api<'_> {
         let is_changed = !spec.is_equivalent_to(&record.value.spec);
         if is_changed {
             let spec = self.roster.desired_spec(spec);
-            self.writer().write(cx, &key, spec);
+            match self.writer().keep_suspension(cx, &key, spec) {
+                Ok(spec) => self.writer().write(cx, &key, spec),
+                Err(error) => {
+                    cx.reply(request, Reply::Updated(Err(error.into())));
+                    return;
+                }
+            }
             self.delivery().publish(cx, &key);
         }
         self.delivery().answer_when_replicated(cx, &key, request, replicated, Reply::Updated(Ok(is_changed)));

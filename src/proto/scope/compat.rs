@@ -89,7 +89,7 @@ fn first_beyond(roster: &Roster, encoding: Encoding) -> Option<InstanceId> {
 /// Restores what was removed from a record for an old node, when a user starts the same child again.
 pub(super) fn restore_arguments(cx: &mut Context, writer: &mut Writer<'_>, key: &ChildKey, spec: &ChildSpec) {
     let encoding = writer.roster.encoding();
-    let Some(record) = writer.table.record(key) else { return };
+    let Some(record) = writer.table.record(key).filter(|record| !record.value.spec.is_suspended()) else { return };
     if spec.forms().reduced(encoding).adds_to(Forms::of(&record.value.spec.args)) {
         rewrite(cx, writer, key, spec.to_desired(encoding));
     }

@@ -8,6 +8,7 @@ use super::roster::Roster;
 use super::table::Table;
 use super::waiters::Waiters;
 use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
@@ -17,6 +18,7 @@ use crate::status::Event;
 mod acks;
 mod batches;
 mod losers;
+mod preferences;
 mod records;
 mod relay;
 mod removals;
@@ -25,6 +27,7 @@ mod seen_removals;
 pub(crate) use acks::Acks;
 use batches::Batches;
 use losers::Losers;
+use preferences::Announcement;
 use records::Put;
 pub(crate) use relay::RELAY_FROM_ATTEMPT;
 use removals::Removals;
@@ -45,6 +48,7 @@ pub(crate) struct DeliveryState {
     put_tokens: u32,
     batches: Batches,
     removals: Removals,
+    announcements: OrdMap<u64, Announcement>,
     losers: Losers,
     silence: Silence,
     /// The members that had no record here, or had not settled, when they began a pull from this node.
@@ -56,9 +60,9 @@ pub(crate) struct DeliveryState {
 }
 
 impl DeliveryState {
-    /// The number of starts, updates and removals that are not acknowledged.
+    /// The number of starts, updates, removals and moves that are not acknowledged.
     pub(super) fn len(&self) -> usize {
-        self.puts.len() + self.batches.len() + self.removals.len()
+        self.puts.len() + self.batches.len() + self.removals.len() + self.announcements.len()
     }
 
     /// The number of starts in batches that are not acknowledged.
@@ -156,5 +160,6 @@ impl Delivery<'_> {
         }
         self.state.puts = BucketMap::default();
         self.state.batches = Batches::default();
+        self.state.announcements.clear();
     }
 }

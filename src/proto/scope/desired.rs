@@ -26,11 +26,13 @@ mod id_conflicts;
 mod merge;
 mod sets;
 mod startup;
+mod suspensions;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use sets::{Applying, Sets, Step};
 use startup::StartupList;
+use suspensions::Toggles;
 
 /// How many unknown kinds are logged.
 const UNKNOWN_KINDS_MAX: usize = 256;
@@ -40,6 +42,7 @@ const UNKNOWN_KINDS_MAX: usize = 256;
 pub(crate) struct Declarations {
     startup: StartupList,
     sets: Sets,
+    toggles: Toggles,
     /// The kinds that were logged as unknown to every member.
     unknown_kinds: OrdSet<Kind>,
 }
@@ -47,7 +50,7 @@ pub(crate) struct Declarations {
 impl Declarations {
     pub(super) fn new(scope: ScopeId, startup_children: Vec<ChildSpec>) -> Self {
         let startup = StartupList::new(scope, startup_children);
-        Declarations { startup, sets: Sets::default(), unknown_kinds: OrdSet::new() }
+        Declarations { startup, sets: Sets::default(), toggles: Toggles::default(), unknown_kinds: OrdSet::new() }
     }
 
     pub(super) fn startup(&self) -> &StartupList {
@@ -124,6 +127,8 @@ impl Writer<'_> {
     /// Updates everything that depends on the record of a child, which has replaced `old` or has been removed.
     fn changed(&mut self, cx: &mut Context, key: &ChildKey, old: Option<Record<Desired>>) {
         let old = old.as_ref();
+        self.table.update_suspension(key, old);
+        let had_preference = self.placement.end_preferences(cx, self.table, key);
         if let Some(old) = old {
             self.continue_run_numbers(cx, key, old);
             self.use_up_serial(cx, key, old);
@@ -138,10 +143,14 @@ impl Writer<'_> {
             self.waiters.outcomes().forget(cx.rules(), key);
         }
 
-        // Only start-up children, placeholders and revisions have this clock, so the records of users cost no further lookup.
-        let is_declared = [old, new].into_iter().flatten().any(|record| record.birth == 0);
+        // The records of users cost no further lookup.
+        let is_declared = [old, new].into_iter().flatten().any(Record::is_declared);
+        // Older members are not eligible for a suspended child.
         let is_same_spec = match (old, new) {
-            (Some(old), Some(new)) => old.value.spec.is_same(&new.value.spec),
+            (Some(old), Some(new)) => {
+                old.value.spec.is_same(&new.value.spec)
+                    && old.value.spec.is_suspended() == new.value.spec.is_suspended()
+            }
             _ => false,
         };
         let is_removed = new.is_none();
@@ -151,7 +160,7 @@ impl Writer<'_> {
         }
         if is_removed {
             self.table.set_owner(key, None);
-        } else if !is_same_spec || self.table.has_declines() {
+        } else if !is_same_spec || had_preference || self.table.has_declines() {
             self.placement.place(self.table, self.roster, key);
         }
 
@@ -180,6 +189,7 @@ impl Writer<'_> {
 
     /// Counts an update from another node, or records that `old` has lost against a concurrent write.
     fn note_replaced(&mut self, cx: &mut Context, key: &ChildKey, old: &Record<Desired>) {
+        let is_repaired = self.check_suspension(cx, key, old);
         let Some(new) = self.table.record(key) else { return };
         if new.over == Some(old.dot) {
             if new.dot.writer != self.table.me() {
@@ -189,7 +199,7 @@ impl Writer<'_> {
         }
 
         // A call accepts any spec.
-        let is_promised = || !old.is_ended() && !old.value.spec.is_on_demand();
+        let is_promised = || !is_repaired && !old.is_ended() && !old.value.spec.is_on_demand();
         if old.dot.writer == self.table.me() && !new.value.spec.is_same(&old.value.spec) && is_promised() {
             let lost = Box::new(old.value.spec.shown());
             cx.count().starts_lost += 1;

@@ -14,6 +14,7 @@ use crate::status::Unplaced;
 mod dormancy;
 mod groups;
 mod node_wait;
+mod preferences;
 mod review;
 mod staying;
 mod trials;
@@ -21,11 +22,13 @@ mod verdicts;
 
 use groups::Groups;
 use node_wait::NodeWaits;
+use preferences::Preferences;
+pub(crate) use preferences::{Choice, PREFERENCES_MAX};
 use review::Review;
 pub(crate) use trials::{Hold, Trial};
 
-/// What decides owners beside the rendezvous order: groups, absent nodes, children that stay, and trials. It also has the review of owners
-/// that is under way.
+/// What decides owners beside the rendezvous order: groups, absent nodes, children that stay or were moved, and trials. It also has the
+/// review of owners that is under way.
 #[derive(Debug)]
 pub(crate) struct Placement {
     rules: Rules,
@@ -35,6 +38,7 @@ pub(crate) struct Placement {
     staying: OrdSet<ChildKey>,
     /// The children that may have ended a process, whose owners do not follow from the usual order.
     trials: OrdMap<ChildKey, Trial>,
+    preferences: Preferences,
     review: Option<Review>,
 }
 
@@ -49,10 +53,15 @@ pub(crate) struct Owners<'a> {
 impl Owners<'_> {
     /// Computes the owner of a child, ignoring its group.
     pub(super) fn find(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
-        if let Some(owner) = self.trial_owner(key) {
+        if let Some(owner) = self.chosen_owner(key, spec, version) {
             return Some(owner);
         }
         self.find_staying(key, spec, version).or_else(|| self.find_lingering(key, spec, version))
+    }
+
+    /// Returns the owner of a child that is tried apart or was moved, which does not follow from any score.
+    fn chosen_owner(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
+        self.trial_owner(key).or_else(|| self.preferred_owner(key, spec, version).map(|(owner, _)| owner))
     }
 
     /// Returns the first lingering member that can run an on-demand child. Running work may call it, and would fail without it.
@@ -149,6 +158,7 @@ impl Placement {
             node_waits: NodeWaits::default(),
             staying: OrdSet::new(),
             trials: OrdMap::new(),
+            preferences: Preferences::default(),
             review: None,
         }
     }

@@ -361,6 +361,10 @@ impl Roster {
         if before.has(Capability::Evidence) != capabilities.has(Capability::Evidence) {
             self.dirty_members.insert(instance);
         }
+        // Preferences are followed only if all members do, and suspended children are then spread with their groups.
+        if before.has(Capability::Overrides) != capabilities.has(Capability::Overrides) {
+            self.dirty_members.insert(instance);
+        }
         self.has_staged_leave = self.members.values().any(|member| member.leave_stage.is_some());
 
         let member = self.members.get(&instance).filter(|member| member.is_candidate());

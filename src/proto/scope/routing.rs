@@ -53,11 +53,13 @@ impl Scope {
             ScopeMessage::PutDirect(key, record) => {
                 let dot = record.dot;
                 let is_on_demand = record.value.spec.is_on_demand();
+                let is_suspended = record.value.spec.is_suspended();
                 let is_merged = self.writer().merge(cx, &key, record);
                 if is_merged && !self.declarations.sets().withholds_ack(&key) {
                     if is_on_demand {
                         self.delivery().repeat_removal(cx, from, &key, dot);
                     }
+                    self.delivery().repeat_winner(cx, from, &key, is_suspended);
                     self.delivery().reply(cx, from, via, &[ScopeMessage::Ack(key, dot)]);
                 }
             }
@@ -133,6 +135,21 @@ impl Scope {
                 self.evidence().merge_downs(cx, reports, is_settled);
             }
             ScopeMessage::Suspects(reports) => self.evidence().merge_suspects(cx, sender, reports),
+            ScopeMessage::Preferences { token, reports } => {
+                for report in reports {
+                    self.placement.merge_preference(cx, &mut self.table, &self.roster, report);
+                }
+                if let Some(token) = token {
+                    cx.send_scoped(from, self.id(), ScopeMessage::PreferencesHeld(token));
+                }
+            }
+            ScopeMessage::PreferencesHeld(token) => self.delivery().acknowledge_announcement(cx, sender, token),
+            ScopeMessage::PreferenceSums { sums, is_reply } => self.syncer().handle_sums(cx, from, &sums, is_reply),
+            ScopeMessage::Load(load) => {
+                if let Some(balance) = &mut self.balance {
+                    balance.handle_load(cx.now(), &self.roster, sender, &load);
+                }
+            }
         }
     }
 

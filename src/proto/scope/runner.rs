@@ -82,6 +82,8 @@ pub(crate) struct RunnerState {
     offers: OffersState,
     expiry: ExpiryState,
     unplaced_since: UnplacedSince,
+    /// How many runs have failed.
+    failures: u64,
 }
 
 impl RunnerState {
@@ -95,6 +97,10 @@ impl RunnerState {
         if table.live(key).is_some() {
             cx.count().orphan_nanos += nanos(lasted);
         }
+    }
+
+    pub(super) fn failures(&self) -> u64 {
+        self.failures
     }
 
     /// Forgets the rounds whose last answers must have arrived.

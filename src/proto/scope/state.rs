@@ -13,6 +13,7 @@ mod leaving;
 mod pacing;
 mod receiving;
 mod sending;
+mod suspended;
 
 use std::sync::Arc;
 
@@ -117,7 +118,7 @@ impl States {
 fn keeps_state(old: &Record<Desired>, new: &Record<Desired>) -> bool {
     let old_spec = &old.value.spec;
     let new_spec = &new.value.spec;
-    let is_listed = old.birth == 0 && new.birth == 0;
+    let is_listed = old.is_declared() && new.is_declared();
     let is_kept_update = new.over.is_some() && (old_spec.keeps_state() || new_spec.keeps_state());
     is_listed || is_kept_update || new_spec.is_same(old_spec)
 }
@@ -267,7 +268,8 @@ impl Transfers<'_> {
     /// There was no state only if every node that could have one has answered, and would have reported it.
     fn status_without_state(&mut self, key: &ChildKey, reason: &StartReason) -> StateStatus {
         let is_unknown = match reason {
-            StartReason::TakenOver { .. } | StartReason::Unknown => true,
+            // The members that kept the state of a suspended child may all have crashed.
+            StartReason::TakenOver { .. } | StartReason::Unknown | StartReason::Resumed => true,
             StartReason::Moved { .. } => !self.roster.capabilities().has(Capability::StateTransfer),
             StartReason::FirstKnown => return StateStatus::NoState,
             StartReason::Restarted { .. } | StartReason::Updated => false,

@@ -20,6 +20,7 @@ use crate::proto::wire::Exchange;
 use crate::proto::{Identity, InstanceId, Site, Time, Wakeup};
 
 mod descent;
+mod preferences;
 mod pull;
 mod serve;
 mod settling;

@@ -20,6 +20,7 @@ mod replication;
 mod round;
 mod specs;
 mod storage;
+mod suspensions;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +34,7 @@ pub(crate) use replication::Replicas;
 pub(crate) use round::{Attempts, Round, Slot};
 pub(crate) use storage::Entry;
 use storage::Storage;
+use suspensions::Suspensions;
 
 /// The distance between the first run numbers of two versions of a start-up child.
 pub(super) const RUNS_PER_STARTUP_VERSION: u64 = 1 << 16;
@@ -57,6 +59,7 @@ pub(crate) struct Table {
     run_ids: RunTable<ChildKey>,
     /// The claims whose state is `Declined`.
     declined: OrdSet<OwnedKey>,
+    suspensions: Suspensions,
     dirty: Vec<ChildKey>,
     /// The children of a large batch that are marked in later steps.
     postponed: VecDeque<ChildKey>,
@@ -100,6 +103,7 @@ impl Table {
             counts: Counts::default(),
             run_ids: RunTable::default(),
             declined: OrdSet::new(),
+            suspensions: Suspensions::default(),
             dirty: Vec::new(),
             postponed: VecDeque::new(),
             chores: Vec::new(),
@@ -253,6 +257,11 @@ impl Table {
     /// Whether any member has declined any child.
     pub(super) fn has_declines(&self) -> bool {
         !self.declined.is_empty()
+    }
+
+    /// Returns how many children this node has declined.
+    pub(super) fn declined_here_len(&self) -> usize {
+        self.declined.iter().filter(|key| key.instance() == self.me).count()
     }
 
     /// Records whether a claim is `Declined`. Returns whether it was before.

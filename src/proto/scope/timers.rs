@@ -1,6 +1,8 @@
 //! Routes each timer of a scope to its part, and does the periodic work.
 
-use super::Scope;
+use super::balance::{self, Health};
+use super::delivery::Delivery;
+use super::{Activity, Scope};
 use crate::proto::context::{Context, ScopeTimer};
 
 impl Scope {
@@ -67,12 +69,42 @@ impl Scope {
             }
             ScopeTimer::Steady => self.evidence().review_flapping(cx),
             ScopeTimer::Fitness => self.runner().review_fitness(cx),
+            ScopeTimer::Preferences(token) => self.delivery().retry_announcement(cx, token),
+            ScopeTimer::Balance => {
+                let health = self.health();
+                if let Some(mut balancer) = self.balancer() {
+                    balancer.take_turn(cx, health);
+                }
+            }
             ScopeTimer::Store => {
                 if let Some(mut durability) = self.durability() {
                     durability.handle_timer(cx);
                 }
             }
         }
+    }
+
+    fn health(&self) -> Health {
+        let is_store_failing = self.roster.get(self.table.me()).is_some_and(|me| me.is_store_failing());
+        Health {
+            running: self.table.count(Activity::Running),
+            failing: self.table.count(Activity::BackingOff) + self.table.declined_here_len(),
+            failures: self.runner.failures(),
+            is_unfit: is_store_failing || self.runner.broken_kinds_len() > 0,
+        }
+    }
+
+    /// Drops outdated preferences, and compares the others with a member.
+    fn sync_preferences(&mut self, cx: &mut Context) {
+        if !self.is_settled() {
+            return;
+        }
+        self.placement.expire_preferences(cx.now(), &self.table, &self.roster);
+        if self.balance.is_none() {
+            let Scope { delivery, table, roster, waiters, placement, .. } = self;
+            balance::withdraw(cx, placement, &mut Delivery { state: delivery, table, roster, waiters });
+        }
+        self.syncer().compare_preferences(cx);
     }
 
     /// Sends overdue chunks again, and stops the children whose states there is room for by now.
@@ -99,6 +131,8 @@ impl Scope {
         self.runner().expiry().review_expiry(cx);
         self.api.unmerged.prune(&self.table);
         self.transfers().drop_outdated_states(cx);
+        self.transfers().copy_suspended_states(cx);
+        self.sync_preferences(cx);
         self.runner().kinds().expire_verdicts(cx.now());
         self.runner().kinds().continue_trials();
         self.remove_unreadable(cx);

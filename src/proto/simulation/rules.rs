@@ -346,6 +346,35 @@ pub enum Rule {
     /// A child is not restarted on request if no member could start it again.
     RestartNeedsOwner,
 
+    // Suspensions, moves and balance
+
+    /// A node announces that it knows suspensions and preferences. Without this it stands for 0.1.6.
+    OverridesAreAnnounced,
+    /// A suspended child is stopped, and is not started.
+    SuspendedChildrenDoNotRun,
+    /// A resume writes the child without its suspension.
+    ResumesEndSuspensions,
+    /// An update keeps the suspension of its child, and so does a change of the start-up lists.
+    UpdatesKeepSuspensions,
+    /// A suspend or resume is combined with a concurrent update, and a suspension is restored after the update of an older member.
+    SuspensionsSurviveOtherWrites,
+    /// The state of a suspended child is kept on two members that stay.
+    SuspendedStatesAreCopied,
+    /// A moved child is owned by the member that holds its preferred place.
+    PreferencesAreFollowed,
+    /// A preference ends with the record of its child.
+    PreferencesEndWithTheirChild,
+    /// Members compare their preferences, and a joining member gets them with its first pull.
+    PreferencesAreCompared,
+    /// The balancer moves no child that stays, is temporary, waits for its node or was placed by an operator.
+    BoundChildrenAreNotBalanced,
+    /// The balancer leaves a moved child alone for 10 minutes.
+    MovedChildrenRest,
+    /// The balancer gives no children to a node on which children fail.
+    FailingNodesAttractNone,
+    /// The balancer moves nothing while members change.
+    BalanceWaitsForCalm,
+
     // Failure detection
 
     /// Under overload, a node extends its timeouts and probes less often.

@@ -73,6 +73,7 @@ impl ScopeMessage {
             | ScopeMessage::Offer(..)
             | ScopeMessage::Downs(_)
             | ScopeMessage::Suspects(_)
+            | ScopeMessage::Load(_)
             | ScopeMessage::Absent { .. } => Topic::Handover,
             ScopeMessage::Put(..)
             | ScopeMessage::PutDirect(..)
@@ -86,8 +87,10 @@ impl ScopeMessage {
             | ScopeMessage::Find(..)
             | ScopeMessage::Inquiry(..)
             | ScopeMessage::Report(..)
+            | ScopeMessage::Preferences { .. }
+            | ScopeMessage::PreferencesHeld(_)
             | ScopeMessage::Found(..) => Topic::Record,
-            ScopeMessage::Exchange(_) => Topic::Exchange,
+            ScopeMessage::Exchange(_) | ScopeMessage::PreferenceSums { .. } => Topic::Exchange,
         }
     }
 }

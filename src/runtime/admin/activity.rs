@@ -6,7 +6,7 @@ use super::answers::{Answer, Answers};
 use super::handle::Admin;
 use super::history::missing;
 use super::requests::{GetActivity, GetBusiest};
-use crate::admin::{Activity, BusyChildren, ChildLoad, Minute};
+use crate::admin::{Activity, BusyChildren, ChildLoad, HeavyChild, MemberLoad, Minute};
 use crate::error::AdminError;
 use crate::proto::Node;
 use crate::proto::base::sort::sort_by;
@@ -51,6 +51,12 @@ impl Answers<'_> {
             move |node: &Node| Some(InboxLoad::of_unopened(&unopened, |id| Some(node.spec(scope, id)?.kind.clone())));
         let loads = Vec::from_iter(self.read(loads).await?.into_iter().map(|load| load.on(&node)));
         add(&mut busiest, &[], &loads, limit);
+
+        let report = self.0.loads.report(scope).unwrap_or_default();
+        for child in report.heaviest.iter().take(limit.min(BUSIEST_MAX)) {
+            busiest.by_load.push(HeavyChild { id: child.id.clone(), node: node.clone(), load: child.load });
+        }
+        busiest.members.push(MemberLoad { node, load: report.total });
         Ok(busiest)
     }
 }
@@ -81,8 +87,16 @@ impl Admin {
     pub(in crate::runtime) async fn busiest(&self, limit: usize) -> Result<BusyChildren, AdminError> {
         let (answers, missing) = self.ask_all(GetBusiest { scope: self.access.scope, limit }).await?;
         let mut busiest = BusyChildren { missing, ..BusyChildren::default() };
-        for answer in &answers {
+        for answer in answers {
             add(&mut busiest, &answer.by_rate, &answer.by_inbox, limit);
+            busiest.by_load.extend(answer.by_load);
+            busiest.members.extend(answer.members);
+        }
+        sort_by(&mut busiest.by_load, |a, b| b.load.total_cmp(&a.load));
+        busiest.by_load.truncate(limit.min(BUSIEST_MAX));
+        sort_by(&mut busiest.members, |a, b| a.node.cmp(&b.node));
+        if !busiest.members.iter().any(|member| member.load > 0.0) {
+            busiest.members.clear();
         }
         Ok(busiest)
     }

@@ -205,7 +205,7 @@ impl Answers<'_> {
         self.conversions(request.scope, request.kind).await?.spec(&request.arguments)
     }
 
-    async fn command(&self, command: Command, by: Option<Arc<str>>) -> Answer<Reply> {
+    pub(super) async fn command(&self, command: Command, by: Option<Arc<str>>) -> Answer<Reply> {
         self.0.command_by(command, by).await.map_err(|why| why.to_string())
     }
 

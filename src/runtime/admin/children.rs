@@ -91,13 +91,14 @@ impl Answers<'_> {
         }
     }
 
-    pub(super) async fn survey(&self, Survey { scope, reads_dormant }: Survey) -> Answer<ScopeStatus> {
+    pub(super) async fn survey(&self, request: Survey) -> Answer<ScopeStatus> {
+        let Survey { scope, reads_dormant, reads_suspended } = request;
         let mut children = Counts::new();
         let mut by_node = OrdMap::<_, Counts>::new();
         let mut examples = Vec::new();
         let mut kinds = BTreeMap::<_, Counts>::new();
         let count = |page: Vec<ChildSummary>| {
-            for child in page.into_iter().filter(|child| is_readable(child, reads_dormant)) {
+            for child in page.into_iter().filter_map(|child| readable(child, reads_dormant, reads_suspended)) {
                 let count = children.entry(child.condition).or_default();
                 *count += 1;
                 if kinds.len() < KINDS_MAX || kinds.contains_key(&child.info.kind) {
@@ -109,7 +110,7 @@ impl Answers<'_> {
                     let of_node = by_node.entry(node.clone()).or_default();
                     *of_node.entry(child.condition).or_default() += 1;
                 }
-                if child.condition < Condition::Running && *count <= EXAMPLES_MAX {
+                if !matches!(child.condition, Condition::Running | Condition::Dormant) && *count <= EXAMPLES_MAX {
                     examples.push(child);
                 }
             }
@@ -131,12 +132,14 @@ impl Answers<'_> {
     }
 
     /// The asker has added the offset to the limit.
-    pub(super) async fn find(&self, Find { scope, filter, end, reads_dormant }: Find) -> Answer<Part<ChildSummary>> {
+    pub(super) async fn find(&self, request: Find) -> Answer<Part<ChildSummary>> {
+        let Find { scope, filter, end, reads_dormant, reads_suspended } = request;
         let limit = filter.limit.filter(|limit| *limit <= PART_MAX);
         let mut found = Vec::new();
         let mut left_out = 0;
         let take = |page: Vec<ChildSummary>| {
-            found.extend(page.into_iter().filter(|child| filter.matches(child) && is_readable(child, reads_dormant)));
+            let page = page.into_iter().filter_map(|child| readable(child, reads_dormant, reads_suspended));
+            found.extend(page.filter(|child| filter.matches(child)));
             let Some(limit) = limit else { return found.len() < PART_MAX };
             if found.len() > limit {
                 // The items that were kept are sorted already, which makes this a merge.
@@ -151,12 +154,17 @@ impl Answers<'_> {
     }
 
     pub(super) async fn explain(&self, request: Explain) -> Answer<Option<Explanation>> {
-        let Explain { scope, id, reads_dormant, reads_flapping } = request;
+        let Explain { scope, id, reads_dormant, reads_flapping, reads_suspended } = request;
         let explanation = self.read(move |node| node.explanation(scope, &id)).await?;
-        let Some(mut explanation) = explanation.filter(|found| is_readable(&found.child, reads_dormant)) else {
-            return Ok(None);
-        };
-        let Explanation { child, summary, not_running, since, candidates } = &mut explanation;
+        let Some(mut explanation) = explanation else { return Ok(None) };
+        let Some(child) = readable(explanation.child, reads_dormant, reads_suspended) else { return Ok(None) };
+        explanation.child = child;
+        let Explanation { child, summary, not_running, since, candidates, .. } = &mut explanation;
+        if let Some(not_running) = not_running
+            && reads_suspended != Some(true)
+        {
+            not_running.hide_suspension();
+        }
         // An asker older than 0.1.6 can't decode this verdict.
         for candidate in candidates.iter_mut().filter(|candidate| candidate.verdict == Verdict::Flapping) {
             if reads_flapping != Some(true) {
@@ -187,9 +195,17 @@ impl Answers<'_> {
     }
 }
 
-/// Whether the asker can decode a child.
-fn is_readable(child: &ChildSummary, reads_dormant: Option<bool>) -> bool {
-    child.condition != Condition::Dormant || reads_dormant == Some(true)
+/// Returns a child as the asker can decode it, or `None` if it has to be left out.
+fn readable(
+    mut child: ChildSummary,
+    reads_dormant: Option<bool>,
+    reads_suspended: Option<bool>,
+) -> Option<ChildSummary> {
+    if child.condition == Condition::Suspended && reads_suspended != Some(true) {
+        child.condition = Condition::Unplaced;
+        child.info.state.hide_suspension();
+    }
+    (child.condition != Condition::Dormant || reads_dormant == Some(true)).then_some(child)
 }
 
 fn add_failures(child: &mut ChildSummary, reported: &Reported) {

@@ -12,7 +12,7 @@ use crate::admin::{
     ChildFilter, ChildOrder, Condition, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, Report,
     ScopeStatus,
 };
-use crate::error::{AdminError, CallError, ClientError, InDoubt, Undelivered};
+use crate::error::{AdminError, CallError, ClientError, InDoubt, Undelivered, listed};
 use crate::proto::InstanceId;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::sort::sort_by;
@@ -28,8 +28,6 @@ pub(super) const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
 const LISTINGS_MAX: usize = 3;
 /// How many children one request names.
 const IDS_MAX: usize = 1_024;
-/// How many members an error names.
-const NAMED_MAX: usize = 20;
 
 /// The means to ask the nodes of a scope.
 #[derive(Clone, Debug)]
@@ -65,7 +63,7 @@ impl Admin {
         self.access.clone().target(Target::of_node(node)).call(request).within(within).await
     }
 
-    /// Asks the home node. A client repeats the request once if its node was lost, so it must change nothing.
+    /// Asks the home node. A client repeats the request once if its node was lost, so a repeat must do no harm.
     pub(super) async fn ask_home<R: Request + Clone>(&self, request: R) -> Result<R::Reply, AdminError> {
         let Some(gateway) = &self.access.gateway else {
             let home = self.home.unwrap_or(InstanceId::LOWEST);
@@ -170,7 +168,8 @@ impl Admin {
 
     async fn survey(&self) -> Result<ScopeStatus, AdminError> {
         let scope = self.access.scope;
-        let mut status = self.ask_home(Survey { scope, reads_dormant: Some(true) }).await?;
+        let mut status =
+            self.ask_home(Survey { scope, reads_dormant: Some(true), reads_suspended: Some(true) }).await?;
         let asked = status.members.iter().filter(|member| member.report == Report::Silent);
         let request = GetReport { scope, reads_overdue: Some(true) };
         let requests = asked.map(|member| (member.info.instance, request.clone())).collect();
@@ -234,12 +233,19 @@ impl Admin {
         let scope = self.access.scope;
         let limit = filter.limit.map(|limit| limit.saturating_add(filter.offset));
         let asked = ChildFilter { limit, ..filter.clone() };
-        let mut found = self.list(|end| Find { scope, filter: asked.clone(), end, reads_dormant: Some(true) }).await?;
+        let find = |filter: &ChildFilter, end| Find {
+            scope,
+            filter: filter.clone(),
+            end,
+            reads_dormant: Some(true),
+            reads_suspended: Some(true),
+        };
+        let mut found = self.list(|end| find(&asked, end)).await?;
         let has_other_order = found.left_out > 0 && (filter.order != ChildOrder::Id || filter.is_reversed);
         let ignores_case = filter.ignores_case && filter.text.is_some();
         if !found.knows_order && (has_other_order || ignores_case) {
             let all = ChildFilter { text: None, limit: None, ..asked };
-            found = self.list(|end| Find { scope, filter: all.clone(), end, reads_dormant: Some(true) }).await?;
+            found = self.list(|end| find(&all, end)).await?;
             found.items.retain(|child| filter.matches(child));
         }
 
@@ -254,7 +260,13 @@ impl Admin {
     }
 
     pub(in crate::runtime) async fn explain(&self, id: ChildId) -> Result<Explanation, AdminError> {
-        let request = Explain { scope: self.access.scope, id, reads_dormant: Some(true), reads_flapping: Some(true) };
+        let request = Explain {
+            scope: self.access.scope,
+            id,
+            reads_dormant: Some(true),
+            reads_flapping: Some(true),
+            reads_suspended: Some(true),
+        };
         let explanation = self.ask_home(request.clone()).await?.ok_or(AdminError::NotFound)?;
         // Only the owner knows what a start waits for, and only the node with the run what its stop waits for.
         let child = &explanation.child;
@@ -324,16 +336,6 @@ pub(in crate::runtime) fn write_arguments(arguments: &(impl Serialize + ?Sized))
 }
 
 fn named<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, AdminError> {
-    members.iter().find(|member| *member.info.name == *name).ok_or_else(|| AdminError::UnknownNode {
-        name: name.into(),
-        members: listed(members.iter().map(|member| &*member.info.name).collect()).into(),
-    })
-}
-
-fn listed(names: Vec<&str>) -> String {
-    match names.split_at_checked(NAMED_MAX) {
-        Some((first, rest)) if !rest.is_empty() => format!("{}, and {} more", first.join(", "), rest.len()),
-        _ if names.is_empty() => "none".into(),
-        _ => names.join(", "),
-    }
+    let unknown = || AdminError::unknown_node(name, members.iter().map(|member| member.info.name.clone()));
+    members.iter().find(|member| *member.info.name == *name).ok_or_else(unknown)
 }

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::answers::Answers;
+use super::overrides::Overridden;
 use crate::admin::{
     BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HandlerError, Handlers,
     HistoryEntry, Minute, NodeReport, Plan, PlannedMove, RunningHandler, ScopeStatus, TaskInfo,
 };
 use crate::proto::rpc::{self, Ended};
-use crate::proto::{InstanceId, ScopeId};
+use crate::proto::{InstanceId, Override, ScopeId};
 use crate::runtime::codec::values;
 use crate::runtime::observe::history::Legacy;
 use crate::runtime::rpc::Request;
@@ -54,15 +55,17 @@ requests! {
     "members" ListMembers { scope: ScopeId } -> Vec<Member>, by members;
     /// Members that can answer are `Silent` in the reply, and their reports are asked for next. `reads_dormant` is missing if the caller
     /// does not know dormant actors, which are then left out like those that have ended as idle.
-    "survey" Survey { scope: ScopeId, reads_dormant: Option<bool> } -> ScopeStatus, by survey;
+    /// Without `reads_suspended`, suspended children are shown as unplaced.
+    "survey" Survey { scope: ScopeId, reads_dormant: Option<bool>, reads_suspended: Option<bool> } -> ScopeStatus, by survey;
     /// `reads_overdue` is missing if the caller does not know `NodeReport::overdue_messages`.
     "report" GetReport { scope: ScopeId, reads_overdue: Option<bool> } -> NodeReport, by report;
     "metrics" GetMetrics {} -> String, by metrics;
-    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize>, reads_dormant: Option<bool> } -> Part<ChildSummary>, by find;
+    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize>, reads_dormant: Option<bool>, reads_suspended: Option<bool> }
+        -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;
     /// For each child, whether it is an actor that runs on that node and would become dormant in place of a move.
     "are-unused" AreUnused { scope: ScopeId, ids: Vec<ChildId> } -> Vec<bool>, by are_unused;
-    "explain" Explain { scope: ScopeId, id: ChildId, reads_dormant: Option<bool>, reads_flapping: Option<bool> }
+    "explain" Explain { scope: ScopeId, id: ChildId, reads_dormant: Option<bool>, reads_flapping: Option<bool>, reads_suspended: Option<bool> }
         -> Option<Explanation>, by explain;
     /// The recent failures of one child on that node, or of all.
     "failures" GetFailures { scope: ScopeId, id: Option<ChildId> } -> Vec<(ChildId, Failures)>, by failures;
@@ -88,6 +91,7 @@ requests! {
     "show-arguments" ShowArguments { scope: ScopeId, spec: Spec } -> Bytes, by show_arguments;
     "convert-arguments" ConvertArguments { scope: ScopeId, kind: Kind, arguments: Bytes } -> Spec, by convert_arguments;
     "restart" Restart { scope: ScopeId, id: ChildId, by: Option<Arc<str>> } -> (), by restart;
+    "override" OverrideChild { scope: ScopeId, id: ChildId, change: Override, by: Option<Arc<str>> } -> Overridden, by override_child;
     /// Without `is_drained`, it changes nothing.
     "drain" Drain { is_drained: Option<bool>, by: Option<Arc<str>> } -> DrainProgress, by drain;
     /// The timeline after a position, and the node's current position.

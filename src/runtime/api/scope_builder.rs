@@ -62,6 +62,7 @@ impl ScopeBuilder {
             // The test kit can't tell a test that crashes the node of one child again and again from a child that ends its process.
             has_quarantine: simulation::current().is_none(),
             may_be_reserve: true,
+            load_min: None,
         };
         ScopeBuilder {
             node,
@@ -443,6 +444,30 @@ impl ScopeBuilder {
     #[doc(alias = "flapping")]
     pub fn reserves(mut self, is_on: bool) -> Self {
         self.setup.may_be_reserve = is_on;
+        self
+    }
+
+    /// Lets this node hand children to others while it is much busier than they are, and take some from them. Default: only the ids of
+    /// the children decide where they run.
+    ///
+    /// Children report their loads with [`set_load`](crate::ChildContext::set_load) or [`add_load`](crate::ChildContext::add_load). A node
+    /// whose load is at most `load_min`, in the same unit, is not worth relieving: choose what a node carries with ease, such as half of
+    /// its capacity. 0, a negative number and NaN mean that every imbalance counts.
+    ///
+    /// A node begins when it has had 1.2 times its share for a minute, and a moved child is left alone for 10 minutes. Each member sends
+    /// every other one a small message every 10 s. See [placement](crate::manual::placement#balancing-by-load).
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(node: haulout::Node) -> Result<(), haulout::JoinScopeError> {
+    /// // The feeds count their messages, and a node has no trouble with 500 a second.
+    /// let supervisor = node.scope("feeds").balance(500.0).join().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "rebalance", alias = "load_balancing")]
+    pub fn balance(mut self, load_min: f64) -> Self {
+        self.setup.load_min = Some(load_min.max(0.0));
         self
     }
 

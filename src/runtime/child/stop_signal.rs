@@ -4,8 +4,8 @@
 
 use std::future::Future;
 use std::pin::{Pin, pin};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
 use smallvec::SmallVec;
@@ -16,6 +16,7 @@ use super::inbox::InboxReader;
 use super::state_use::StateUse;
 use crate::proto::Time;
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
+use crate::runtime::observe::loads::Meter;
 use crate::runtime::sync::lock;
 use crate::status::reasons::StopReason;
 
@@ -49,6 +50,7 @@ struct Extras {
     /// These two are boxed, because most runs with an inbox have neither.
     notice: Option<Box<StopNotice>>,
     state: Option<Box<StateUse>>,
+    meter: Option<Arc<Meter>>,
     inbox: InboxState,
     has_streams: bool,
 }
@@ -178,6 +180,14 @@ impl StopSignal {
         note(lock(&self.inner).extras.get_or_insert_default().state.get_or_insert_default())
     }
 
+    /// Returns the meter for the run's load, and whether it is new and has to be sampled.
+    pub(crate) fn meter(&self) -> (Arc<Meter>, bool) {
+        let mut inner = lock(&self.inner);
+        let extras = inner.extras.get_or_insert_default();
+        let is_new = extras.meter.is_none() && !matches!(extras.inbox, InboxState::Ended { .. });
+        (extras.meter.get_or_insert_default().clone(), is_new)
+    }
+
     /// Takes the record of state when the run ends.
     pub(crate) fn take_state_use(&self) -> Option<StateUse> {
         let state = lock(&self.inner).extras.as_mut()?.state.take()?;
@@ -243,6 +253,9 @@ impl StopSignal {
         let Some(extras) = &mut inner.extras else { return (None, Vec::new()) };
         if matches!(extras.inbox, InboxState::Ended { .. }) {
             return (None, Vec::new());
+        }
+        if let Some(meter) = &extras.meter {
+            meter.end();
         }
         match std::mem::replace(&mut extras.inbox, InboxState::Ended { has_failed }) {
             InboxState::Open(reader) => (Some(reader), Vec::new()),

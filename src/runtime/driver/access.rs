@@ -9,6 +9,7 @@ use super::Driver;
 use crate::admin::{Failures, Observations};
 use crate::error::Unavailable;
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::load::LoadReport;
 use crate::proto::store::outside_messages::AcceptedKind;
 use crate::proto::{Node, ScopeId, ScopeSetup, ScopeStats, Stats};
 use crate::runtime::child::kinds::{CheckState, Conversions, Runner};
@@ -168,6 +169,10 @@ impl<'a> LoopAccess<'a> {
 
     pub(crate) fn note_sent(self, scope: ScopeId) {
         self.0.node.write().handle_sent(self.0.clock.now(), scope);
+    }
+
+    pub(crate) fn set_loads(self, scope: ScopeId, report: LoadReport) {
+        self.0.node.write().set_loads(self.0.clock.now(), scope, report);
     }
 
     pub(crate) fn note_due_task(self, scope: ScopeId, id: ChildId) {

@@ -7,7 +7,7 @@ use crate::proto::rpc::InboxLoad;
 use crate::proto::store::messages::to_system_time;
 use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::child::kinds::CheckState;
-use crate::runtime::observe::snapshot::{ChildGauge, NamedChild, QUARANTINED_MAX, Snapshot};
+use crate::runtime::observe::snapshot::{ChildGauge, HEAVIEST_MAX, NamedChild, QUARANTINED_MAX, Snapshot};
 use crate::runtime::observe::tasks::{Clocks, STORED_MAX};
 use crate::runtime::sync::lock;
 use crate::spec::{ChildId, Kind, is_actor_of};
@@ -30,16 +30,21 @@ impl Driver {
         let names = Vec::from_iter(self.scopes.iter().map(|(scope, parts)| (*scope, parts.name.clone())));
         let mut scopes = Vec::new();
         let mut children = Vec::new();
+        let mut loads = Vec::new();
         for (scope, name) in names {
+            let named =
+                |gauge, id: &ChildId, value| NamedChild { gauge, scope: name.clone(), child: id.to_string(), value };
             for id in self.node.read().quarantined(scope, QUARANTINED_MAX) {
-                children.push(NamedChild {
-                    gauge: ChildGauge::Quarantined,
-                    scope: name.clone(),
-                    child: id.to_string(),
-                });
+                children.push(named(ChildGauge::Quarantined, &id, 1.0));
             }
             for id in self.dispatcher.with(|calls, now| calls.overloaded(now, scope)) {
-                children.push(NamedChild { gauge: ChildGauge::Overloaded, scope: name.clone(), child: id.to_string() });
+                children.push(named(ChildGauge::Overloaded, &id, 1.0));
+            }
+            if let Some(report) = self.dispatcher.loads.report(scope) {
+                for child in report.heaviest.iter().take(HEAVIEST_MAX) {
+                    children.push(named(ChildGauge::Load, &child.id, child.load));
+                }
+                loads.push((name.clone(), report.total));
             }
             if let Some((stats, _)) = self.measure_scope(scope) {
                 scopes.push((name, stats));
@@ -62,7 +67,7 @@ impl Driver {
 
         let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
         let handlers = self.dispatcher.handlers.totals();
-        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers, children }
+        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers, children, loads }
     }
 
     /// Returns the gauges of a scope, and its inboxes that are behind.

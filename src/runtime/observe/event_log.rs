@@ -142,6 +142,10 @@ event_lines! { in scope:
         scope, child = %Escaped(id),
         "a Permanent child keeps returning Ok and being restarted; if Ok means done, use Restart::Transient"
     ),
+    // The history has the lines for operators.
+    Event::ChildSuspended { id, .. } => debug!(scope, child = %Escaped(id), "child is suspended"),
+    Event::ChildResumed { id, .. } => debug!(scope, child = %Escaped(id), "child is resumed"),
+    Event::MoveRequested { id, .. } => debug!(scope, child = %Escaped(id), "child prefers another place"),
     Event::ChildCompleted { id, outcome } => debug!(scope, child = %Escaped(id), ?outcome, "child is done"),
     Event::ChildDeclined { id, error } =>
         warn!(scope, child = %Escaped(id), error = %Escaped(error), "child can't run here, so another node is tried; see its error"),

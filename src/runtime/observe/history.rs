@@ -111,6 +111,7 @@ impl ScopeHistory {
         let is_logged = match entry.event {
             Moved | TakenOver | Restarted | Completed | Removed => true,
             StartRequested | Terminated | Updated | RestartRequested | Applied | Drained | Undrained => true,
+            Suspended | Resumed | MoveRequested => true,
             Started | Stopped => !is_routine,
             _ => false,
         };

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::handlers::Labels;
 use super::handlers::counters::Totals;
 use super::histogram::Durations;
-use super::snapshot::{ChildGauge, HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, NamedChild, Snapshot};
+use super::snapshot::{ChildGauge, HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, NamedChild, SCOPE_LOAD, Snapshot};
 use super::workers::{DeliveryQueue, Workers};
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats, Time};
 use crate::runtime::sync::lock;
@@ -29,13 +29,13 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new(workers: &Workers) -> Self {
         let mut before = None;
-        let mut named = Vec::new();
+        let mut named = Vec::<NamedChild>::new();
         let recorder = workers.queue(move |snapshot: Snapshot| {
             let is_first = before.is_none();
             let before = before.get_or_insert_with(|| lock(&COUNTED).get(&snapshot.node).cloned().unwrap_or_default());
             let total = before.and(&snapshot);
             let mut released = std::mem::replace(&mut named, snapshot.children.clone());
-            released.retain(|child| !named.contains(child));
+            released.retain(|old| !named.iter().any(|new| is_same_series(old, new)));
             #[cfg(feature = "metrics")]
             v0_24::record(&snapshot, &total, &released, is_first);
             #[cfg(feature = "metrics-0-25")]
@@ -82,6 +82,10 @@ impl Counted {
     }
 }
 
+fn is_same_series(one: &NamedChild, other: &NamedChild) -> bool {
+    one.gauge == other.gauge && one.scope == other.scope && one.child == other.child
+}
+
 /// Returns the names of a metric: one, or an older and a newer one.
 fn names(figure: &Figure) -> impl Iterator<Item = &'static str> + use<> {
     std::iter::once(figure.metric).chain(figure.better_metric)
@@ -107,7 +111,7 @@ macro_rules! facade {
                     for (name, help) in HANDLER_COUNTERS {
                         describe_counter!(name, Unit::Count, help);
                     }
-                    for (name, help) in ChildGauge::ALL.map(ChildGauge::describe) {
+                    for (name, help) in ChildGauge::ALL.map(ChildGauge::describe).into_iter().chain([SCOPE_LOAD]) {
                         describe_gauge!(name, Unit::Count, help);
                     }
                 }
@@ -123,12 +127,15 @@ macro_rules! facade {
                 }
 
                 // The crate can't remove a series, so that of a child that is no longer named is set to 0.
-                for (children, value) in [(released, 0.0), (&snapshot.children[..], 1.0)] {
-                    for NamedChild { gauge, scope, child } in children {
-                        let scope = Label::new("scope", SharedString::from(scope.clone()));
-                        let (name, _) = gauge.describe();
-                        gauge!(name, vec![node.clone(), scope, Label::new("child", child.clone())]).set(value);
-                    }
+                let released = released.iter().map(|child| (child, 0.0));
+                for (named, value) in released.chain(snapshot.children.iter().map(|child| (child, child.value))) {
+                    let scope = Label::new("scope", SharedString::from(named.scope.clone()));
+                    let (name, _) = named.gauge.describe();
+                    gauge!(name, vec![node.clone(), scope, Label::new("child", named.child.clone())]).set(value);
+                }
+                for (scope, load) in &snapshot.loads {
+                    let (name, _) = SCOPE_LOAD;
+                    gauge!(name, vec![node.clone(), Label::new("scope", SharedString::from(scope.clone()))]).set(*load);
                 }
 
                 for (Labels { scope, kind, request }, totals) in &total.handlers {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::handlers::Labels;
 use super::handlers::counters::Totals;
 use super::histogram::Durations;
-use super::snapshot::{ChildGauge, HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, NamedChild, Snapshot};
+use super::snapshot::{ChildGauge, HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, NamedChild, SCOPE_LOAD, Snapshot};
 use crate::proto::{Figure, FigureKind, ScopeStats};
 
 /// Returns the name of a metric by the conventions of Prometheus, and whether its value has to be converted to seconds.
@@ -100,9 +100,14 @@ impl Display for Snapshot {
         for gauge in ChildGauge::ALL {
             let (name, help) = gauge.describe();
             writeln!(f, "# HELP {name} {help}\n# TYPE {name} gauge")?;
-            for NamedChild { scope, child, .. } in self.children.iter().filter(|child| child.gauge == gauge) {
-                writeln!(f, "{name}{{{node},{},{}}} 1", label("scope", scope), label("child", child))?;
+            for NamedChild { scope, child, value, .. } in self.children.iter().filter(|child| child.gauge == gauge) {
+                writeln!(f, "{name}{{{node},{},{}}} {value}", label("scope", scope), label("child", child))?;
             }
+        }
+        let (name, help) = SCOPE_LOAD;
+        writeln!(f, "# HELP {name} {help}\n# TYPE {name} gauge")?;
+        for (scope, load) in &self.loads {
+            writeln!(f, "{name}{{{node},{}}} {load}", label("scope", scope))?;
         }
 
         for ((name, help), durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
@@ -122,11 +127,14 @@ mod tests {
         let stats = Stats { orphan_nanos: 1_500_000_000, calls_in_flight: 2, ..Stats::default() };
         let scopes = vec![("a\"b\\\n".into(), ScopeStats { orphan_nanos_max: 250_000_000, ..ScopeStats::default() })];
         let handlers = vec![(Labels { scope: "s".into(), kind: "k", request: "say \"hi\"" }, Totals::default())];
-        let children = vec![NamedChild { gauge: ChildGauge::Quarantined, scope: "s".into(), child: "a\"b".into() }];
+        let children =
+            vec![NamedChild { gauge: ChildGauge::Quarantined, scope: "s".into(), child: "a\"b".into(), value: 1.0 }];
         let histograms = Default::default();
-        let text = Snapshot { node: "n".into(), stats, scopes, histograms, handlers, children }.to_string();
+        let loads = vec![("s".into(), 0.25)];
+        let text = Snapshot { node: "n".into(), stats, scopes, histograms, handlers, children, loads }.to_string();
         for line in [
             r#"haulout_child_quarantined{node="n",scope="s",child="a\"b"} 1"#,
+            r#"haulout_scope_load{node="n",scope="s"} 0.25"#,
             r#"haulout_orphan_seconds_total{node="n"} 1.5"#,
             r#"haulout_calls_in_flight{node="n"} 2"#,
             r#"haulout_scope_orphan_max_seconds{node="n",scope="a\"b\\\n"} 0.25"#,

@@ -33,10 +33,11 @@ pub(crate) const HANDLER_HISTOGRAM: (&str, &str) =
 pub(crate) enum ChildGauge {
     Quarantined,
     Overloaded,
+    Load,
 }
 
 impl ChildGauge {
-    pub(crate) const ALL: [ChildGauge; 2] = [ChildGauge::Quarantined, ChildGauge::Overloaded];
+    pub(crate) const ALL: [ChildGauge; 3] = [ChildGauge::Quarantined, ChildGauge::Overloaded, ChildGauge::Load];
 
     /// Returns its name and its description.
     pub(crate) fn describe(self) -> (&'static str, &'static str) {
@@ -49,6 +50,7 @@ impl ChildGauge {
                 "haulout_child_overloaded",
                 "1 for each child whose requests this node has refused for overload in the last 30 s, up to 16.",
             ),
+            ChildGauge::Load => ("haulout_child_load", "The loads of the 8 heaviest children of a scope on this node."),
         }
     }
 }
@@ -56,12 +58,20 @@ impl ChildGauge {
 /// How many quarantined children of a scope are named. Each is a time series of its own.
 pub(crate) const QUARANTINED_MAX: usize = 16;
 
-/// A child for which such a gauge is 1.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The same for the heaviest.
+pub(crate) const HEAVIEST_MAX: usize = 8;
+
+/// The gauge with the load of a scope. It is not among the others, which are integers.
+pub(crate) const SCOPE_LOAD: (&str, &str) =
+    ("haulout_scope_load", "The sum of the loads that the children on this node report, without short bursts.");
+
+/// The value of such a gauge for one child.
+#[derive(Clone, Debug)]
 pub(crate) struct NamedChild {
     pub(crate) gauge: ChildGauge,
     pub(crate) scope: Arc<str>,
     pub(crate) child: String,
+    pub(crate) value: f64,
 }
 
 /// All metrics at one moment. `Display` writes them in the text format of Prometheus.
@@ -72,4 +82,6 @@ pub(crate) struct Snapshot {
     pub(crate) histograms: [Durations; 2],
     pub(crate) handlers: Vec<(Labels, Totals)>,
     pub(crate) children: Vec<NamedChild>,
+    /// Only the scopes in which a child has reported a load.
+    pub(crate) loads: Vec<(Arc<str>, f64)>,
 }

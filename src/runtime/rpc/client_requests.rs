@@ -103,6 +103,9 @@ pub(in crate::runtime) struct List {
     /// `false` from a client that can't decode dormant actors. They are then left out.
     #[serde(default)]
     pub(in crate::runtime) reads_dormant: bool,
+    /// The same for suspended children, which are then shown as unplaced.
+    #[serde(default)]
+    pub(in crate::runtime) reads_suspended: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -122,6 +125,9 @@ impl Request for List {
 pub(super) struct Watch {
     pub(super) id: ChildId,
     pub(super) known: Option<ChildStatus>,
+    /// As in [`List`].
+    #[serde(default)]
+    pub(super) reads_suspended: bool,
 }
 
 impl Request for Watch {

@@ -20,7 +20,7 @@ use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
 use crate::runtime::codec::values::{read_own, write_compact};
 use crate::runtime::sync::Watched;
 use crate::spec::{ChildId, ChildSpec, Spec};
-use crate::status::{ChildState, Which};
+use crate::status::{ChildState, ChildStatus, Which};
 
 /// The most requests that one client may have in progress. Most are watches, which take about a kilobyte each.
 const REQUESTS_MAX: usize = 16_384;
@@ -185,14 +185,7 @@ async fn run(
             write_compact(&listed)
         }
         Ok(Watch::NAME) => {
-            let Watch { id, known } = read(request)?;
-            let to = Target::new(scope, id);
-            let status = tokio::select! {
-                biased;
-                status = dispatcher.watch(&to, known) => status?,
-                // A drain can't wait for a watch, which may never end.
-                () = drains.wait_for(|drains| *drains) => return Err(Failure::Unavailable),
-            };
+            let status = watch(dispatcher, scope, read(request)?, &drains).await?;
             write_compact(&status)
         }
         _ => return node_server::answer(dispatcher, request).await.map_err(Failure::Ended),
@@ -247,10 +240,43 @@ async fn carry_out(dispatcher: &Dispatcher, command: Command, by: Arc<str>) -> R
     }
 }
 
-async fn list(dispatcher: &Dispatcher, scope: ScopeId, List { end, reads_dormant }: List) -> Result<Listed, Failure> {
+async fn watch(
+    dispatcher: &Dispatcher,
+    scope: ScopeId,
+    request: Watch,
+    drains: &Watched<bool>,
+) -> Result<ChildStatus, Failure> {
+    let Watch { id, mut known, reads_suspended } = request;
+    if let Some(ChildStatus::NotRunning(why)) = &mut known
+        && !reads_suspended
+    {
+        why.restore_suspension();
+    }
+    let to = Target::new(scope, id);
+    let mut status = tokio::select! {
+        biased;
+        status = dispatcher.watch(&to, known) => status?,
+        // A drain can't wait for a watch, which may never end.
+        () = drains.wait_for(|drains| *drains) => return Err(Failure::Unavailable),
+    };
+    if let ChildStatus::NotRunning(why) = &mut status
+        && !reads_suspended
+    {
+        why.hide_suspension();
+    }
+    Ok(status)
+}
+
+async fn list(dispatcher: &Dispatcher, scope: ScopeId, request: List) -> Result<Listed, Failure> {
+    let List { end, reads_dormant, reads_suspended } = request;
     let page = move |node: &Node| {
         let Page { mut children, next } = node.page(scope, Which::Global, end, PEEKED_MAX)?;
         children.retain(|child| reads_dormant || child.state != ChildState::Dormant);
+        if !reads_suspended {
+            for child in &mut children {
+                child.state.hide_suspension();
+            }
+        }
         Some(Listed { by: node.identity().instance, children, next })
     };
     dispatcher.read(page).await?.ok_or(Failure::Unavailable)

@@ -28,6 +28,7 @@ use crate::runtime::actor_tasks::ActorTasks;
 use crate::runtime::observe::blocking::Polls;
 use crate::runtime::observe::handlers::HandlerLog;
 use crate::runtime::observe::histogram::Durations;
+use crate::runtime::observe::loads::Loads;
 use crate::runtime::observe::tasks::TaskLog;
 use crate::runtime::sync::{erased, lock};
 use crate::runtime::system::clock::Clock;
@@ -68,6 +69,7 @@ pub(crate) struct Dispatcher {
     /// Knows which run of this node a thread is polling.
     pub(in crate::runtime) polls: Arc<Polls>,
     pub(in crate::runtime) handlers: HandlerLog,
+    pub(in crate::runtime) loads: Loads,
     pub(in crate::runtime) tasks: TaskLog,
     pub(in crate::runtime) actor_tasks: ActorTasks,
     /// The scopes in which this node fails the readiness check of a rolling update, for the status.
@@ -116,6 +118,7 @@ impl Dispatcher {
             body_bytes_max,
             polls: Arc::default(),
             handlers: HandlerLog::default(),
+            loads: Loads::default(),
             tasks: TaskLog::default(),
             actor_tasks: ActorTasks::default(),
             halted_rollouts: Mutex::default(),

@@ -79,9 +79,10 @@ impl Gateway {
         known: Option<ChildStatus>,
     ) -> Result<ChildStatus, ClientError> {
         loop {
+            let watch = Watch { id: id.clone(), known: known.clone(), reads_suspended: true };
             let result = tokio::select! {
                 biased;
-                result = self.ask(Watch { id: id.clone(), known: known.clone() }, Duration::MAX) => result,
+                result = self.ask(watch, Duration::MAX) => result,
                 why = self.long_outage() => Err(ClientError::NoNode(why)),
             };
             if result != Err(ClientError::Unanswered) {

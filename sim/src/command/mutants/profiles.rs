@@ -6,13 +6,15 @@ use haulout_sim::scenario::Profile;
 use crate::command::args::Mix;
 
 /// The rules that each profile tries. Every rule is in exactly one list.
-pub(super) const PROFILES: [(Mix, &[Rule]); 6] = [
+pub(super) const PROFILES: [(Mix, &[Rule]); 8] = [
     (Mix::Plain(Profile::Swarm), SWARM),
     (Mix::Store, STORE),
     (Mix::OnDemand, ON_DEMAND),
     (Mix::Plans, PLANS),
     (Mix::Faulty, FAULTY),
     (Mix::Messages, MESSAGES),
+    (Mix::Overrides, OVERRIDES),
+    (Mix::Balance, BALANCE),
 ];
 
 /// Rules that any cluster needs.
@@ -276,6 +278,27 @@ const ON_DEMAND: &[Rule] = &[
 
 /// Rules for what operators do.
 const PLANS: &[Rule] = &[Rule::PlansKeepStayingChildren, Rule::DrainedNodesAreNotAwaited, Rule::RestartNeedsOwner];
+
+/// Rules for suspended and moved children.
+const OVERRIDES: &[Rule] = &[
+    Rule::OverridesAreAnnounced,
+    Rule::SuspendedChildrenDoNotRun,
+    Rule::ResumesEndSuspensions,
+    Rule::UpdatesKeepSuspensions,
+    Rule::SuspensionsSurviveOtherWrites,
+    Rule::SuspendedStatesAreCopied,
+    Rule::PreferencesAreFollowed,
+    Rule::PreferencesEndWithTheirChild,
+    Rule::PreferencesAreCompared,
+];
+
+/// Rules of the balancer.
+const BALANCE: &[Rule] = &[
+    Rule::BoundChildrenAreNotBalanced,
+    Rule::MovedChildrenRest,
+    Rule::FailingNodesAttractNone,
+    Rule::BalanceWaitsForCalm,
+];
 
 /// Rules about a faulty child or host.
 const FAULTY: &[Rule] = &[

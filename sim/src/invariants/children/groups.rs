@@ -13,6 +13,7 @@ use super::placement::{is_able, is_never_moved};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
 use crate::invariants::command_index::{Entry, by_child};
+use crate::invariants::overrides::may_be_moved;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Whether two children can be spread together.
@@ -69,7 +70,10 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
     let running: BTreeSet<&str> = view.journal.alive().filter_map(|run| run.spec.group()).collect();
     let mut cases = Cases::excused(running.len() - groups.len());
 
+    let moved = may_be_moved(view, Some(evidence));
     for (name, children) in groups {
+        // A moved child keeps its seat, so all others must still be where the function puts them.
+        let has_moved = children.keys().any(|id| moved.contains(id));
         cases.judged += 1;
         let Some(spec) = children.values().next().map(|run| &run.spec) else { continue };
         let able = members.iter().filter(|member| member.settled && !member.draining && is_able(spec, member));
@@ -89,6 +93,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
             let share = children.len() * usize::from(member.weight);
             let had = has * weight;
             if share.abs_diff(had) >= weight
+                && !has_moved
                 && let Some(id) = children.keys().next()
             {
                 return broken(id, format!("{} has {has} of {} children", member.name, children.len()));
@@ -101,7 +106,7 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
         let owners = spread(&hashes, &candidates.iter().collect::<Vec<_>>(), |_, _| false);
         for ((id, run), owner) in children.iter().zip(owners) {
             let owner = owner.map(|owner| able[owner]);
-            if owner.is_some_and(|owner| owner.instance != run.instance) {
+            if owner.is_some_and(|owner| owner.instance != run.instance) && !moved.contains(id) {
                 let owner = owner.map(|owner| &owner.name);
                 return broken(id, format!("{id} runs on {:?}, but belongs on {owner:?}", run.node));
             }

@@ -16,6 +16,7 @@ use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
 use crate::checker::verdict::Violation;
 use crate::invariants::command_index::{Entry, by_child, startup_specs};
+use crate::invariants::overrides::may_be_moved;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// How long a new node may wait to take the place of an older one, plus time for the moves that follow.
@@ -40,9 +41,10 @@ pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<
         runs.asked.entry(id).or_default().extend(entries.iter().filter_map(Entry::may_have_made));
     }
 
+    let moved = may_be_moved(view, Some(evidence));
     let mut cases = Cases::default();
     for child in converged {
-        let place = check_place(child, &members, &runs);
+        let place = if moved.contains(&child.id) { None } else { check_place(child, &members, &runs) };
         cases.judges(place.is_none());
         if let Some(Err(wrong)) = place {
             return Err(Violation::safety("placement", view.cluster.now(), wrong).of(&child.id));
@@ -226,7 +228,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Takes a snapshot of a scope that has converged to these children. It leaves out children that placement alone does not decide:
-    /// those that never move, were declined, are exclusive and of a kind that has failed somewhere, or belong to a group, where a few
+    /// those that never move, were moved or declined, are exclusive and of a kind that has failed somewhere, or belong to a group, where a few
     /// more move.
     pub fn of(view: &View<'_>, core: &[NodeIdx], children: &[ChildInfo]) -> Self {
         let runs = view.journal.runs();
@@ -236,7 +238,8 @@ impl Snapshot {
         let is_odd = |spec: &Spec| spec.group().is_some() || is_mixed && has_options(spec);
         let may_be_left = |spec: &Spec| spec.is_exclusive() && failing.contains(&spec.kind);
         let is_exempt = |run: &&Run| stays(run) || may_be_left(&run.spec) || is_odd(&run.spec);
-        let exempt: BTreeSet<&ChildId> = runs.iter().filter(is_exempt).map(|run| &run.id).collect();
+        let mut exempt: BTreeSet<&ChildId> = runs.iter().filter(is_exempt).map(|run| &run.id).collect();
+        exempt.extend(may_be_moved(view, None));
 
         let members = core.first().map_or(Vec::new(), |&node| view.members(node).to_vec());
         let is_ours = |run: &&Run| run.is_alive() && members.iter().any(|member| member.instance == run.instance);

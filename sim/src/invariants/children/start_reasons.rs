@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use haulout::proto::Command;
 use haulout::{ChildId, Outcome, StartReason};
 
 use crate::checker::journal::{Ending, Run};
@@ -88,6 +89,9 @@ fn is_explained<'a, I: Iterator<Item = &'a Run>>(
             .filter(|before| is_same_version(before, run))
             .all(|before| may_be_unknown(facts, awareness, before, run)),
         StartReason::Updated | StartReason::Unknown => earlier().next().is_some(),
+        StartReason::Resumed => facts.history.calls.iter().any(|call| {
+            call.called <= run.began && matches!(&call.command, Command::Override { id, .. } if *id == run.id)
+        }),
         _ => false,
     }
 }

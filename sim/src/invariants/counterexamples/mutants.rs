@@ -117,6 +117,12 @@ const OPERATORS: &[Mutant] = &[
     ("plans-come-true", Rule::DrainedNodesAreNotAwaited, "operator-drains-a-node"),
     ("explanations-are-true", Rule::DrainedNodesAreNotAwaited, "operator-drains-a-node"),
     ("restarts-run-again", Rule::RestartNeedsOwner, "operator-drains-a-node"),
+    ("suspended-stays-down", Rule::UpdatesKeepSuspensions, "operators-suspend-and-move"),
+    ("suspensions-end", Rule::ResumesEndSuspensions, "operators-suspend-and-move"),
+    ("suspended-states-are-kept", Rule::SuspendedStatesAreCopied, "operators-suspend-and-move"),
+    ("moves-are-followed", Rule::PreferencesAreCompared, "operators-suspend-and-move"),
+    ("balanced-children-rest", Rule::MovedChildrenRest, "loads-change-and-are-balanced"),
+    ("loads-are-balanced", Rule::PreferencesAreFollowed, "loads-change-and-are-balanced"),
 ];
 
 const MESSAGES: &[Mutant] = &[

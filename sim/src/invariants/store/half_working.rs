@@ -83,6 +83,7 @@ fn is_commanded(view: &View<'_>, run: &Run, from: Time, to: Time) -> bool {
             | Command::Update { .. }
             | Command::Terminate { .. }
             | Command::Delete { .. }
+            | Command::Override { .. }
             | Command::Restart { .. } => call.answer.as_ref().is_none_or(|(at, _)| *at >= from),
             _ => false,
         };

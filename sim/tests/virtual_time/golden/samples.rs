@@ -10,6 +10,7 @@ use haulout::proto::crdt::trie::Sums;
 use haulout::proto::crdt::{Capabilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
 use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::evidence::{Batch, Down, DownCause, DownReport, Release, SuspectReport, Suspicion};
+use haulout::proto::wire::preferences::{BUCKETS, Load, Mover, NodeLoad, Preference, PreferenceReport};
 use haulout::proto::wire::{
     Answer, Ask, Delta, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Snap,
     Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
@@ -254,7 +255,25 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::WantedWithin", ScopeMessage::WantedWithin(key(), 4_995)),
         ("ScopeMessage::Overloaded", ScopeMessage::Overloaded(key(), Dot { writer: InstanceId::new(7), n: 3 })),
         ("ScopeMessage::Follow", ScopeMessage::Follow(key())),
+        ("ScopeMessage::Preferences", preference(Mover::Operator)),
+        ("Mover::Balancer", preference(Mover::Balancer)),
+        ("ScopeMessage::PreferencesHeld", ScopeMessage::PreferencesHeld(9)),
+        ("ScopeMessage::PreferenceSums", ScopeMessage::PreferenceSums { sums: Box::new([3; BUCKETS]), is_reply: true }),
+        ("ScopeMessage::Load", node_load()),
     ]
+}
+
+fn preference(mover: Mover) -> ScopeMessage {
+    let writer = InstanceId::new(7);
+    let preference =
+        Preference { place: Some("b".into()), by: "ann".into(), version: Dot { writer, n: 3 }, clock: 4, writer };
+    let report = PreferenceReport { key: key(), mover, preference, age: Duration::from_secs(5), unused_for: None };
+    ScopeMessage::Preferences { token: Some(9), reports: vec![report] }
+}
+
+fn node_load() -> ScopeMessage {
+    let gives = vec![(InstanceId::new(7), Load::new(0.5))];
+    ScopeMessage::Load(NodeLoad { load: Load::new(3.0), floor: Load::new(1.0), accepts: true, gives })
 }
 
 fn down(cause: DownCause) -> ScopeMessage {

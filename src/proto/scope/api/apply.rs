@@ -180,6 +180,7 @@ impl Api<'_> {
     fn start_listed(&mut self, cx: &mut Context, id: u32, applying: &mut Applying, mut next: usize) {
         let mut new = Vec::with_capacity(CHANGED_MAX);
         let mut updated = 0;
+        let mut unfit = None;
         let mut keyed = applying.set.children().iter().skip(next).map(|spec| (ChildKey::new(spec.id().clone()), spec));
         let first: Vec<_> = keyed.by_ref().take(CHANGED_MAX).collect();
         self.table.prefetch_desired(first.iter().map(|(key, _)| key));
@@ -196,6 +197,10 @@ impl Api<'_> {
                     applying.applied.unchanged += 1;
                 }
                 Some(false) => {
+                    if let Err(reason) = self.writer().keep_suspension(cx, &key, Arc::new(spec.spec().clone())) {
+                        unfit = Some(ApplyError::Spec { id: spec.id().clone(), reason });
+                        break;
+                    }
                     updated += 1;
                     let request = cx.subcommands().next(id);
                     self.update_child(cx, request, spec.clone(), 0);
@@ -210,6 +215,9 @@ impl Api<'_> {
         self.delivery().send_batches(cx, new.into_iter().take(written).map(|(key, _)| key));
         if let Some(refusal) = refusal {
             note_reply(applying, Reply::Started(Err(refusal)));
+        }
+        if let Some(unfit) = unfit {
+            applying.stop(unfit);
         }
 
         if self.delivery.batched_len() >= UNDELIVERED_MAX {

@@ -21,6 +21,9 @@ impl Listing<'_> {
     ) -> Option<Result<InstanceId, Undelivered>> {
         let table = self.0.table;
         let record = table.live(key)?;
+        if let Some(suspension) = record.value.spec.suspension() {
+            return Some(Err(Undelivered::NotRunning(NotRunning::Suspended { by: suspension.by.into() })));
+        }
         let claims = || table.claims(key).filter(|(_, claim)| claim.version == record.dot);
         let runs = claims().filter(|(_, claim)| claim.state == ClaimState::Running && Some(claim.epoch) != not);
         let Some((instance, run)) = runs.max_by_key(|(_, claim)| claim.epoch) else {

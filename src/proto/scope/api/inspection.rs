@@ -5,13 +5,14 @@ use std::time::{Duration, SystemTime};
 
 use super::Listing;
 use super::listing::best;
-use crate::admin::{Candidate, ChildSummary, Condition, Explanation, Plan, PlannedMove, Verdict};
+use crate::admin::{Candidate, ChildSummary, Condition, Explanation, Plan, PlannedMove, Preference, Verdict};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
-use crate::proto::crdt::{ChildKey, Claim, ClaimState};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
 use crate::proto::scope::placement::{Owners, Trial};
 use crate::proto::scope::runner::LocalWait;
 use crate::proto::scope::table::{Entry, Phase, has_run};
+use crate::proto::wire::preferences::Mover;
 use crate::proto::{InstanceId, Page, Rule};
 use crate::spec::{ChildId, Restart, Spec};
 use crate::status::{ChildState, NotRunning, Unplaced};
@@ -33,6 +34,7 @@ impl Listing<'_> {
         let second = running.find(|node| run.is_some_and(|(first, _)| first != *node));
         let (condition, other) = match (run, record) {
             (_, None) => (Condition::Stopping, None),
+            (Some(_), _) if self.0.table.is_suspended(key) => (Condition::Stopping, None),
             _ if second.is_some() => (Condition::Doubled, second),
             _ if as_suspect.is_some() => {
                 info.last_error = as_suspect.map(Arc::from);
@@ -40,7 +42,8 @@ impl Listing<'_> {
                 (if is_quarantined { Condition::Failing } else { Condition::Waiting }, None)
             }
             (Some((instance, claim)), Some(record)) => {
-                let next = owner.filter(|owner| *owner != instance && !self.stays_on(instance, &record.value.spec));
+                let next =
+                    owner.filter(|owner| *owner != instance && !self.stays_on(key, instance, &record.value.spec));
                 match condition_of(cx, claim, &record.value.spec, next.is_some()) {
                     Condition::Moving => (Condition::Moving, next),
                     condition => (condition, None),
@@ -50,6 +53,7 @@ impl Listing<'_> {
                 ChildState::Unplaced(_) => (Condition::Unplaced, None),
                 ChildState::WaitingForNode(_) => (Condition::Waiting, None),
                 ChildState::Dormant => (Condition::Dormant, None),
+                ChildState::Suspended(_) => (Condition::Suspended, None),
                 _ if has_run(record) => (Condition::Moving, owner),
                 _ => (Condition::Starting, None),
             },
@@ -69,8 +73,9 @@ impl Listing<'_> {
     }
 
     /// Whether a run stays on a member, even if another one owns its child.
-    fn stays_on(self, member: InstanceId, spec: &Spec) -> bool {
-        spec.restart == Restart::Temporary || spec.stays() && self.0.roster.is_eligible(member, spec)
+    fn stays_on(self, key: &ChildKey, member: InstanceId, spec: &Spec) -> bool {
+        let stays = spec.stays() && self.0.roster.is_eligible(member, spec) && self.0.placed_owner(key).is_none();
+        spec.restart == Restart::Temporary || stays
     }
 
     /// Explains where a child runs. `wait` is what this node's runner knows: what the child waits for here, and since when.
@@ -83,6 +88,7 @@ impl Listing<'_> {
         };
 
         let candidates = record.map(|record| self.0.verdicts(key, record)).unwrap_or_default();
+        let preference = record.and_then(|record| self.preference(key, record));
         let LocalWait { detail, since_ms } = wait;
         let trial = self.0.placement.trial(key);
         let as_suspect = trial.and_then(|trial| describe_trial(cx, trial, &child));
@@ -94,11 +100,21 @@ impl Listing<'_> {
             (Some(why), ..) => why.to_string(),
             (None, Some(record), _) => self
                 .held_by_store(key, &child, &record.value.spec)
-                .unwrap_or_else(|| why_there(&child, &record.value.spec, &candidates)),
+                .unwrap_or_else(|| why_there(&child, &record.value.spec, &candidates, preference.as_ref())),
         };
 
         let since = since_ms.and_then(|ms| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
-        Some(Explanation { since: child.info.since.or(since), child, summary, not_running, candidates })
+        Some(Explanation { since: child.info.since.or(since), child, summary, not_running, candidates, preference })
+    }
+
+    /// Returns the preference that decides the owner of a child, or else the first that it has.
+    fn preference(self, key: &ChildKey, record: &Record<Desired>) -> Option<Preference> {
+        let preferred = self.0.preferred_owner(key, &record.value.spec, record.dot);
+        let followed = preferred.filter(|(owner, _)| self.0.current(key) == Some(*owner)).map(|(_, mover)| mover);
+        let mut movers = followed.into_iter().chain([Mover::Operator, Mover::Balancer]);
+        let (mover, held) = movers.find_map(|mover| Some((mover, self.0.placement.preferences().get(mover, key)?)))?;
+        let by = (mover == Mover::Operator).then(|| held.by.clone());
+        Some(Preference { place: held.place.clone()?, by, is_followed: followed.is_some() })
     }
 
     /// Says how the store affects a child that is running, if it does.
@@ -131,7 +147,7 @@ impl Listing<'_> {
         let planned = Listing(Owners { roster: &roster, ..self.0 });
         let mut groups = OrdMap::new();
         Ok(self.0.table.page(end, max, |key, entry| {
-            let record = entry.live()?;
+            let record = entry.live().filter(|record| !record.value.spec.is_suspended())?;
             let run = best(entry.claims());
             let spec = &record.value.spec;
             let from = run.map(|(instance, _)| instance);
@@ -140,7 +156,7 @@ impl Listing<'_> {
             let remaining = run.filter(|(instance, _)| roster.get(*instance).is_some());
             let stays = |(instance, claim): &(InstanceId, &Claim)| {
                 let is_up = claim.state != ClaimState::Backoff || spec.restart == Restart::Temporary;
-                owner.is_none() || is_up && planned.stays_on(*instance, spec)
+                owner.is_none() || is_up && planned.stays_on(key, *instance, spec)
             };
             let to = match remaining.filter(stays) {
                 Some((instance, _)) if !cx.lacks(Rule::PlansKeepStayingChildren) => Some(instance),
@@ -213,10 +229,12 @@ fn describe_trial(cx: &Context, trial: &Trial, child: &ChildSummary) -> Option<S
 }
 
 /// Says why a child that is running is on its node.
-fn why_there(child: &ChildSummary, spec: &Spec, candidates: &[Candidate]) -> String {
+fn why_there(child: &ChildSummary, spec: &Spec, candidates: &[Candidate], preference: Option<&Preference>) -> String {
     let node = child.info.node.as_deref().unwrap_or("a node that is not known yet");
     let owner =
         candidates.iter().find(|candidate| candidate.verdict == Verdict::Owner).map(|candidate| &*candidate.node);
+    let followed = preference.filter(|preference| preference.is_followed);
+    let mover = followed.map(|preference| preference.by.as_deref().unwrap_or("the balancer"));
     let reason = match (child.condition, owner, spec.group()) {
         (Condition::Doubled, ..) => format!("and also on {}", child.other_node.as_deref().unwrap_or_default()),
         (Condition::Moving, Some(owner), _) => format!("and is about to move to {owner}"),
@@ -225,8 +243,14 @@ fn why_there(child: &ChildSummary, spec: &Spec, candidates: &[Candidate]) -> Str
             "because a temporary child never moves".into()
         }
         (_, Some(owner), _) if owner != node => "because it stays on the node on which it has started".into(),
+        _ if mover.is_some() => format!("because {} has moved it there", mover.unwrap_or_default()),
         (_, _, Some(group)) => format!("because the group {group} is spread evenly"),
         _ => "the first candidate that can run it".into(),
     };
-    format!("it runs on {node}, {reason}")
+    match preference {
+        Some(Preference { place, is_followed: false, .. }) => {
+            format!("it runs on {node}, {reason}; it was moved to the place of {place}, which can't have it now")
+        }
+        _ => format!("it runs on {node}, {reason}"),
+    }
 }

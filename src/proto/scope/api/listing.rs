@@ -77,8 +77,10 @@ impl Listing<'_> {
         let child = entry.child()?;
         let spec = record.map(|record| &record.value.spec).or_else(|| entry.run().map(Run::spec))?;
         let held = if claim.is_none() { self.held_suspect(key) } else { None };
+        let suspension = if claim.is_none() { spec.suspension() } else { None };
         let state = match (claim, child.owner().or_else(|| self.0.current(key))) {
             (Some((_, claim)), _) => state_of(claim),
+            (None, _) if suspension.is_some() => ChildState::Suspended(suspension?.by.into()),
             (None, _) if held.is_some() => ChildState::Backoff,
             (None, _) if self.0.is_dormant(key) => ChildState::Dormant,
             (None, Some(_)) if record.is_some() => {
@@ -90,6 +92,8 @@ impl Listing<'_> {
         let (node, claim) = claim.unzip();
         let (owner, why_held) = held.unzip();
         let node = node.or(owner);
+        let suspended_ms = suspension.map(|suspension| suspension.since.saturating_mul(1_000));
+        let since_ms = claim.map(|claim| claim.since_ms).or(suspended_ms);
         let last_error = claim.and_then(|claim| claim.last_error.as_ref()).map(|error| error.as_str().into());
         Some(ChildInfo {
             id: key.id().clone(),
@@ -97,7 +101,7 @@ impl Listing<'_> {
             node: node.and_then(|node| self.0.roster.name_of(node)),
             state,
             epoch: claim.map_or(Epoch::default(), |claim| claim.epoch),
-            since: claim.and_then(|claim| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(claim.since_ms))),
+            since: since_ms.and_then(|ms| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(ms))),
             restarts: claim.map_or(0, |claim| claim.restarts),
             last_error: last_error.or(why_held),
             stays: spec.stays(),
@@ -181,6 +185,9 @@ impl Listing<'_> {
     pub(crate) fn why_not_running(self, now: Time, key: &ChildKey) -> Option<NotRunning> {
         let Owners { table, roster, .. } = self.0;
         let record = table.live(key)?;
+        if let Some(suspension) = record.value.spec.suspension() {
+            return Some(NotRunning::Suspended { by: suspension.by.into() });
+        }
         let Some((instance, claim)) = best(table.claims(key)) else {
             if let Some((owner, reason)) = self.held_suspect(key) {
                 let node = roster.display_name(owner);

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Api;
-use crate::error::{TerminateError, Undelivered, UpdateError, WaitError};
+use crate::error::{AdminError, TerminateError, Undelivered, UpdateError, WaitError};
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::delivery::{Acks, Notice};
 use crate::proto::scope::waiters::Lookup;
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{Dot, InstanceId, Reply, RequestId, Wakeup};
+use crate::proto::{Dot, InstanceId, Override, Reply, RequestId, Wakeup};
 use crate::spec::{ChildSpec, Spec};
 
 /// How many likely owners are asked in a large cluster, for a command that changes nothing.
@@ -36,6 +36,10 @@ pub(super) enum Purpose {
         spec: Box<ChildSpec>,
         replicated: usize,
     },
+    Override {
+        change: Override,
+        by: Arc<str>,
+    },
     Wait,
     Lookup(Lookup),
     /// A lookup that starts the child on demand if it is not found. `expected` is the unmerged version that it looks for.
@@ -48,13 +52,14 @@ pub(super) enum Purpose {
 
 impl Purpose {
     fn is_change(&self) -> bool {
-        matches!(self, Purpose::Terminate { .. } | Purpose::Update { .. })
+        matches!(self, Purpose::Terminate { .. } | Purpose::Update { .. } | Purpose::Override { .. })
     }
 
     fn not_found(&self) -> Reply {
         match self {
             Purpose::Terminate { .. } => Reply::Terminated(Err(TerminateError::NotFound)),
             Purpose::Update { .. } => Reply::Updated(Err(UpdateError::NotFound)),
+            Purpose::Override { .. } => Reply::Overridden(Err(AdminError::NotFound)),
             Purpose::Wait => Reply::Running(Err(WaitError::NotFound)),
             Purpose::Lookup(_) | Purpose::Start { .. } => Reply::Found(Err(Undelivered::NotFound)),
         }
@@ -145,7 +150,11 @@ impl Api<'_> {
             _ if is_removed => Notice::Reply(search.request, Box::new(search.purpose.not_found())),
             Purpose::Terminate { replicated } => Notice::Terminated { request: search.request, replicated },
             // The open pull will bring it.
-            Purpose::Update { .. } | Purpose::Wait | Purpose::Lookup(_) | Purpose::Start { .. } => {
+            Purpose::Update { .. }
+            | Purpose::Override { .. }
+            | Purpose::Wait
+            | Purpose::Lookup(_)
+            | Purpose::Start { .. } => {
                 search.acks.reject(from);
                 return true;
             }
@@ -176,6 +185,7 @@ impl Api<'_> {
             _ if self.table.live(&key).is_none() => cx.reply(request, purpose.not_found()),
             Purpose::Terminate { replicated } => self.terminate_child(cx, request, key, replicated),
             Purpose::Update { spec, replicated } => self.update_child(cx, request, *spec, replicated),
+            Purpose::Override { change, by } => self.override_child(cx, request, key, change, by),
             Purpose::Wait => self.wait_until_running(cx, request, key),
             Purpose::Lookup(lookup) | Purpose::Start { lookup, .. } => self.look_up(cx, request, key, lookup),
         }

@@ -155,8 +155,8 @@ impl Delivery<'_> {
     pub(crate) fn publish(&self, cx: &mut Context, key: &ChildKey) {
         let Some(record) = self.table.record(key) else { return };
         let spec = &record.value.spec;
-        let is_in_asks =
-            self.table.owner(key).is_some() && spec.group().is_none() && spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX;
+        let is_asked_for = self.table.owner(key).is_some() && !spec.is_suspended();
+        let is_in_asks = is_asked_for && spec.group().is_none() && spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX;
         let put = || ScopeMessage::Put(key.clone(), record.clone());
         if !is_in_asks {
             cx.send_to_all(self.table.scope(), put());
@@ -242,6 +242,17 @@ impl Delivery<'_> {
             let put = ScopeMessage::Put(key.clone(), record.clone());
             cx.send_to_all(self.table.scope(), put.clone());
             cx.spread(self.table.scope(), put);
+        }
+    }
+
+    /// Sends the writer of a version the concurrent one that has won here, if only one of the two is suspended. Its command must not
+    /// return before it has combined them.
+    pub(crate) fn repeat_winner(&mut self, cx: &mut Context, to: Identity, key: &ChildKey, was_suspended: bool) {
+        if self.table.is_suspended(key) != was_suspended
+            && let Some(winner) = self.table.live(key).cloned()
+        {
+            let via = cx.via();
+            self.reply(cx, to, via, &[ScopeMessage::Put(key.clone(), winner)]);
         }
     }
 

@@ -5,11 +5,14 @@
 //! The dot of a start-up child comes from a hash of its list entry, so it is one version however many nodes start it. Its logical clock is
 //! 0, so any concurrent write of a user wins. Records that users have written are never changed here.
 //!
+//! A suspended start-up child has a record like that of a user, which says that it still follows the lists.
+//!
 //! While a 0.1.0 node is in the scope, which publishes no list, all nodes behave as it does: a start-up child is started only once.
 
 mod lost_placeholders;
 mod run_numbers;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use self::lost_placeholders::LostPlaceholders;
@@ -23,7 +26,7 @@ use crate::proto::crdt::{Capability, ChildKey, Desired, EntryName, Record};
 use crate::proto::scope::delivery::Notices;
 use crate::proto::scope::table::Table;
 use crate::proto::{Dot, InstanceId, Loss, Rule, ScopeId, Time, Wakeup};
-use crate::spec::{ChildId, ChildSpec};
+use crate::spec::{ChildId, ChildSpec, Spec};
 use crate::status::Event;
 
 /// How long all members must have the same list before it is followed. The children that only a restarting node lists are removed only
@@ -148,21 +151,40 @@ impl Writer<'_> {
         self.schedule_check(cx);
     }
 
-    /// Writes a listed child over its current record. Its serial number rises each time, because a removed dot stays removed.
+    /// Writes a listed child over its current record.
     fn write_listed(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(entry) = self.declarations.startup.entries.get(key) else { return };
         let spec = self.roster.desired_spec(entry.spec.clone());
-        let writer = entry.writer();
-        if cx.lacks(Rule::StartupIsOneLife) {
+        let suspension = self.table.live(key).and_then(|record| record.value.spec.suspension());
+        if suspension.is_some() && !cx.lacks(Rule::UpdatesKeepSuspensions) {
+            // If there is no room for the suspension, the child gets its new spec when it is resumed.
+            if let Ok(spec) = spec.with_suspension(suspension) {
+                self.write(cx, key, Arc::new(spec));
+                self.delivery().publish(cx, key);
+            }
+        } else if cx.lacks(Rule::StartupIsOneLife) {
             self.write(cx, key, spec);
-            return;
+        } else {
+            let writer = entry.writer();
+            self.write_next_version(cx, key, writer, spec);
         }
+    }
 
+    /// Writes a start-up child with this spec, whether or not this node lists it.
+    pub(super) fn write_as_listed(&mut self, cx: &mut Context, key: &ChildKey, spec: Arc<Spec>) {
+        let entry = self.declarations.startup.entries.get(key).filter(|entry| entry.spec.is_equivalent_to(&spec));
+        let computed = || EntryName::of(self.table.scope(), &ChildSpec::of_desired(key.id().clone(), &spec));
+        let name = entry.map_or_else(computed, |entry| entry.name);
+        self.write_next_version(cx, key, InstanceId::new(name.plain), spec);
+    }
+
+    /// Writes the next version of a list entry. Its serial number rises each time, because a removed dot stays removed.
+    fn write_next_version(&mut self, cx: &mut Context, key: &ChildKey, writer: InstanceId, spec: Arc<Spec>) {
         // Beside a 0.1.0 member there are no placeholders, so a new serial number would revive a terminated child.
         let is_once = self.is_mixed() || cx.lacks(Rule::ListedAgainIsNew);
         let n = if is_once { 1 } else { self.table.desired().seen().last(writer).saturating_add(1) };
         let old = self.table.record(key).cloned();
-        let run = first_run(&entry.spec, n, old.as_ref());
+        let run = first_run(&spec, n, old.as_ref());
         if self.table.write_fixed(key, Dot { writer, n }, Desired { spec, run }) {
             self.changed(cx, key, old);
             self.delivery().publish(cx, key);
@@ -244,7 +266,7 @@ impl Writer<'_> {
         match (self.table.record(key), list.entries.get(key)) {
             (None, None) => return,
             (None, Some(_)) => list.disappeared = Some(cx.now()),
-            (Some(record), _) if record.birth > 0 || record.revision().is_some() => return,
+            (Some(record), _) if !record.is_declared() || record.revision().is_some() => return,
             (Some(record), Some(entry)) if entry.is_satisfied_by(record) => return,
             (Some(_), _) => {}
         }
@@ -323,11 +345,11 @@ impl Writer<'_> {
         }
     }
 
-    /// Returns the records with logical clock 0 that match a filter, which also gets this node's entry for each.
+    /// Returns the records that follow the lists and match a filter, which also gets this node's entry for each.
     fn declared_where(&self, filter: impl Fn(Option<&Entry>, &Record<Desired>) -> bool) -> Vec<ChildKey> {
         let records = self.table.iter().filter_map(|(key, entry)| Some((key, entry.record()?)));
         let entries = &self.declarations.startup.entries;
-        let matching = records.filter(|(key, record)| record.birth == 0 && filter(entries.get(*key), record));
+        let matching = records.filter(|(key, record)| record.is_declared() && filter(entries.get(*key), record));
         matching.map(|(key, _)| key.clone()).collect()
     }
 
@@ -357,7 +379,7 @@ impl Writer<'_> {
         }
         let entry = self.declarations.startup.entries.get(key);
         let record = self.table.live(key)?;
-        if record.birth > 0 || entry.is_some_and(|entry| entry.matches(record)) {
+        if !record.is_declared() || entry.is_some_and(|entry| entry.matches(record)) {
             return entry.map(|entry| entry.name);
         }
         Some(EntryName::of(self.table.scope(), &ChildSpec::of_desired(key.id().clone(), &record.value.spec)))

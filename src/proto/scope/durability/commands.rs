@@ -1,4 +1,4 @@
-//! Makes a start, update or terminate durable.
+//! Makes a start, update, terminate, suspend or resume durable.
 //!
 //! A reply that a user has got must still be true after a full stop, and the store may know more about a child than this node does. So a
 //! command goes through three stages (D2, D3):
@@ -192,6 +192,7 @@ fn promises(reply: &Reply) -> bool {
         reply,
         Reply::Started(Ok(_))
             | Reply::Updated(Ok(_) | Err(UpdateError::NotFound))
+            | Reply::Overridden(Ok(_))
             | Reply::Terminated(Ok(()) | Err(TerminateError::NotFound))
     )
 }
@@ -206,6 +207,7 @@ impl Durability<'_> {
                 Command::Terminate { id, .. } | Command::Delete { id, .. } => {
                     (Some(id), |error| Reply::Terminated(Err(error.into())))
                 }
+                Command::Override { id, .. } => (Some(id), |error| Reply::Overridden(Err(error.into()))),
                 Command::SeekOrStart { id, .. } => (Some(id), not_started),
                 _ => (None, |error| Reply::Applied(Err(error.into()))),
             };

@@ -125,6 +125,7 @@ impl Evidence<'_> {
         let Some(suspect) = self.state.suspects.all.get(key) else { return };
         let runner = run_of(self.table, key).map(|(member, _)| member);
         let is_outdated = match (self.placement.trial(key), self.table.live(key)) {
+            (Some(_), Some(_)) if self.table.is_suspended(key) => true,
             (Some(trial), Some(record)) => match runner {
                 Some(runner) => runner != trial.owner || trial.hold.is_some(),
                 None => {
@@ -132,7 +133,7 @@ impl Evidence<'_> {
                     is_declined || trial.is_quarantined && suspect.suspicion.version != record.dot
                 }
             },
-            (None, Some(_)) => suspect.suspicion.release != Release::Work,
+            (None, Some(_)) => suspect.suspicion.release != Release::Work && !self.table.is_suspended(key),
             (Some(_), None) => true,
             (None, None) => false,
         };
@@ -293,11 +294,12 @@ impl Evidence<'_> {
         ranked.into_iter().map(|(.., key)| key.clone()).collect()
     }
 
-    /// Chooses the owner of a suspect, and decides whether it waits. Returns `None` if it is terminated, or no member may own it.
+    /// Chooses the owner of a suspect, and decides whether it waits. Returns `None` if it is terminated or suspended, or no member may
+    /// own it.
     fn plan_trial(&self, cx: &Context, plan: &Plan, key: &ChildKey) -> Option<Trial> {
         let suspect = self.state.suspects.all.get(key)?;
         let suspicion = &suspect.suspicion;
-        let record = self.table.live(key)?;
+        let record = self.table.live(key).filter(|record| !record.value.spec.is_suspended())?;
         let runner = run_of(self.table, key).map(|(member, _)| member);
         let owner = match runner {
             Some(runner) if self.roster.is_eligible(runner, &record.value.spec) => runner,

@@ -168,7 +168,10 @@ impl Owners<'_> {
         let oldest = group.children.values().take(GROUP_CHILDREN_MAX);
         let mut records = oldest.filter_map(|key| Some((key, self.table.record(key)?))).peekable();
         let Some(first) = records.peek().map(|(_, record)| record.value.spec.clone()) else { return Vec::new() };
-        let fitting = records.filter(|(_, record)| record.value.spec.fits(&first));
+        // To an older member, a suspended child has another node selector.
+        let is_known = self.roster.capabilities().has(Capability::Overrides);
+        let fits = |spec: &Spec| spec.fits(&first) && (is_known || spec.suspension() == first.suspension());
+        let fitting = records.filter(|(_, record)| fits(&record.value.spec));
         fitting.map(|(key, record)| (key.clone(), record.dot)).collect()
     }
 
@@ -202,7 +205,8 @@ impl Owners<'_> {
 
         let mut owners = Vec::with_capacity(children.len());
         for ((key, version), member) in children.iter().zip(members) {
-            let owner = match (self.trial_owner(key), member) {
+            // A child with a chosen owner keeps its seat, so that no other child moves.
+            let owner = match (self.chosen_owner(key, &first.value.spec, *version), member) {
                 (Some(owner), _) => Some(owner),
                 (None, Some(member)) => Some(instances[member]),
                 // All candidates have declined it, but a reserve may not have.

@@ -19,6 +19,7 @@ use crate::proto::placement::{self as rendezvous, Candidate};
 use crate::proto::scope::roster::{Member, Roster, by_name};
 use crate::proto::scope::table::{PreviousRun, Table, has_run};
 use crate::proto::wire::ScopeMessage;
+use crate::proto::wire::preferences::Mover;
 use crate::proto::{Identity, InstanceId, Rule, ScopeId, Time, Wakeup};
 use crate::spec::NODE_WAIT_MAX;
 
@@ -102,11 +103,16 @@ impl<'a> Owners<'a> {
         let spec = &record.value.spec;
         let wait = spec.node_wait()?;
         let owner = self.roster.get(self.table.owner(key)?)?;
+        let preferred = self.preference(Mover::Operator, key).and_then(|preference| preference.place.as_deref());
+        let is_placed = self.placed_owner(key).is_some();
         let would_own = |record: &MemberRecord, candidate: &Candidate| {
+            let place = record.place().filter(|place| !place.is_empty()).unwrap_or(&record.name);
+            let comes_first = preferred == Some(place) || rendezvous::beats(key.hash(), candidate, &owner.by_name);
             record.capabilities().knows_options_of(spec)
                 && record.kinds.binary_search(&spec.kind).is_ok()
                 && spec.selects(&record.labels)
-                && rendezvous::beats(key.hash(), candidate, &owner.by_name)
+                && comes_first
+                && !is_placed
         };
         let absent = |absent: &'a Absent| {
             let until = absent.since.after(wait);
@@ -232,7 +238,8 @@ impl Placement {
         }
 
         // A member that still runs it is asked to stop it anyway, and sends its state.
-        let could_start = table.is_owner(key) && table.run(key).is_none() && !table.is_claimed_elsewhere(key);
+        let has_no_run = table.run(key).is_none() && !table.is_claimed_elsewhere(key);
+        let could_start = table.is_owner(key) && has_no_run && !table.is_suspended(key);
         let awaited = self.owners(table, roster).awaited(cx.now(), key);
         let waits = &mut self.node_waits;
         let held = waits.held.remove(key);

@@ -93,6 +93,8 @@ impl Placement {
         if !changed.is_empty() {
             let unsure = self.node_waits.unsure(table, roster, changed);
             self.place_again(table, roster, unsure);
+            let preferring = self.preferring();
+            self.place_again(table, roster, preferring);
             self.groups.mark_all();
             table.mark_all(std::mem::take(&mut self.staying));
         }

@@ -1,7 +1,8 @@
 //! Children that stay where they run although another member owns them: temporary ones, those with `stay`, and those on a leaving
 //! node that has not reached their stage.
 //!
-//! No message is needed. The owner does not ask for such a child while an eligible member runs it, and that member would refuse.
+//! No message is needed. The owner does not ask for such a child while an eligible member runs it, and that member would refuse. Only
+//! an operator can move one with `stay`.
 
 use super::{Owners, Placement};
 use crate::proto::crdt::{ChildKey, Claim};
@@ -18,7 +19,7 @@ impl Owners<'_> {
         if spec.restart == Restart::Temporary {
             return self.table.is_claimed_elsewhere(key);
         }
-        if !spec.stays() || self.placement.rules.lacks(Rule::StayingStays) {
+        if !spec.stays() || self.placed_owner(key).is_some() || self.placement.rules.lacks(Rule::StayingStays) {
             return false;
         }
         // Moving a child that waits for a restart interrupts nothing.
@@ -51,6 +52,7 @@ impl Owners<'_> {
             run.phase() == Phase::Running && (claim.epoch, claimer) < (run.epoch(), me)
         };
         !run.spec().stays()
+            || self.placed_owner(key).is_some()
             || rules.lacks(Rule::StayingStays)
             || is_draining
             || !self.roster.may_own(self.table, key, me)

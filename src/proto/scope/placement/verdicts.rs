@@ -39,9 +39,8 @@ impl Owners<'_> {
         });
 
         let mut ordered = rendezvous::order(key.hash(), members);
-        // The member that tries a suspect is not chosen by its score.
-        let trial_owner = self.trial_owner(key);
-        if let Some(position) = ordered.iter().position(|(instance, _)| trial_owner == Some(*instance)) {
+        let chosen = self.chosen_owner(key, spec, record.dot);
+        if let Some(position) = ordered.iter().position(|(instance, _)| chosen == Some(*instance)) {
             ordered[..=position].rotate_right(1);
         }
 
@@ -63,6 +62,18 @@ impl Owners<'_> {
             verdicts.push(Candidate { node: member.record.name.clone(), verdict });
         }
         verdicts
+    }
+
+    /// Returns why a child can't be moved to a member.
+    pub(crate) fn why_not_on(self, key: &ChildKey, record: &Record<Desired>, instance: InstanceId) -> Option<Verdict> {
+        let member = self.roster.get(instance)?;
+        match self.obstacle(key, record, instance) {
+            Some(obstacle) => Some(obstacle),
+            None if member.is_leaving() => Some(Verdict::Leaving),
+            None if member.is_flapping => Some(Verdict::Flapping),
+            None if member.lacks_place => Some(Verdict::WaitsForPlace),
+            None => None,
+        }
     }
 
     /// Returns what rules a member out. What an operator has to change comes before what passes.

@@ -48,6 +48,7 @@ enum Yield {
     StaysElsewhere,
     /// It is an actor that nothing has asked for.
     NotWanted,
+    Suspended,
 }
 
 impl Runner<'_> {
@@ -106,6 +107,9 @@ impl Runner<'_> {
                     self.permissions().drop_prepared(cx, key)
                 } else {
                     self.stop_waiting(cx, key)
+                }
+                if reason == Yield::Suspended {
+                    self.transfers().copy_suspended_state(cx, key);
                 }
                 if is_idle && reason == Yield::Unplaced {
                     self.kinds().withdraw_last_decline(cx, key);
@@ -230,7 +234,10 @@ impl Decisions<'_> {
         let is_owner = child.owner() == Some(self.table.me());
         // A racing call with other arguments is not an update, so a stop keeps waiting for its save.
         let may_save = |run: &Run| run.phase() == Phase::Stopping && spec.is_on_demand();
+        let is_suspended = spec.is_suspended() && !cx.lacks(Rule::SuspendedChildrenDoNotRun);
         match (run, child.local()) {
+            (Some(_), _) if is_suspended => Action::Stop(StopReason::Suspended),
+            (None, _) if is_suspended => Action::Yield(Yield::Suspended),
             (Some(run), _) if !spec.is_same(run.spec()) && !may_save(run) && !cx.lacks(Rule::UpdateEndsRun) => {
                 Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
             }

@@ -8,6 +8,9 @@ use crate::status::reasons::StartReason;
 
 /// Returns the start reason of the next run of a child.
 pub(super) fn start_reason(table: &Table, roster: &Roster, key: &ChildKey) -> StartReason {
+    if table.is_resumed(key) && !table.record(key).is_some_and(has_run) {
+        return StartReason::Resumed;
+    }
     let Some(PreviousRun { node, end, .. }) = table.previous_run(key) else {
         let has_run = table.record(key).is_some_and(has_run);
         return if has_run { StartReason::Unknown } else { StartReason::FirstKnown };

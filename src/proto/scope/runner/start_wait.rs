@@ -75,6 +75,7 @@ impl Decisions<'_> {
     /// Whether a start that has waited should still happen here.
     fn may_resume(&self, cx: &Context, key: &ChildKey, run: &Run) -> bool {
         let is_wanted = self.table.live(key).is_some_and(|record| record.value.spec.is_same(run.spec()));
+        let is_wanted = is_wanted && !self.table.is_suspended(key);
         is_wanted && !self.has_inherited_room(cx, key, run) && (self.table.is_owner(key) || self.may_be_runner(key))
     }
 

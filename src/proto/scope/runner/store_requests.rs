@@ -161,7 +161,7 @@ impl StoreRequests<'_> {
 /// would take the state from each other as fast as they can.
 pub(super) fn restarts_after_superseded(cx: &Context, table: &mut Table, key: &ChildKey) -> bool {
     let spec = match table.live(key) {
-        Some(record) if table.is_owner(key) => Some(record.value.spec.clone()),
+        Some(record) if table.is_owner(key) && !table.is_suspended(key) => Some(record.value.spec.clone()),
         _ => None,
     };
     let Some(run) = table.run_mut(key) else { return false };

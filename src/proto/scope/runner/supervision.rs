@@ -328,6 +328,7 @@ impl Runner<'_> {
         let restart = run.spec().restart;
         if let Some(error) = outcome.error() {
             run.history().last_error = Some(error.clone());
+            self.state.failures += 1;
         }
         let has_dropped_state = match run.past_mut() {
             Some(history) => std::mem::take(&mut history.has_dropped_state),

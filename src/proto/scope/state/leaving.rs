@@ -34,7 +34,7 @@ impl Transfers<'_> {
 
     /// How far the transfer of a child's state to a member is. On a stalled route it counts as abandoned, unless the member is
     /// suspected: then it may soon be replaced by another successor.
-    fn stage_to(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> Option<Stage> {
+    pub(super) fn stage_to(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> Option<Stage> {
         let route = self.states.routes.get(member)?;
         let identity = cx.membership().identity_of(member)?;
         let is_suspected = cx.membership().incarnation_of(identity).is_some_and(|(_, is_suspected)| is_suspected);
@@ -60,6 +60,11 @@ impl Transfers<'_> {
         let mut waits = false;
         for key in self.awaiting_state(cx) {
             let is_state = matches!(self.states.held[&key].content, Content::State(_));
+            if self.table.is_suspended(&key) {
+                let is_sending = self.copy_suspended_state(cx, &key);
+                waits |= is_sending || is_state && !self.is_safe_elsewhere(&key) && self.roster.is_any_settling();
+                continue;
+            }
             let Some(owner) = self.table.owner(&key) else {
                 waits |= is_state && self.roster.is_any_settling();
                 continue;
@@ -94,6 +99,11 @@ impl Transfers<'_> {
         let mut waits = false;
         let mut lost = Vec::new();
         for key in self.awaiting_state(cx) {
+            if self.table.is_suspended(&key) {
+                let is_sending = self.copy_suspended_state(cx, &key);
+                waits |= is_sending;
+                continue;
+            }
             let owner = self.table.owner(&key);
             let is_declined =
                 |record: &Record<Desired>| self.roster.eligible_others(&record.value.spec).next().is_some();
@@ -129,7 +139,9 @@ impl Transfers<'_> {
             if self.is_safe_elsewhere(key) || self.runs_elsewhere(cx, key) {
                 continue;
             }
-            if held.counts_here() {
+            // No next run is near that could count it.
+            let is_last_copy = self.table.is_suspended(key) && matches!(held.content, Content::State(_));
+            if held.counts_here() || is_last_copy {
                 cx.count().states_lost += 1;
                 cx.note_loss(self.table.scope(), key.id(), Loss::State("its node left before another one took it"));
             }

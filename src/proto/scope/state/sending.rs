@@ -266,7 +266,7 @@ impl Transfers<'_> {
         if !route.outgoing.acknowledge(cx.now(), key, receipt) {
             return Some(None);
         }
-        if matches!(held.content, Content::State(_)) {
+        if matches!(held.content, Content::State(_)) && !self.table.is_suspended(key) {
             cx.count().states_handed_over += 1;
         }
         match route.waiting.remove(key) {

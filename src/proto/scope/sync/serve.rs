@@ -224,6 +224,7 @@ impl Syncer<'_> {
             cx.count().pulls_served += 1;
             self.state.served.remove(&(to.instance, session));
             self.placement.owners(self.table, self.roster).send_absences(cx, to);
+            self.share_preferences(cx, to);
         }
         let spans = Exchange::Spans { session, last, gone, seen: Box::new(seen), desired, owned };
         cx.send_exchange(to, self.table.scope(), spans);

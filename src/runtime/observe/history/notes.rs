@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::admin::HistoryEvent;
-use crate::proto::{Command, InstanceId, Loss, Reply, ScopeId, StartChild};
+use crate::proto::{Command, InstanceId, Loss, Override, Reply, ScopeId, StartChild};
 use crate::spec::{ChildId, Kind};
 use crate::status::reasons::{StartReason, StopReason};
 use crate::status::{Event, MemberInfo, Outcome, StoreStatus};
@@ -48,6 +48,7 @@ impl Note {
             StartReason::TakenOver { from, crashed: false } => {
                 (TakenOver, Some(from), Some("which stopped responding"))
             }
+            StartReason::Resumed => (Restarted, None, Some("after a suspension")),
             StartReason::Updated => (Restarted, None, Some("with a new spec")),
             StartReason::Restarted { after: Outcome::Success } => (Restarted, None, Some("after returning Ok")),
             StartReason::Restarted { after: Outcome::Stopped | Outcome::Aborted } => (Restarted, None, None),
@@ -123,6 +124,14 @@ impl Note {
                 return Some((Some(*scope), Note::new(Terminated, Some(id), Some(detail.into()))));
             }
             Command::Restart { scope, id } => (RestartRequested, Some(*scope), Some(id)),
+            Command::Override { scope, id, change, by } => {
+                let (event, member) = match change {
+                    Override::Suspend => (Suspended, None),
+                    Override::Resume => (Resumed, None),
+                    Override::Move(to) => (MoveRequested, to.clone()),
+                };
+                return Some((Some(*scope), Note { member, ..Note::new(event, Some(id), Some(by.clone())) }));
+            }
             Command::Apply { scope, set } => {
                 let (_, name) = set.mark().as_bytes().split_last()?;
                 let name = String::from_utf8_lossy(name);
@@ -148,6 +157,7 @@ impl Note {
             Reply::Started(Ok(true)) | Reply::Updated(Ok(true)) | Reply::Terminated(Ok(())) => {}
             Reply::Updated(Err(UpdateError::Store(NotDurable(_)))) => {}
             Reply::Terminated(Err(TerminateError::Store(NotDurable(_)))) => {}
+            Reply::Overridden(Ok(true) | Err(crate::AdminError::NotDurable(_))) => {}
             Reply::Restarting(Ok(())) | Reply::Drained(true) => {}
             _ => return None,
         }

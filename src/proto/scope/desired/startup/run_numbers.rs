@@ -10,13 +10,13 @@ use crate::proto::crdt::{ChildKey, Desired, EntryName, Record};
 use crate::proto::scope::desired::Writer;
 use crate::proto::scope::table::RUNS_PER_STARTUP_VERSION;
 use crate::proto::{Dot, Rule};
-use crate::spec::{ChildSpec, Restart};
+use crate::spec::{ChildSpec, Restart, Spec};
 
 /// Returns the run number above which the runs of the version with serial number `n` are numbered: the start of its range, or the last
 /// run of the version that it replaces, if that is higher.
-pub(super) fn first_run(spec: &ChildSpec, n: u64, replaced: Option<&Record<Desired>>) -> u32 {
+pub(super) fn first_run(spec: &Spec, n: u64, replaced: Option<&Record<Desired>>) -> u32 {
     // A temporary child with a run number counts as done.
-    if spec.spec().restart == Restart::Temporary {
+    if spec.restart == Restart::Temporary {
         return 0;
     }
     let range_start = u32::try_from((n - 1).saturating_mul(RUNS_PER_STARTUP_VERSION)).unwrap_or(u32::MAX / 2);

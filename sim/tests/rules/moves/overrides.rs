@@ -1,0 +1,132 @@
+//! Rules for suspended and moved children.
+
+use haulout::proto::wire::ScopeMessage;
+use haulout::proto::{Command, Override, Reply, Rule, Rules};
+use haulout::{AdminError, ChildId, ChildState};
+use haulout_sim::{Cluster, NodeIdx, Request};
+
+use crate::support::*;
+
+const SCENARIO: &str = "operators-suspend-and-move";
+
+pub(super) fn order(cluster: &mut Cluster, node: NodeIdx, id: &str, change: Override) -> Request {
+    let scope = cluster.scope();
+    cluster.send(node, Command::Override { scope, id: ChildId::new(id).unwrap(), change, by: "ann".into() })
+}
+
+fn carry_out(cluster: &mut Cluster, node: NodeIdx, id: &str, change: Override) -> Result<bool, AdminError> {
+    let request = order(cluster, node, id, change);
+    match cluster.wait(request) {
+        Reply::Overridden(result) => result,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn is_suspended(cluster: &mut Cluster, id: &str) -> Guarantee {
+    let listing = cluster.try_converge(RECOVERY)?;
+    match listing.iter().find(|child| child.id.to_string() == id).map(|child| &child.state) {
+        Some(ChildState::Suspended(by)) if &**by == "ann" => Ok(()),
+        other => Err(format!("{id} is {other:?}")),
+    }
+}
+
+#[test]
+fn a_suspended_child_does_not_run() {
+    scenario_needs(Rule::SuspendedChildrenDoNotRun, SCENARIO);
+}
+
+#[test]
+fn a_resumed_child_runs() {
+    scenario_needs(Rule::ResumesEndSuspensions, SCENARIO);
+}
+
+#[test]
+fn an_update_keeps_a_suspension() {
+    scenario_needs(Rule::UpdatesKeepSuspensions, SCENARIO);
+}
+
+#[test]
+fn the_state_of_a_suspended_child_outlasts_a_deploy() {
+    scenario_needs(Rule::SuspendedStatesAreCopied, SCENARIO);
+}
+
+#[test]
+fn a_moved_child_runs_on_its_place() {
+    scenario_needs(Rule::PreferencesAreFollowed, SCENARIO);
+}
+
+#[test]
+fn a_move_does_not_apply_to_a_later_child() {
+    scenario_needs(Rule::PreferencesEndWithTheirChild, SCENARIO);
+}
+
+#[test]
+fn a_move_outlasts_a_deploy() {
+    scenario_needs(Rule::PreferencesAreCompared, SCENARIO);
+}
+
+/// Goal: a suspend and an update at the same moment both take effect, whichever of the two records wins.
+#[test]
+fn a_suspend_and_a_concurrent_update_are_combined() {
+    for (suspender, updater) in [(A, B), (B, A)] {
+        needs(Rule::SuspensionsSurviveOtherWrites, |rules| {
+            let mut cluster = cluster(rules, &["a", "b", "c"]);
+            run_child(&mut cluster, C, spec("x", "old"));
+            cluster.converge(RECOVERY);
+            let suspend = order(&mut cluster, suspender, "x", Override::Suspend);
+            let update = cluster.update(updater, spec("x", "new"));
+            assert!(matches!(cluster.wait(suspend), Reply::Overridden(Ok(true))));
+            assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+            is_suspended(&mut cluster, "x")?;
+            assert_eq!(carry_out(&mut cluster, C, "x", Override::Resume), Ok(true));
+            runs_once(&mut cluster, "x", "new")
+        });
+    }
+}
+
+/// Goal: the commands are refused with the reason while an older member is present, and that member ends no suspension.
+#[test]
+fn an_older_member_is_named_and_ends_no_suspension() {
+    needs(Rule::OverridesAreAnnounced, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        run_child(&mut cluster, A, spec("x", "old"));
+        carry_out(&mut cluster, A, "x", Override::Suspend).map_err(|error| error.to_string())?;
+
+        cluster.deploy(Rules::without(Rule::OverridesAreAnnounced).and(Rule::UpdatesKeepSuspensions));
+        let old = cluster.add_node("c");
+        cluster.converge(RECOVERY);
+        for change in [Override::Suspend, Override::Resume, Override::Move(Some("b".into()))] {
+            let refusal = carry_out(&mut cluster, A, "x", change).unwrap_err().to_string();
+            assert!(refusal.contains("c runs an older haulout"), "{refusal}");
+        }
+        let update = cluster.update(old, spec("x", "new"));
+        _ = cluster.wait(update);
+        is_suspended(&mut cluster, "x")?;
+        assert_eq!(runs(&cluster, "x").len(), 1);
+        Ok(())
+    });
+}
+
+/// Goal: a preference outlasts its place for 10 minutes and no longer, and a member that has missed it catches up.
+#[test]
+fn a_preference_waits_ten_minutes_for_its_place() {
+    for (absence, expected) in [(secs(560), C), (secs(640), A)] {
+        let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
+        let id = id_owned(&["a", "b", "c"], &[(2, "a"), (3, "a")]);
+        run_child(&mut cluster, A, spec(&id, ""));
+        cluster.drop_if(|packet| {
+            let is_announcement =
+                |message: &ScopeMessage| matches!(message, ScopeMessage::Preferences { token: Some(_), .. });
+            packet.to == A && has_message(packet, is_announcement)
+        });
+        assert_eq!(carry_out(&mut cluster, B, &id, Override::Move(Some("c".into()))), Ok(true));
+        cluster.expect(secs(30), "it moves", |cluster| runs_on(cluster, &id, C));
+
+        cluster.crash(C);
+        cluster.run_for(absence);
+        assert!(runs_on(&cluster, &id, A));
+        cluster.restart(C);
+        cluster.run_for(secs(30));
+        assert!(runs_on(&cluster, &id, expected), "after {absence:?}");
+    }
+}
