@@ -15,6 +15,7 @@ mod leaves_with_tasks;
 mod messages;
 mod outages_with_tasks;
 mod overload;
+mod overrides;
 mod reports;
 mod reports_guide;
 mod runtime;

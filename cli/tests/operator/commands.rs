@@ -238,3 +238,30 @@ async fn an_export_of_the_first_format_is_imported_whole() {
         .await
         .expect(2, &["remove base64"]);
 }
+
+#[tokio::test]
+async fn children_are_suspended_resumed_and_moved() {
+    let cluster = Cluster::start(&[("node-a", "jobs"), ("node-b", "jobs")]).await;
+    cluster.settle(JOBS).await;
+    for (line, code, phrase) in [
+        ("haulout suspend job-1 nobody job-2", 3, "job-2 is suspended"),
+        ("haulout suspend job-1 --json", 0, r#""result":"unchanged""#),
+        (r#"haulout call job-1 count '{"by": 1}'"#, 5, "it was suspended by"),
+        ("haulout status", 0, "SUSPENDED BY FOR job-1"),
+        ("haulout resume job-1 job-2", 0, "job-1 is resumed"),
+        ("haulout move job-1", 2, "--to <NODE>"),
+        ("haulout move job-1 --to node-x", 3, "the members are node-a, node-b"),
+        ("haulout move job-1 job-2 job-3 --to node-b", 0, "job-3 prefers node-b now"),
+        ("haulout describe job-3", 0, "moved to the place of node-b, by"),
+        ("haulout events --event suspended,move_requested", 0, "job-2 was told to move to node-b"),
+    ] {
+        cluster.run(line).await.expect(code, &[phrase]);
+    }
+    until("they run on node-b", async || {
+        let places = cluster.places().await;
+        let is_moved = |id: &&str| places.get(*id).is_some_and(|node| node == "node-b");
+        ["job-1", "job-2", "job-3"].iter().all(is_moved).then_some(()).ok_or(format!("{places:?}"))
+    })
+    .await;
+    cluster.run("haulout move job-1 --back").await.expect(0, &["goes where placement puts it"]);
+}

@@ -124,8 +124,8 @@ fn a_terminate_spares_a_start_that_knew_of_it_from_a_pull() {
     });
 }
 
-/// Goal: a command with `replicated` waits for a member only if that has joined. Method: c is cut off just before a terminate. In one of
-/// the two cases its pulls have been lost, so it is still joining.
+/// Goal: a command with `replicated` waits for no joining member if enough others have joined. Method: c is cut off just before a
+/// terminate. In one of the two cases its pulls have been lost, so it is still joining.
 #[test]
 fn a_replicated_terminate_does_not_wait_for_a_member_that_is_still_joining() {
     let is_answered = |has_joined: bool| {
@@ -144,7 +144,7 @@ fn a_replicated_terminate_does_not_wait_for_a_member_that_is_still_joining() {
         cluster.cut(A, C);
         cluster.cut(B, C);
         let scope = cluster.scope();
-        let terminate = cluster.send(A, Command::Terminate { scope, id: child(&id), replicated: 2 });
+        let terminate = cluster.send(A, Command::Terminate { scope, id: child(&id), replicated: 1 });
         cluster.run_for(millis(500));
         cluster.reply(terminate).is_some()
     };
