@@ -5,6 +5,7 @@
 mod admin;
 mod calls;
 mod client;
+mod rates;
 mod rollout;
 mod store;
 mod streams;
@@ -30,6 +31,7 @@ pub(crate) use calls::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNAUTHORISED};
 #[cfg(feature = "runtime")]
 pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};
+pub use rates::RateError;
 pub use rollout::RolloutError;
 pub use store::{DurabilityError, LoadError, MessageError, SaveError, SendError, StoreError};
 pub use streams::{SendItemError, StreamError};
@@ -556,6 +558,15 @@ pub enum JoinScopeError {
     /// `on_demand_max` names a kind that this node has not registered.
     #[error("on_demand_max names the kind {0:?}, which this node has not registered: register it, or correct the name")]
     UnknownKind(Arc<str>),
+    /// A shared rate has an invalid name or two limits, or a type of task names one that this node has not declared.
+    #[error("the shared rate {name:?} can't be used, because {reason}")]
+    #[non_exhaustive]
+    InvalidRate {
+        /// The name of the rate.
+        name: Arc<str>,
+        /// What is wrong. Its wording may change.
+        reason: &'static str,
+    },
     /// `ActorOptions::task` names a type that is not among the tasks of its actor.
     #[error(
         "the options of the actor {kind:?} name {task_type}, which is not one of its tasks: list it as Background<_> in its Requests"

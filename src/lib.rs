@@ -311,12 +311,21 @@ pub mod nodes {
     pub use crate::status::{Blocked, MemberInfo, RefusalReason, Standing};
 }
 
+/// Rates that all nodes of a cluster share, such as a provider's limit.
+///
+/// See [`manual::rates`].
+#[cfg(feature = "runtime")]
+pub mod rates {
+    pub use crate::error::RateError;
+    pub use crate::runtime::{RateLimit, SharedRate};
+}
+
 /// What an actor uses to control its own [tasks](actor::Task). Their other types are in [`actor`].
 ///
 /// See [`manual::tasks`].
 #[cfg(feature = "runtime")]
 pub mod tasks {
-    pub use crate::actor::tasks::TaskLimits;
+    pub use crate::actor::tasks::{TaskFailure, TaskLimits};
 }
 
 /// The optional database of a scope: durable children and saved state, in PostgreSQL or SQLite.

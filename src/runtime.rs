@@ -1,7 +1,7 @@
 //! The tokio side: handles, sockets, timers and the runs of children. All protocol decisions are made in `proto`.
 //!
-//! Each module uses only those before it: `sync`, `system`, `net`, `codec`, `store`, `actor_tasks`, `observe`, `rpc`, `child`, `driver`,
-//! `admin`, `api`, `client`, `admin_methods`, `doctor`, `testing`.
+//! Each module uses only those before it: `sync`, `system`, `net`, `codec`, `store`, `actor_tasks`, `observe`, `rpc`, `child`, `rates`,
+//! `driver`, `admin`, `api`, `client`, `admin_methods`, `doctor`, `testing`.
 
 mod actor_tasks;
 pub(crate) mod admin;
@@ -14,6 +14,7 @@ pub mod doctor;
 mod driver;
 pub(crate) mod net;
 pub(crate) mod observe;
+mod rates;
 mod rpc;
 pub(crate) mod store;
 mod sync;
@@ -38,6 +39,7 @@ pub use child::reply_to::ReplyTo;
 pub use child::saved_state::EncodedState;
 pub use child::stream_sender::StreamSender;
 pub use client::Client;
+pub use rates::{RateLimit, SharedRate};
 pub use rpc::{
     CallChild, CallEach, ChildRef, ChildWatch, DeclaredRequest, Replies, Request, SendToChild, Subscribe, Subscription,
 };
@@ -59,6 +61,7 @@ pub(crate) mod for_actors {
     pub(crate) use super::codec::values::read as read_request;
     pub(crate) use super::codec::{bodies, depth, json, outline, shapes};
     pub(crate) use super::observe::tasks::QueueWait;
+    pub(crate) use super::rates::Pace;
     pub(crate) use super::rpc::actor_requests::{
         ChangeProgress, ChangeTasks, GetChangeProgress, StartActor, TaskChange, WaitForTask,
     };

@@ -40,6 +40,9 @@ pub(crate) use suspension::{SUSPENDED, Suspension};
 /// The maximum length of a child id or a kind, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 
+/// How the names of the scopes begin that haulout joins for shared rates. Operators do not see them.
+pub(crate) const RATE_SCOPE_PREFIX: &str = "haulout:rate:";
+
 /// The maximum size of a child's serialized arguments, in bytes.
 ///
 /// Many specs of this size, with their ids and kinds, must fit into one TCP frame, so that one spec never delays the others.

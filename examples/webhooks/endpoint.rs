@@ -124,7 +124,17 @@ impl Task<Endpoint> for Deliver {
         error: &TaskError,
         ctx: &mut ActorContext<Endpoint>,
     ) -> Result<(), BoxError> {
-        endpoint.log(&error.to_string(), ctx);
+        let failure = ctx.task_failure().ok_or("no failure")?;
+        match failure.delay {
+            Some(delay) => endpoint.log(&format!("{error}; retried in {} s", delay.as_secs()), ctx),
+            None => endpoint.log(&error.to_string(), ctx),
+        }
+        // The failure of a URL that has been replaced says nothing about the new one.
+        let is_outdated = ctx.take_prepared_input::<Self>().is_some_and(|used| used.url != endpoint.settings.url);
+        if failure.is_last && !is_outdated {
+            endpoint.failed_in_a_row += 1;
+            endpoint.settings.is_enabled &= endpoint.failed_in_a_row < FAILURES_MAX;
+        }
         Ok(())
     }
 }
@@ -137,13 +147,7 @@ impl Finish<Deliver> for Endpoint {
                 self.delivered += 1;
                 self.failed_in_a_row = 0;
             }
-            Err(error) => {
-                self.failed += 1;
-                self.failed_in_a_row += u32::from(!error.is_cancelled());
-            }
-        }
-        if self.failed_in_a_row >= FAILURES_MAX {
-            self.settings.is_enabled = false;
+            Err(_) => self.failed += 1,
         }
         Ok(())
     }

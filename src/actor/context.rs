@@ -8,6 +8,7 @@ use std::marker::PhantomData;
 use std::time::SystemTime;
 
 use super::run_context::RunContext;
+use super::tasks::TaskFailure;
 use super::{Actor, Background, HandleStream, Lists, Recipient, Table, TableRef, Task};
 use crate::for_actors::request_keys::KeyDeletion;
 use crate::for_actors::{from_system_time, task_rows};
@@ -158,6 +159,37 @@ impl<A: Actor> ActorContext<A> {
     pub fn task_input<T: Task<A>>(&self) -> Result<T, BoxError> {
         let input = self.run.task_input(T::NAME)?;
         Ok(task_rows::decode(&input).map_err(|why| format!("cannot deserialize the task's input: {why}"))?)
+    }
+
+    /// In [`attempt_failed`](Task::attempt_failed), returns how often the task has failed, and what follows. `None` in any other handler.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::actor::{Actor, ActorContext};
+    /// # fn example<A: Actor>(ctx: &ActorContext<A>) -> Option<std::time::SystemTime> {
+    /// let next_attempt = ctx.now() + ctx.task_failure()?.delay?;
+    /// # Some(next_attempt) }
+    /// ```
+    pub fn task_failure(&self) -> Option<TaskFailure> {
+        self.run.task.as_ref()?.failure()
+    }
+
+    /// In [`attempt_failed`](Task::attempt_failed), takes a copy of the input that [`prepare_attempt`](Task::prepare_attempt) has filled from
+    /// the same state as that of the failed attempt. Use it to tell whether the failure is about settings that have been replaced since.
+    ///
+    /// The copy is only in memory. So it is `None` if the attempt has failed in an earlier run of the actor. It is also `None` in any other
+    /// handler, if the task is not a `T`, and when it has been taken.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::actor::{Actor, ActorContext, Task};
+    /// # fn example<A: Actor, T: Task<A>>(ctx: &ActorContext<A>, url_of: fn(&T) -> &str, url: &str) -> bool {
+    /// let is_current = ctx.take_prepared_input::<T>().is_some_and(|delivery| url_of(&delivery) == url);
+    /// # is_current }
+    /// ```
+    pub fn take_prepared_input<T: Task<A>>(&self) -> Option<T> {
+        let task = self.run.task.as_ref().filter(|task| task.task_type.name == T::NAME && task.failure().is_some())?;
+        task.take_prepared_copy()?.downcast().ok().map(|input| *input)
     }
 
     /// Deletes the saved state, all rows, alarms and tasks when this handler has succeeded, including what it changes or starts after this

@@ -48,6 +48,9 @@ impl ScopeBuilder {
                 Vec::new()
             }
         };
+        for pace in task_types.iter().filter_map(|task_type| task_type.pace.clone()) {
+            scope = scope.pace(pace);
+        }
         let kind = Arc::new(KindState::new(actor, task_types, timetable));
         if let Ok(name) = Kind::new(actor.kind) {
             let types =

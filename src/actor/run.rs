@@ -337,6 +337,7 @@ impl Run {
                 effects.put_task_row(row);
             }
         }
+        task.note_failure_handled();
         effects.after_commit.push(Box::new(|_, _| _ = committed.send(())));
         self.push(effects);
         Ok(())

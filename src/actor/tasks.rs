@@ -20,6 +20,7 @@
 mod askers;
 mod code;
 mod context;
+mod failure;
 mod limits;
 mod listing;
 mod live_task;
@@ -45,8 +46,10 @@ use crate::BoxError;
 pub(super) use askers::{ASKER_NAME, Asker, Caller, REPEAT_INTERVAL};
 pub(super) use code::TaskCode;
 pub use context::TaskContext;
+pub(super) use failure::FailedAttempt;
+pub use failure::TaskFailure;
 pub(super) use listing::Listings;
-pub(super) use live_task::{FailedAttempt, LiveTask, Outcome, TaskType, checked_depth};
+pub(super) use live_task::{LiveTask, Outcome, TaskType, checked_depth};
 pub use options::TaskOptions;
 pub use retry::Retry;
 pub(super) use schedule::LimitChanges;
@@ -190,13 +193,17 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// Handles a failed attempt, for example to log it or to pause the tasks. The default does nothing, and
     /// [`limits_for`](Self::limits_for) has an example.
     ///
-    /// It is an ordinary handler that is committed with the failure. It runs at most once for each failure that
-    /// [counts](TaskOptions::attempts_max), before the next attempt or [`Finish`]. [`ActorContext::task_name`] and
-    /// [`task_input`](ActorContext::task_input) say which task it is.
+    /// It is an ordinary handler, and takes effect exactly once for each failure that [counts](TaskOptions::attempts_max), also through a
+    /// crash. The task's next attempt or [`Finish`] waits for it. It is not called if the task is cancelled or replaced first, or if a node
+    /// of haulout 0.1.6 runs the actor meanwhile.
+    ///
+    /// [`ActorContext::task_name`] and [`task_input`](ActorContext::task_input) say which task it is,
+    /// [`task_failure`](ActorContext::task_failure) what follows, and [`take_prepared_input`](ActorContext::take_prepared_input) what the
+    /// attempt has seen.
     ///
     /// # Errors
-    /// An error or a panic undoes it, and it is not repeated. The failure is then committed without it, and so is one that has waited a
-    /// second for other handlers. `haulout_task_failures_unhandled_total` counts both.
+    /// An error or a panic undoes it, and it is not repeated. The failure is then committed without it, and
+    /// `haulout_task_failures_unhandled_total` rises.
     fn attempt_failed(
         actor: &mut A,
         error: &TaskError,

@@ -73,6 +73,8 @@ pub enum TaskWait {
     Order,
     /// [`limits_for`](crate::actor::Task::limits_for) or [`prepare_attempt`](crate::actor::Task::prepare_attempt) has panicked.
     Panic,
+    /// It waits for a permit of the [shared rate](crate::actor::TaskOptions::shared_rate) that its type names.
+    SharedRate,
     /// A reason that a later version of haulout has reported.
     #[serde(other)]
     Other,
@@ -95,6 +97,7 @@ impl TaskWait {
             TaskWait::Paused => "paused",
             TaskWait::Order => "order",
             TaskWait::Panic => "panic",
+            TaskWait::SharedRate => "shared_rate",
             TaskWait::Other => "other",
         }
     }
@@ -116,6 +119,7 @@ impl fmt::Display for TaskWait {
             TaskWait::Paused => "the end of a pause",
             TaskWait::Order => "an earlier task",
             TaskWait::Panic => "a fix for a panic",
+            TaskWait::SharedRate => "a permit of its shared rate",
             TaskWait::Other => "something that this version does not know",
         })
     }

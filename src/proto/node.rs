@@ -649,9 +649,10 @@ impl Node {
 
 /// Queries for operators. Those about a scope return `None` unless this node has settled in it. Pages are as for [`page`](Self::page).
 impl Node {
-    /// Returns the names of the scopes that this node has joined.
+    /// Returns the names of the scopes that this node has joined, without those of shared rates.
     pub fn scope_names(&self) -> Vec<Arc<str>> {
-        self.scopes.values().map(|scope| scope.table().scope_name()).collect()
+        let names = self.scopes.values().map(|scope| scope.table().scope_name());
+        names.filter(|name| !name.starts_with(crate::spec::RATE_SCOPE_PREFIX)).collect()
     }
 
     /// Returns the current time by the wall clock. It is only for display.

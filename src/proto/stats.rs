@@ -271,7 +271,7 @@ metrics_table! {
     task_attempts_failed,
     /// Those that were dropped because their actor had to stop, for example at the end of their grace period. They run again.
     task_attempts_aborted,
-    /// Failed attempts that were committed without their handler `attempt_failed`, because it has failed or had no turn within a second.
+    /// Failed attempts that were committed without their handler `attempt_failed`, because that has failed.
     task_failures_unhandled,
     /// Times that this node did not renew its lease in a scope in time, and so stopped its exclusive children.
     leases_lost,

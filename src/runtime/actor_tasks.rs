@@ -17,7 +17,7 @@ use super::sync::lock;
 use crate::error::SpecError;
 use crate::proto::ScopeId;
 use crate::spec::{ChildId, ChildSpec, Kind, is_actor_of};
-pub(crate) use node_limits::{Demand, NodeLimits, Permit, Shortage, Ticket};
+pub(crate) use node_limits::{Demand, NodeLimits, Pacing, Permit, Shortage, Ticket};
 pub(crate) use rate::{LEAD_MAX, Rate, RateUsage};
 pub(crate) use suspects::{SuspectTurn, Suspects};
 pub(crate) use tickets::Tickets;

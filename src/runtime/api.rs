@@ -5,10 +5,12 @@ pub(crate) mod supervisor;
 
 pub(crate) mod actors;
 pub(crate) mod apply;
+mod child_supervisor;
 mod erasure;
 pub(crate) mod node;
 pub(crate) mod or_update;
 mod rollout;
 pub(crate) mod scope_builder;
 pub(crate) mod send_to_actor;
+mod shared_rates;
 mod task_scan;

@@ -9,6 +9,7 @@ pub(crate) mod durable_messages;
 pub(crate) mod handler_monitor;
 mod idle_timer;
 pub(crate) mod inbox;
+pub(crate) mod init;
 pub(crate) mod kinds;
 mod load;
 pub(crate) mod reply_to;

@@ -8,6 +8,7 @@
 //! events and replies itself, because those channels never block.
 
 mod access;
+mod census;
 mod inputs;
 pub(crate) mod launch;
 pub(crate) mod leave_timeout;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use self::access::{LoopAccess, ScopeParts};
+use self::census::Census;
 use self::inputs::Inputs;
 use self::leave_timeout::LeaveTimeout;
 use self::leaving::LeaveOutcome;
@@ -39,6 +41,7 @@ use super::observe::activity::ActivityLog;
 use super::observe::health::Health;
 use super::observe::history::Histories;
 use super::observe::runtime_stall::StallDetector;
+use super::rates::Rates;
 use super::rpc::{Dispatcher, LoopRequest, SharedState, Upgrade};
 use super::system::clock::Clock;
 use crate::config::Config;
@@ -87,6 +90,8 @@ struct Driver {
     activity: ActivityLog,
     inputs: Inputs,
     exit: Exit,
+    rates: Arc<Rates>,
+    census: Arc<Census>,
 }
 
 /// The progress of leaving.

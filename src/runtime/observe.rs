@@ -14,6 +14,7 @@ pub(crate) mod log_writer;
 pub(crate) mod metrics;
 mod prometheus;
 pub(crate) mod runtime_stall;
+pub(crate) mod series;
 pub(crate) mod snapshot;
 pub(crate) mod tasks;
 pub(crate) mod workers;

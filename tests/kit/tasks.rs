@@ -12,6 +12,7 @@ mod moves;
 mod operators;
 mod options;
 mod results;
+mod shared_rates;
 mod tenant;
 mod times;
 mod waits;

@@ -90,7 +90,9 @@ fn a_delivery_is_retried_for_three_days_and_ten_failures_pause_the_endpoint() {
         assert_eq!((status.failed, status.settings.is_enabled), (10, false));
         let log = cluster.store().rows("endpoint/refusing", LOG);
         assert_eq!(log.len(), requests.to("refusing").len());
-        assert_eq!(log[0], (1, ("0".into(), "connection refused".into())));
+        let (number, (event_id, result)) = &log[0];
+        assert_eq!((*number, event_id.as_str()), (1, "0"));
+        assert!(result.starts_with("connection refused; retried in "), "{result}");
 
         // The customer repairs the endpoint under another URL, and gets what has waited.
         endpoint.call(event(11)).await?;

@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::live_task::{Note, RunShared, TaskType};
-use crate::for_actors::{Rate, RateUsage};
+use crate::for_actors::task_rows::RateRecord;
+use crate::for_actors::{LEAD_MAX, Rate, RateUsage};
 
 /// The limits and their usage. Each slot shares it, so it outlasts its queue for as long as an attempt does.
 pub(super) struct ActorLimits {
@@ -159,8 +160,32 @@ impl ActorLimits {
     /// Counts the attempts in a [summary](Self::summary) that an earlier run has left in the store.
     pub(super) fn continue_from(&self, summary: &[(u64, u32)], now: u64) {
         let state = &mut *lock(&self.state);
-        if let Some(rate) = state.limits.rate {
-            state.usage.continue_from(RateUsage::of_summary(summary, rate, now));
+        if state.limits.rate.is_some() {
+            state.usage.continue_from(RateUsage::of_summary(summary, state.limits.rate, now));
+        }
+    }
+
+    /// Whether the usage of the rate is kept in the store.
+    pub(super) fn is_durable(&self) -> bool {
+        lock(&self.state).limits.rate.and_then(Rate::durable_period).is_some()
+    }
+
+    /// Returns the record for a commit that opens an attempt, if the usage is kept in the store.
+    pub(super) fn record(&self, now: u64) -> Option<RateRecord> {
+        let state = self.at(now);
+        let period = state.limits.rate?.durable_period()?;
+        // The attempts that have a turn begin only after this commit.
+        let begun_by = now + LEAD_MAX;
+        let mut usage = state.usage.summary();
+        usage.push((begun_by, state.usage.reserved().try_into().unwrap_or(u32::MAX)));
+        Some(RateRecord { task_type: self.task_type.name.into(), usage, written: now, expires: begun_by + period })
+    }
+
+    /// Counts the attempts in a record, unless the run knows exactly when the last of them has begun.
+    pub(super) fn continue_from_record(&self, record: &RateRecord, now: u64) {
+        let state = &mut *lock(&self.state);
+        if state.usage.last_begin() < record.written {
+            state.usage.continue_from(RateUsage::of_summary(&record.usage, state.limits.rate, now));
         }
     }
 

@@ -22,7 +22,7 @@ use crate::actor::ActorOptions;
 use crate::actor::streams::Subscribers;
 use crate::for_actors::task_rows::{self, Head, InputKey, Row, Serial, StoredTask, Value};
 use crate::for_actors::{
-    Metadata, NodeLimits, TaskMonitor, TaskWait, Timetable, depth, from_system_time, micros, store_only,
+    Metadata, NodeLimits, Pace, TaskMonitor, TaskWait, Timetable, depth, from_system_time, micros, store_only,
 };
 
 /// How the error of `load_checkpoint` begins. The worker looks for this text in the error of an attempt.
@@ -42,8 +42,10 @@ pub(in crate::actor) struct TaskType {
     pub(in crate::actor) kind: &'static str,
     pub(in crate::actor) name: &'static str,
     pub(in crate::actor) options: TaskOptions,
-    /// `None` if the options set neither `running_max` nor `rate_max`.
+    /// `None` if the options set no `running_max`, `rate_max` or `shared_rate`.
     pub(super) node_limits: Option<Arc<NodeLimits>>,
+    /// `None` if they name no shared rate.
+    pub(in crate::actor) pace: Option<Arc<Pace>>,
     pub(super) past_usages: PastUsages,
     pub(super) code: TaskCode,
     /// Whether the type implements `prepare_attempt`. Only a call reveals that, so it is unknown until the first.
@@ -58,9 +60,11 @@ impl TaskType {
         code: TaskCode,
         timetable: &Arc<Timetable>,
     ) -> Self {
-        let node_limits = NodeLimits::new(options.running_max, options.rate_max, timetable);
+        let pace = options.shared_rate.map(Pace::new);
+        let pacing = pace.clone().map(|pace| pace as _);
+        let node_limits = NodeLimits::new(options.running_max, options.rate_max, pacing, timetable);
         let past_usages = PastUsages::default();
-        TaskType { kind, name, options, node_limits, past_usages, code, has_preparation: OnceLock::new() }
+        TaskType { kind, name, options, node_limits, pace, past_usages, code, has_preparation: OnceLock::new() }
     }
 
     pub(super) fn has_preparation(&self) -> Option<bool> {
@@ -123,8 +127,10 @@ pub(super) enum Note {
     Publish(Arc<LiveTask>, Box<dyn FnOnce(&mut Subscribers) + Send>),
     /// Asks for a call of `prepare_attempt`.
     Prepare(Preparation),
-    /// Asks for a call of `attempt_failed`. The failure itself stays in the task, so that the worker can take it back.
-    Failed(Arc<LiveTask>),
+    /// Asks for a call of `attempt_failed` with the failure that is marked in the head. The sender is notified when that is committed.
+    Failed(Arc<LiveTask>, oneshot::Sender<()>),
+    /// Asks for that mark to be committed, unless the handler has run by now.
+    StoreFailure(Arc<LiveTask>, oneshot::Sender<()>),
     /// Asks for a call of `finish` with the task's outcome. The sender gets the error if that fails, and is dropped if it succeeds.
     Finished(Arc<LiveTask>, oneshot::Sender<String>),
 }
@@ -135,13 +141,6 @@ pub(in crate::actor) struct Preparation {
     pub(super) input: Input,
     /// Returns the prepared input to the worker. If it is dropped instead, the worker gives up its turn.
     pub(super) reply: oneshot::Sender<Input>,
-}
-
-/// The failure of an attempt while it waits for the handler `attempt_failed`, whose commit is to include its rows.
-pub(in crate::actor) struct FailedAttempt {
-    pub(in crate::actor) error: TaskError,
-    pub(in crate::actor) rows: Vec<Row>,
-    pub(in crate::actor) committed: oneshot::Sender<()>,
 }
 
 /// A limit that keeps a task from beginning before a time. The time is `u64::MAX` if only a handler or another task can end the wait.
@@ -182,8 +181,8 @@ pub(super) struct Progress {
     pub(super) stored_hold: Option<Hold>,
     /// The latest time in the rate usage that the head has in the store, or 0. A stop need not store that usage again if it is unchanged.
     pub(super) stored_last_begin: u64,
-    /// A failure that waits for `attempt_failed`. Whoever takes it, the table or the worker, has to commit its rows.
-    pub(super) failed_attempt: Option<Box<FailedAttempt>>,
+    /// A second input that was prepared with that of the current attempt, if the type implements `attempt_failed`.
+    pub(super) prepared_copy: Option<Input>,
     /// Whether the commit that creates the task is done. No attempt begins before, because a crash could still undo the task (K1).
     pub(super) is_committed: bool,
     /// The id of the task whose attempt has started this one or waits for it, through a call. `askers` explains why that matters.
@@ -244,17 +243,26 @@ impl LiveTask {
 
     /// Like [`head_row`](Self::head_row), with a hold and the usage of the actor's rate. Those tell the store what to do after this run.
     pub(super) fn held_head_row(&self, hold: Option<Hold>, rate_usage: Vec<(u64, u32)>) -> Row {
+        let head = Head { rate_usage, ..self.progress().head.clone() };
+        self.held_row_of(head, hold)
+    }
+
+    /// Like [`head_row`](Self::head_row), for a head that the task is about to have.
+    pub(super) fn row_of(&self, head: Head) -> Row {
+        self.held_row_of(head, None)
+    }
+
+    fn held_row_of(&self, mut head: Head, hold: Option<Hold>) -> Row {
         let progress = &mut *self.progress();
         progress.stored_hold = hold;
-        progress.stored_last_begin = rate_usage.last().map_or(0, |(time, _)| *time);
-        let held_until = hold.map_or(0, |hold| hold.until);
-        let held_for = match hold {
+        progress.stored_last_begin = head.rate_usage.last().map_or(0, |(time, _)| *time);
+        head.held_until = hold.map_or(0, |hold| hold.until);
+        head.held_for = match hold {
             Some(hold) => Some(hold.reason),
             // Without a hold, `Order` records that the other tasks wait for this one.
             None if progress.is_in_order => Some(TaskWait::Order),
             None => None,
         };
-        let head = Head { held_until, held_for, rate_usage, ..progress.head.clone() };
         Row::head(&self.name, self.task_type.name, &head)
     }
 
@@ -307,10 +315,7 @@ impl Progress {
             self.is_attempt_pending = false;
             self.head.attempts -= 1;
         }
-        self.head.is_open = false;
-        self.head.is_early = false;
-        self.head.not_before = 0;
-        self.forget_crashes();
+        self.head.close_for_retry(self.head.unhandled.as_ref().map_or(0, |mark| mark.retry_at));
         true
     }
 

@@ -28,6 +28,7 @@ pub struct TaskOptions {
     pub(in crate::actor) grace_period: Duration,
     pub(super) running_max: Option<usize>,
     pub(super) rate_max: Option<Rate>,
+    pub(super) shared_rate: Option<&'static str>,
     pub(super) running_max_per_actor: Option<usize>,
     pub(super) rate_max_per_actor: Option<Rate>,
     pub(super) crashes_max: Option<u32>,
@@ -46,6 +47,7 @@ impl Default for TaskOptions {
             grace_period: Duration::from_secs(90),
             running_max: None,
             rate_max: None,
+            shared_rate: None,
             running_max_per_actor: None,
             rate_max_per_actor: None,
             crashes_max: None,
@@ -102,10 +104,20 @@ impl TaskOptions {
     ///
     /// Actors take turns, so each waits for one attempt of every other that has a backlog. Prefer an even pace such as 1 in 100 ms,
     /// because the first actor to come can use up all of a period at once. The period is kept in the node's memory, so a new process begins
-    /// a new one. [`manual::tasks`](crate::manual::tasks) shows how to divide a provider's quota among nodes.
+    /// a new one. For a provider's quota, use a [`shared_rate`](Self::shared_rate).
     #[doc(alias = "rate_limit", alias = "quota")]
     pub fn rate_max(self, attempts: usize, period: Duration) -> Self {
         TaskOptions { rate_max: Some(Rate::new(attempts, period.min(TIME_MAX))), ..self }
+    }
+
+    /// Makes each attempt of this type take a permit of a [`SharedRate`](crate::rates::SharedRate) before it begins. Default: none.
+    ///
+    /// The actors of a node take turns, and so do the nodes. The wait costs no attempt, does not count towards the timeout, and takes a
+    /// slot only shortly before the permit. Each attempt needs a commit of its own. `join` fails unless the node
+    /// [declares](crate::ScopeBuilder::shared_rate) the rate.
+    #[doc(alias = "rate_limit", alias = "quota")]
+    pub fn shared_rate(self, name: &'static str) -> Self {
+        TaskOptions { shared_rate: Some(name), ..self }
     }
 
     /// Sets how many attempts of this type each actor runs at once. Default: no limit. 0 counts as 1.
@@ -120,9 +132,9 @@ impl TaskOptions {
     /// Sets how many attempts of this type each actor begins in any `period`, of up to a year. Default: no limit. 0 counts as 1.
     ///
     /// Retries count too. All may begin at once, so for an even pace write 1 in 100 ms instead of 10 in a second. The period is kept on the
-    /// actor's node, in 8 bytes for each attempt, and also while the actor is idle. It moves with an actor that has tasks. After a
-    /// crash, or the move of one that has none, it begins anew, so each of those allows that many once more. Like
-    /// [`running_max_per_actor`](Self::running_max_per_actor), it holds for each run.
+    /// actor's node, in 8 bytes for each attempt, and also while the actor is idle. One of a minute or more is in the store too, so it
+    /// outlasts moves and crashes, and each attempt needs a commit of its own. A shorter one begins anew after a crash, or the move of an
+    /// actor without tasks. Like [`running_max_per_actor`](Self::running_max_per_actor), it holds for each run.
     #[doc(alias = "rate_limit", alias = "throttle")]
     pub fn rate_max_per_actor(self, attempts: usize, period: Duration) -> Self {
         TaskOptions { rate_max_per_actor: Some(Rate::new(attempts, period.min(TIME_MAX))), ..self }

@@ -292,7 +292,8 @@ impl Queue {
     pub(super) fn room(&self, now: u64, is_listed: bool) -> usize {
         let is_first_in_order = is_listed && self.table_len == 0;
         let is_held = self.pause(now).is_some() || (self.chosen.is_in_order && !is_first_in_order);
-        if is_held || !self.shared.child.may_begin_work(Urgency::Ordinary) {
+        // The record of a long rate is written only by a commit that opens one attempt (K18).
+        if is_held || self.limits.is_durable() || !self.shared.child.may_begin_work(Urgency::Ordinary) {
             return 0;
         }
         let Room { slots, begins, .. } = self.limits.room(now);
@@ -370,6 +371,7 @@ impl Queue {
             urgency,
             slot: self.limits.take(now),
             permit,
+            pace: self.task_type.pace.clone(),
             order: BeginOrder::after(&mut self.last_begun),
             given_at: now,
             is_in_order: self.chosen.is_in_order,
@@ -497,6 +499,7 @@ impl Queue {
         let reason = match ticket.take() {
             Ok(permit) => return Ok(Some(permit)),
             Err(Shortage::Slots) => TaskWait::NodeLimit,
+            Err(Shortage::Rate) if self.task_type.pace.is_some() => TaskWait::SharedRate,
             Err(Shortage::Rate) => TaskWait::NodeRate,
         };
         self.shown.set(Some((reason, None)));

@@ -11,10 +11,11 @@
 //!
 //! `resuming` takes over the tasks in the store, and `stopping` leaves them there. `holds` keeps the store from starting an actor whose
 //! tasks can't begin. `pending` has the calls that need the actor's state. `requests` answers waiting callers and operators, and `sweeps`
-//! changes all tasks in slices.
+//! changes all tasks in slices. `rate_records` keeps the usage of long rates in the store.
 
 mod holds;
 mod pending;
+mod rate_records;
 mod requests;
 mod resuming;
 mod stopping;
@@ -36,6 +37,7 @@ use super::worker;
 use crate::actor::ActorOptions;
 use crate::actor::effects::Effects;
 use crate::actor::kind::KindState;
+use crate::actor::panics::guarded;
 use crate::actor::streams::Subscribers;
 use crate::for_actors::task_rows::{Head, INLINE_BYTES_MAX, Part, Row, Serial, Value};
 use crate::for_actors::{Metadata, TaskMonitor, store_only};
@@ -431,6 +433,8 @@ impl TaskTable {
             Note::Waits(task) => {
                 if let Some(entry) = self.entry_of(&task) {
                     entry.worker = None;
+                    let copy = task.take_prepared_copy();
+                    _ = guarded(|| drop(copy));
                     task.show_wait();
                     self.enqueue(task.clone());
                     if !self.is_near(&task) {
@@ -438,11 +442,10 @@ impl TaskTable {
                     }
                 }
             }
-            Note::Commit(task, rows, sender) => {
-                if let Some(mut effects) = self.row_effects(&task, rows) {
-                    effects.after_commit.push(Box::new(|_, _| _ = sender.send(())));
-                    to_commit.push(effects);
-                }
+            Note::Commit(task, rows, sender) => to_commit.extend(self.commit_for_worker(&task, rows, sender)),
+            // Only the table knows whether the handler's commit is queued already, after which the mark must not return.
+            Note::StoreFailure(task, sender) => {
+                to_commit.extend(self.commit_for_worker(&task, task.marked_rows(), sender))
             }
             Note::Publish(task, publish) => {
                 if self.entry_of(&task).is_some() {
@@ -450,7 +453,7 @@ impl TaskTable {
                 }
             }
             Note::Prepare(preparation) => self.queue_preparation(preparation),
-            Note::Failed(task) => self.pending.push_back(Pending::Failed(task)),
+            Note::Failed(task, committed) => self.pending.push_back(Pending::Failed(task, committed)),
             Note::Finished(task, failed) => self.pending.push_back(Pending::Finished(task, failed)),
         }
         Poll::Ready(to_commit)
@@ -475,6 +478,22 @@ impl TaskTable {
         // The turns have put other tasks in front, which may still be held in the store.
         to_commit.extend(self.release_first_tasks());
         to_commit
+    }
+
+    /// Returns the effects that store these rows of a task and then notify its worker, or `None` if the table no longer has the task.
+    fn commit_for_worker(
+        &mut self,
+        task: &Arc<LiveTask>,
+        rows: Vec<Row>,
+        worker: oneshot::Sender<()>,
+    ) -> Option<Effects> {
+        let mut effects = self.row_effects(task, rows)?;
+        let opens_attempt = task.progress().is_attempt_pending;
+        if opens_attempt {
+            self.add_rate_record(task, &mut effects);
+        }
+        effects.after_commit.push(Box::new(|_, _| _ = worker.send(())));
+        Some(effects)
     }
 
     /// Returns the effects that store these rows of a task, or `None` if the table no longer has the task.

@@ -4,13 +4,14 @@
 //! prepared. Meanwhile the actor may pause its tasks or lower their limits, and a later turn may get ready sooner. A turn may also have
 //! been given before its rate has room. So [`Turn::begin`] settles the order, the rates and the limits at the last moment (K11, K13).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use super::limits::Slot;
 use super::live_task::RunShared;
-use crate::for_actors::{LEAD_MAX, Permit, Urgency};
+use crate::for_actors::{LEAD_MAX, Pace, Permit, Urgency};
 
 /// An attempt gives its turn back if its actor's rate has no room for this long. A turn is given at most `LEAD_MAX` ahead of its time, so
 /// that happens only when the rate has just been lowered.
@@ -24,6 +25,8 @@ pub(super) struct Turn {
     pub(super) slot: Slot,
     /// Its share of the node's limits, if the type has any.
     pub(super) permit: Option<Permit>,
+    /// The shared rate of the type, if it has one.
+    pub(super) pace: Option<Arc<Pace>>,
     pub(super) order: BeginOrder,
     pub(super) given_at: u64,
     pub(super) is_in_order: bool,
@@ -62,6 +65,9 @@ impl Turn {
         if let Some(permit) = &self.permit {
             permit.note_commit_delay(time);
         }
+        if let Some(pace) = &self.pace {
+            pace.note_commit_delay(Duration::from_micros(time));
+        }
     }
 
     /// Waits for the earlier attempts and for the rates, and counts the attempt as begun. Returns `false` if it may no longer begin.
@@ -70,6 +76,7 @@ impl Turn {
         // attempts begin in the order in which they became due. `order` is moved out of the turn so that it is dropped when this function
         // returns. The next attempt would otherwise wait for the end of this one.
         let mut order = std::mem::take(&mut self.order);
+        let paced = self.pace.as_ref().and_then(|pace| pace.line_up());
         if let Some(previous) = order.previous.take() {
             _ = previous.await;
         }
@@ -83,6 +90,13 @@ impl Turn {
         let permit = self.permit.as_ref();
         let _node_gate = enter(permit.and_then(Permit::gate)).await;
         wait_for_room(shared, &|now| permit?.next_begin_at(now), u64::MAX).await;
+        // A shared permit expires, so it comes last. That wait may be long, and must not hold up a move or a leave.
+        let may_begin = || !self.slot.is_revoked() && shared.child.may_begin_work(self.urgency);
+        if let Some(paced) = paced
+            && !paced.permit(&may_begin).await
+        {
+            return false;
+        }
         // The actor may have changed its limits during the wait for the node.
         if self.slot.is_revoked() {
             return false;

@@ -25,7 +25,7 @@ use tracing::Span;
 use twox_hash::XxHash3_64;
 
 use super::code::{Attempt, Input};
-use super::live_task::{FailedAttempt, LiveTask, Note, Outcome, Preparation, UNREADABLE_CHECKPOINT};
+use super::live_task::{LiveTask, Note, Outcome, Preparation, UNREADABLE_CHECKPOINT};
 use super::retry::Choice;
 use super::timeout::{Checkpoints, Saving, poll_timeout};
 use super::turn::{BeginOrder, Turn};
@@ -48,8 +48,6 @@ const SUSPECT_CRASHES_MIN: u32 = 2;
 const SUSPECT_TURN: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(600));
 /// An outcome that has waited this long for its `finish` is stored, because a handler may hang until the run is aborted.
 const STORE_AFTER: Duration = SECOND;
-/// A failure that has waited this long for `attempt_failed` is committed without it, so that a slow handler holds up no retry.
-const HANDLER_WAIT_MAX: Duration = SECOND;
 /// How much of an error the head keeps.
 const ERROR_CHARS_MAX: usize = 256;
 
@@ -73,8 +71,8 @@ impl From<TaskError> for Failure {
 
 /// How a turn has ended.
 enum End {
-    /// The task has its outcome. The guard keeps a move or a leave waiting until that is safe in the store.
-    Done(Working),
+    /// The task has its outcome. Until that is safe in the store, the guard keeps a move or a leave waiting.
+    Done(Option<Working>),
     /// It waits for another turn.
     Again,
     /// It waits for another version of the service, for this reason (K8).
@@ -84,7 +82,7 @@ enum End {
 /// The worker of a task that has got a turn. `_awake` keeps the actor from becoming idle while it runs.
 pub(super) async fn work(task: Arc<LiveTask>, turn: Turn, _awake: Awake) {
     match task.attempt(turn).await {
-        End::Done(working) => task.finish(Some(working)).await,
+        End::Done(working) => task.finish(working).await,
         End::Again => task.shared.send(Note::Waits(task.clone())),
         End::Unreadable(why) => {
             // The task does not go back to its queue, because every attempt of this run would fail in the same way.
@@ -94,17 +92,27 @@ pub(super) async fn work(task: Arc<LiveTask>, turn: Turn, _awake: Awake) {
     }
 }
 
-/// The worker of a task that already has an outcome when the run takes it over from the store. It only has `finish` called.
-pub(super) async fn finish_stored(task: Arc<LiveTask>, _awake: Awake) {
-    // `finish` may be what has ended the process, so it backs off like an attempt.
+/// The worker of a task that has an outcome or a marked failure when the run takes it over from the store. It only has their handlers
+/// called.
+pub(super) async fn handle_stored(task: Arc<LiveTask>, _awake: Awake) {
+    // A handler may be what has ended the process, so it backs off like an attempt. The backoff in a closed head is for the next attempt.
     let not_before = to_system_time(task.progress().head.not_before);
-    if let Ok(left) = not_before.duration_since(task.shared.child.now()) {
+    let has_outcome = task.progress().outcome.is_some();
+    let backs_off = has_outcome || task.progress().was_cut_off;
+    if backs_off && let Ok(left) = not_before.duration_since(task.shared.child.now()) {
         task.shared.child.sleep(left).await;
     }
     task.load_input().await;
-    // If `finish` ends the process, the next run has to count that crash and back off further.
+    // If a handler ends the process, the next run has to count that crash and back off further.
     task.open(Opening::default()).await;
-    task.finish(None).await;
+    if task.failure().is_some() {
+        task.handle_failure(None).await;
+    }
+    if has_outcome {
+        task.finish(None).await;
+    } else {
+        task.shared.send(Note::Waits(task.clone()));
+    }
 }
 
 /// The worker of a task that an operator has cancelled. It only has `finish` called, because the table commits the head as open itself.
@@ -261,7 +269,7 @@ impl LiveTask {
         let Failure { error, choice } = match result {
             Ok(outcome) => {
                 self.progress().outcome = Some(outcome);
-                return End::Done(working);
+                return End::Done(Some(working));
             }
             Err(failure) => failure,
         };
@@ -277,12 +285,11 @@ impl LiveTask {
         let is_handled = is_counted && (self.task_type.code.has_attempt_failed)();
         let Some(wait) = self.note_failure(&error, choice) else {
             self.progress().outcome = Some(Err(error.clone()));
-            if is_handled {
-                let mut rows = vec![self.head_row()];
-                rows.extend(self.outcome_row());
-                self.commit_with_handler(error, rows).await;
+            if !is_handled {
+                return End::Done(Some(working));
             }
-            return End::Done(working);
+            self.mark_failure(&error, None);
+            return End::Done(self.handle_failure(Some(working)).await);
         };
         {
             let progress = &mut *self.progress();
@@ -291,36 +298,12 @@ impl LiveTask {
         }
         self.show_wait();
         if is_handled {
-            self.commit_with_handler(error, vec![self.head_row()]).await;
+            self.mark_failure(&error, Some(wait));
+            self.handle_failure(Some(working)).await;
         } else {
             self.commit_head().await;
         }
         End::Again
-    }
-
-    /// Commits the rows of a failure together with the handler `attempt_failed`, or alone if other handlers keep that waiting too long.
-    async fn commit_with_handler(self: &Arc<Self>, error: TaskError, rows: Vec<Row>) {
-        let (sender, mut committed) = oneshot::channel();
-        self.progress().failed_attempt = Some(Box::new(FailedAttempt { error, rows, committed: sender }));
-        self.shared.send(Note::Failed(self.clone()));
-        let result = tokio::select! {
-            biased;
-            result = &mut committed => result,
-            () = self.shared.child.sleep(HANDLER_WAIT_MAX) => {
-                // The table takes the failure when it calls the handler. If it is still here, taking it back makes sure that the handler is
-                // never called, and that the rows are committed only once (K17).
-                let unhandled = self.progress().failed_attempt.take();
-                if let Some(failed) = unhandled {
-                    self.monitor.count_unhandled_failure();
-                    return self.commit(failed.rows).await;
-                }
-                committed.await
-            }
-        };
-        if result.is_err() {
-            // The run is ending.
-            pending().await
-        }
     }
 
     /// Whether an attempt has failed because it can't read the checkpoint. The task may have wrapped that error, or turned it into text.

@@ -18,10 +18,18 @@ use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::runtime::sync::lock;
 use crate::spec::ChildId;
 
+/// A shared rate, as far as it decides when attempts get their permits of the node.
+pub(crate) trait Pacing: Send + Sync {
+    /// Whether one more attempt may line up beside those that have a permit and have not begun. If it will have room for another reason than
+    /// their begin, it calls [`NodeLimits::grant_again`] then.
+    fn has_room(self: Arc<Self>, lined_up: usize, limits: &Arc<NodeLimits>) -> bool;
+}
+
 /// The limits of one type of task on this node, and who uses them.
 pub(crate) struct NodeLimits {
     running_max: usize,
     rate: Option<Rate>,
+    pacing: Option<Arc<dyn Pacing>>,
     timetable: Arc<Timetable>,
     state: Mutex<State>,
     /// Attempts wait for the rate while they hold this, so that none is overtaken again and again.
@@ -149,13 +157,19 @@ impl State {
 
 impl NodeLimits {
     /// Returns `None` if there is no limit.
-    pub(crate) fn new(running_max: Option<usize>, rate: Option<Rate>, timetable: &Arc<Timetable>) -> Option<Arc<Self>> {
-        if running_max.is_none() && rate.is_none() {
+    pub(crate) fn new(
+        running_max: Option<usize>,
+        rate: Option<Rate>,
+        pacing: Option<Arc<dyn Pacing>>,
+        timetable: &Arc<Timetable>,
+    ) -> Option<Arc<Self>> {
+        if running_max.is_none() && rate.is_none() && pacing.is_none() {
             return None;
         }
         Some(Arc::new(NodeLimits {
             running_max: running_max.unwrap_or(usize::MAX),
             rate,
+            pacing,
             timetable: timetable.clone(),
             state: Mutex::default(),
             gate: tokio::sync::Mutex::new(()),
@@ -185,6 +199,9 @@ impl NodeLimits {
                 self.set_timer(state, state.usage.next_turn_at(rate));
                 return;
             }
+            if self.pacing.clone().is_some_and(|pacing| !pacing.has_room(state.usage.reserved(), self)) {
+                break;
+            }
             state.taken += 1;
             state.usage.reserve();
             let turn = state.next_number();
@@ -199,6 +216,10 @@ impl NodeLimits {
             }
         }
         state.timer = None;
+    }
+
+    pub(crate) fn grant_again(self: &Arc<Self>) {
+        self.change(None, |_| ());
     }
 
     fn set_timer(self: &Arc<Self>, state: &mut State, time: Option<u64>) {
@@ -224,6 +245,10 @@ impl NodeLimits {
 
     /// Estimates how many attempts could begin at once.
     pub(crate) fn room(self: &Arc<Self>, now: u64) -> usize {
+        // Only the keeper of a shared rate knows.
+        if self.pacing.is_some() {
+            return 0;
+        }
         self.change(Some(now), |state| {
             let of_rate = self.rate.map_or(usize::MAX, |rate| state.usage.room(rate, now));
             of_rate.min(self.running_max - state.taken)
@@ -270,7 +295,8 @@ impl Ticket {
         // `wants_more` compares these two, and they fall together. So the queues need no update.
         share.granted -= 1;
         share.demand.count -= 1;
-        let is_early = limits.rate.is_some_and(|rate| state.usage.is_ahead(rate, state.now));
+        let is_ahead = limits.rate.is_some_and(|rate| state.usage.is_ahead(rate, state.now));
+        let is_early = is_ahead || limits.pacing.is_some();
         Ok(Permit { limits: limits.clone(), actor: self.actor.clone(), has_begun: AtomicBool::new(false), is_early })
     }
 }

@@ -18,6 +18,10 @@ const TIMER_SLACK: u64 = 10_000;
 const PERIODS_PER_LEAD_MAX: u64 = 20;
 /// The most entries of a [summary](RateUsage::summary).
 const SUMMARY_LEN_MAX: usize = 16;
+/// A summary can restore this many begins beyond what the rate counts, in case that was lowered and is raised again.
+const RESTORED_SURPLUS_MAX: usize = 100_000;
+/// The usage of an actor's rate is kept in the store if its period is at least this long (K18).
+const DURABLE_PERIOD_MIN: u64 = 60_000_000;
 
 /// How many attempts may begin in any period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +33,11 @@ pub(crate) struct Rate {
 impl Rate {
     pub(crate) fn new(count: usize, period: Duration) -> Self {
         Rate { count: count.max(1), period: micros(period).max(1) }
+    }
+
+    /// Returns the period, if it is so long that the usage is kept in the store.
+    pub(crate) fn durable_period(self) -> Option<u64> {
+        (self.period >= DURABLE_PERIOD_MIN).then_some(self.period)
     }
 }
 
@@ -110,6 +119,10 @@ impl RateUsage {
         self.reserved > 0
     }
 
+    pub(crate) fn reserved(&self) -> usize {
+        self.reserved
+    }
+
     pub(crate) fn reserve(&mut self) {
         self.reserved += 1;
     }
@@ -155,18 +168,24 @@ impl RateUsage {
     /// Returns the begins in a few groups, so that they fit into a task's head. Each group is the time of its last begin and its size. That
     /// makes attempts seem more recent than they are, so the rate is never exceeded.
     pub(crate) fn summary(&self) -> Vec<(u64, u32)> {
-        let begins = Vec::from_iter(self.begins.iter().copied());
-        let group_len = begins.len().div_ceil(SUMMARY_LEN_MAX).max(1);
-        begins.chunks(group_len).map(|group| (group[group.len() - 1], group.len() as u32)).collect()
+        let len = self.begins.len();
+        let group_len = len.div_ceil(SUMMARY_LEN_MAX).max(1);
+        let mut groups = Vec::new();
+        for first in (0..len).step_by(group_len) {
+            let end = len.min(first + group_len);
+            groups.push((self.begins[end - 1], (end - first) as u32));
+        }
+        groups
     }
 
-    /// Restores a summary. It keeps only the latest begins that the rate counts, so a damaged one can't fill the memory.
-    pub(crate) fn of_summary(summary: &[(u64, u32)], rate: Rate, now: u64) -> Self {
+    /// Restores a summary. It keeps only a limited number of the latest begins, so a damaged one can't fill the memory.
+    pub(crate) fn of_summary(summary: &[(u64, u32)], rate: Option<Rate>, now: u64) -> Self {
+        let len_max = rate.map_or(0, |rate| rate.count).saturating_add(RESTORED_SURPLUS_MAX);
         let mut begins = VecDeque::new();
         let mut latest = now;
         for &(time, count) in summary.iter().rev() {
             latest = latest.min(time);
-            for _ in 0..(count as usize).min(rate.count - begins.len()) {
+            for _ in 0..(count as usize).min(len_max - begins.len()) {
                 begins.push_front(latest);
             }
         }
@@ -213,9 +232,9 @@ mod tests {
         let rate = Rate::new(1_000, Duration::from_secs(10));
         let exact = usage(&Vec::from_iter(0..1_000));
         let summary = exact.summary();
-        let restored = RateUsage::of_summary(&summary, rate, 1_000 * MS);
+        let restored = RateUsage::of_summary(&summary, Some(rate), 1_000 * MS);
         assert_eq!((summary.len(), restored.begins.len(), restored.last_begin()), (16, 1_000, 999 * MS));
         assert!(restored.begins.iter().zip(&exact.begins).all(|(restored, exact)| restored >= exact));
-        assert_eq!(RateUsage::of_summary(&[(u64::MAX, u32::MAX)], rate, MS).begins, [MS; 1_000]);
+        assert_eq!(RateUsage::of_summary(&[(u64::MAX, u32::MAX)], Some(rate), MS).begins, vec![MS; 101_000]);
     }
 }

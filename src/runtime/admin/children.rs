@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::answers::{Answer, Answers, PART_MAX};
-use super::handle::Admin;
-use super::requests::{Explain, Find, GetFailures, ListMembers, Member, Part, Survey};
+use super::handle::{Admin, BRIEF_TIMEOUT};
+use super::requests::{Explain, Find, GetAwaitedRate, GetFailures, ListMembers, Member, Part, Survey};
 use crate::admin::{
     ChildSummary, Condition, Counts, Explanation, Failures, MemberStatus, Report, ScopeStatus, Verdict,
 };
@@ -27,6 +27,25 @@ type Reported = OrdMap<Arc<str>, OrdMap<ChildId, Failures>>;
 impl Answers<'_> {
     pub(super) async fn failures(&self, GetFailures { scope, id }: GetFailures) -> Answer<Vec<(ChildId, Failures)>> {
         self.in_loop(move |access| access.failures(scope, id.as_ref())).await
+    }
+
+    pub(super) async fn awaited_rate(&self, GetAwaitedRate { scope, id }: GetAwaitedRate) -> Answer<Option<Arc<str>>> {
+        self.in_loop(move |access| access.awaited_rate(scope, &id)).await
+    }
+
+    /// Asks the named member for which shared rate the `init` of a child waits. An older one does not answer.
+    async fn ask_for_awaited_rate(&self, request: GetAwaitedRate, node: &str) -> Answer<Option<Arc<str>>> {
+        let scope = request.scope;
+        let me = self.read(|node| Some(node.identity().instance)).await?;
+        let members = self.members(ListMembers { scope }).await?;
+        let Some(member) = members.iter().find(|member| member.can_answer && *member.info.name == *node) else {
+            return Ok(None);
+        };
+        if member.info.instance == me {
+            return self.awaited_rate(request).await;
+        }
+        let admin = Admin { access: Access::of_node(self.0, scope), home: Some(me), by: None };
+        Ok(admin.call(member.info.instance, request, BRIEF_TIMEOUT).await.ok().flatten())
     }
 
     /// Asks one member or all, at once. One that does not answer is left out.
@@ -170,6 +189,13 @@ impl Answers<'_> {
             if reads_flapping != Some(true) {
                 candidate.verdict = Verdict::Eligible;
             }
+        }
+        if let Some(NotRunning::Starting { node, .. }) = not_running
+            && let Some(rate) =
+                self.ask_for_awaited_rate(GetAwaitedRate { scope, id: child.info.id.clone() }, node).await?
+        {
+            *summary = format!("its init waits on {node} for a permit of the shared rate {rate:?}");
+            return Ok(Some(explanation));
         }
         if self.may_be_failing(std::slice::from_ref(child)).await? {
             let request = GetFailures { scope, id: Some(child.info.id.clone()) };

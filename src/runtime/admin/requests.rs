@@ -69,6 +69,8 @@ requests! {
         -> Option<Explanation>, by explain;
     /// The recent failures of one child on that node, or of all.
     "failures" GetFailures { scope: ScopeId, id: Option<ChildId> } -> Vec<(ChildId, Failures)>, by failures;
+    /// The shared rate for which the `init` of a child waits on that node.
+    "awaited-rate" GetAwaitedRate { scope: ScopeId, id: ChildId } -> Option<Arc<str>>, by awaited_rate;
     "busiest" GetBusiest { scope: ScopeId, limit: usize } -> BusyChildren, by busiest;
     "activity" GetActivity {} -> Vec<Minute>, by activity;
     "handlers" GetHandlers { scope: ScopeId } -> Handlers, by handlers;

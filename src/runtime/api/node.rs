@@ -13,10 +13,11 @@ use crate::config::key::Key;
 use crate::error::{LeaveError, SetKeyringError, StartNodeError, Unavailable};
 use crate::proto::{Command, InstanceId, Reply, Rules, Stats};
 use crate::runtime::admin;
-use crate::runtime::driver::launch::{self, NodeParts};
+use crate::runtime::driver::launch::{self, KeepAlive, NodeParts};
 use crate::runtime::driver::leave_timeout::LeaveTimeout;
 use crate::runtime::driver::node_options::NodeOptions;
 use crate::runtime::observe::workers::Workers;
+use crate::runtime::rates::Rates;
 use crate::runtime::rpc::{Dispatcher, unexpected};
 use crate::status::Standing;
 
@@ -43,6 +44,8 @@ use crate::status::Standing;
 #[derive(Clone)]
 pub struct Node {
     inner: Arc<NodeParts>,
+    /// `None` in the handles that children get from their context.
+    _keep_alive: Option<KeepAlive>,
 }
 
 /// A builder for a [`Node`], created by [`Node::builder`].
@@ -134,8 +137,8 @@ impl NodeBuilder {
     /// # Errors
     /// [`StartNodeError`], which says what to change. No socket or thread is left behind.
     pub async fn start(self) -> Result<Node, StartNodeError> {
-        let parts = launch::node(self.config, self.options, admin::answer).await?;
-        Ok(Node { inner: Arc::new(parts) })
+        let (parts, keep_alive) = launch::node(self.config, self.options, admin::answer).await?;
+        Ok(Node { inner: Arc::new(parts), _keep_alive: Some(keep_alive) })
     }
 }
 
@@ -211,8 +214,8 @@ impl Node {
     /// ```
     #[doc(alias = "lag", alias = "liveness", alias = "health")]
     pub fn lateness(&self) -> Result<Duration, Unavailable> {
-        let NodeParts { to_loop, lag, stall, .. } = &*self.inner;
-        if to_loop.is_closed() {
+        let NodeParts { dispatcher, lag, stall, .. } = &*self.inner;
+        if dispatcher.is_loop_gone() {
             return Err(Unavailable::NodeGone);
         }
         Ok(lag.lateness().max(stall.duration(lag.now())))
@@ -246,6 +249,7 @@ impl Node {
     /// ```
     #[doc(alias = "openmetrics", alias = "scrape")]
     pub async fn prometheus_text(&self) -> Result<String, Unavailable> {
+        self.inner.census.refresh(self.dispatcher()).await?;
         Ok(self.inner.dispatcher.in_loop(|access| access.snapshot()).await?.to_string())
     }
 
@@ -330,6 +334,15 @@ impl Node {
     /// Returns the dispatcher of this node's calls to children.
     pub(crate) fn dispatcher(&self) -> &Arc<Dispatcher> {
         &self.inner.dispatcher
+    }
+
+    /// Returns a handle that does not keep the node alive.
+    pub(super) fn downgrade(&self) -> Node {
+        Node { inner: self.inner.clone(), _keep_alive: None }
+    }
+
+    pub(super) fn rates(&self) -> &Rates {
+        &self.inner.rates
     }
 
     pub(crate) fn workers(&self) -> &Workers {

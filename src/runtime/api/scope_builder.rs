@@ -16,12 +16,13 @@ use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::store::outside_messages::AcceptedKind;
 use crate::proto::store::request_keys::RETENTION_DEFAULT;
-use crate::proto::{Reply, ScopeSetup};
+use crate::proto::{Reply, ScopeId, ScopeSetup};
 use crate::runtime::actor_tasks::TaskKind;
 use crate::runtime::child::context::{Child, ChildContext};
 use crate::runtime::child::kinds::{self, CheckState, Runner};
 use crate::runtime::driver::ScopeParts;
 use crate::runtime::observe::event_queue::EVENTS_KEPT;
+use crate::runtime::rates::{Pace, RateLimit};
 use crate::runtime::rpc::unexpected;
 use crate::runtime::store::Store;
 use crate::runtime::system::simulation;
@@ -40,6 +41,9 @@ pub struct ScopeBuilder {
     message_starts: Vec<(ChildId, Arc<Spec>)>,
     actor_specs: Vec<Arc<Spec>>,
     task_kinds: Vec<TaskKind>,
+    rates: Vec<(Arc<str>, RateLimit)>,
+    /// The uses of shared rates by types of task.
+    paces: Vec<Arc<Pace>>,
     actor_kinds: Vec<AcceptedKind>,
     has_outside: bool,
     key_retention: Duration,
@@ -74,6 +78,8 @@ impl ScopeBuilder {
             message_starts: Vec::new(),
             actor_specs: Vec::new(),
             task_kinds: Vec::new(),
+            rates: Vec::new(),
+            paces: Vec::new(),
             actor_kinds: Vec::new(),
             has_outside: false,
             key_retention: RETENTION_DEFAULT,
@@ -471,6 +477,33 @@ impl ScopeBuilder {
         self
     }
 
+    /// Declares a [`SharedRate`](crate::rates::SharedRate), which this node shares with all others that declare the name, in any scope.
+    ///
+    /// The name has 1 to 200 bytes, and can have only one limit on a node, or [`join`](Self::join) fails. While nodes declare different
+    /// limits, the lowest applies. Each rate counts as a scope towards `limits.scopes_max`, and stays declared until the node leaves, even
+    /// if this scope can't be joined.
+    ///
+    /// # Example
+    /// ```
+    /// # use std::time::Duration;
+    /// # async fn example(node: haulout::Node) -> Result<(), haulout::BoxError> {
+    /// use haulout::rates::RateLimit;
+    ///
+    /// let feeds = node.scope("feeds").shared_rate("provider", RateLimit::new(5, Duration::from_secs(1))).join().await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "rate_limit", alias = "quota")]
+    pub fn shared_rate(mut self, name: &str, limit: RateLimit) -> Self {
+        self.rates.push((name.into(), limit));
+        self
+    }
+
+    /// Has `join` connect a type of task to the shared rate that it names.
+    pub(crate) fn pace(mut self, pace: Arc<Pace>) -> Self {
+        self.paces.push(pace);
+        self
+    }
+
     /// Joins the scope and returns its supervisor.
     ///
     /// Resolves before the node has settled in the scope. Commands wait until it has; see [`Supervisor::ready`]. A node stays in a scope
@@ -481,15 +514,32 @@ impl ScopeBuilder {
     /// # Errors
     /// [`JoinScopeError`]. Nothing was changed.
     pub async fn join(self) -> Result<Supervisor, JoinScopeError> {
-        let ScopeBuilder { node, mut setup, runners, types, store, has_messages, message_starts, .. } = self;
         if let Some(error) = self.error {
             return Err(error);
         }
-        if has_messages && store.is_none() {
+        if self.has_messages && self.store.is_none() {
             let why = "actors and durable messages need a store, and this scope has none: call ScopeBuilder::store";
             return Err(StoreError::Config(why.into()).into());
         }
 
+        // The rates come first, because start-up children may ask for them at once.
+        for (name, limit) in self.rates.clone() {
+            self.node.declare_rate(name, limit).await?;
+        }
+        for pace in &self.paces {
+            let Some(pool) = self.node.rates().pool(pace.rate_name) else {
+                let reason =
+                    "a type of task names it, and this node has not declared it: call ScopeBuilder::shared_rate";
+                return Err(JoinScopeError::InvalidRate { name: pace.rate_name.into(), reason });
+            };
+            pace.bind(pool);
+        }
+        self.join_alone().await
+    }
+
+    /// Joins this scope, and not those of its rates.
+    pub(super) async fn join_alone(self) -> Result<Supervisor, JoinScopeError> {
+        let ScopeBuilder { node, mut setup, runners, types, store, has_messages, message_starts, .. } = self;
         setup.types = types.into_values().collect();
         let name = setup.name.clone();
         let (events, first_events) = broadcast::channel(EVENTS_KEPT);
@@ -498,7 +548,16 @@ impl ScopeBuilder {
         let first_members = members.clone();
         let source = events.downgrade();
         let workers = node.workers();
+        let for_children = Supervisor::new(
+            node.downgrade(),
+            ScopeId::of(&name),
+            name.clone(),
+            None,
+            source.clone(),
+            members_seen.clone(),
+        );
         let parts = ScopeParts {
+            supervisor: Arc::new(for_children),
             name: name.as_str().into(),
             runners: workers.defer_drop(runners),
             store,
@@ -528,7 +587,7 @@ impl ScopeBuilder {
             is_first
         });
         task_scan::begin(&node, scope, self.task_kinds, members_seen.clone());
-        Ok(Supervisor::new(node, scope, name, first_events, source, members_seen))
+        Ok(Supervisor::new(node, scope, name, Some(first_events), source, members_seen))
     }
 }
 

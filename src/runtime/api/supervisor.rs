@@ -672,11 +672,11 @@ impl Supervisor {
         node: Node,
         scope: ScopeId,
         name: String,
-        events: broadcast::Receiver<Event>,
+        events: Option<broadcast::Receiver<Event>>,
         source: broadcast::WeakSender<Event>,
         members: watch::Receiver<Vec<MemberInfo>>,
     ) -> Self {
-        let first_events = Mutex::new(Some(events));
+        let first_events = Mutex::new(events);
         let rollout = RolloutCheck::default();
         Supervisor { inner: Arc::new(Inner { node, scope, name, events: source, first_events, members, rollout }) }
     }

@@ -1,9 +1,10 @@
 //! The [`Child`] trait that users implement, and the context that each run receives.
 
+use std::any::Any;
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -20,10 +21,12 @@ use super::state_use::{Reading, StateUse};
 use super::stop_signal::{PendingWakes, StopLevel, StopNotice, StopSignal, Unread};
 use super::store_use::StoreUse;
 use crate::error::{BoxError, SpecError, StateError, StreamError};
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
 use crate::proto::{ChildEvent, Epoch, RunId, ScopeId, StartChild, Time};
 use crate::runtime::observe::log_writer::NodeSpan;
 use crate::runtime::rpc::{Access, ChildRef, Dispatcher};
+use crate::runtime::sync::lock;
 use crate::runtime::system::clock::Clock;
 use crate::runtime::system::simulation::{Trace, trace};
 use crate::spec::{ChildId, ChildSpec, Kind};
@@ -177,6 +180,8 @@ pub(crate) struct NodeServices {
     /// Receives the requests for the node's children.
     pub(crate) dispatcher: Arc<Dispatcher>,
     pub(crate) state_bytes_max: usize,
+    /// The `Supervisor` of each scope, in the form that does not keep the node alive.
+    pub(crate) supervisors: Mutex<OrdMap<ScopeId, Arc<dyn Any + Send + Sync>>>,
 }
 
 /// # Stopping
@@ -546,7 +551,16 @@ impl ChildContext {
 
     /// Runs the child's `init` and records its calls as dependencies.
     pub(crate) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
-        self.dispatcher().in_init(self.inner.run, init)
+        super::init::scope(self.clone(), self.dispatcher().in_init(self.inner.run, init))
+    }
+
+    pub(super) fn run(&self) -> RunId {
+        self.inner.run
+    }
+
+    /// Returns the `Supervisor` of the run's scope. Its type belongs to a later layer.
+    pub(in crate::runtime) fn untyped_supervisor(&self) -> Option<Arc<dyn Any + Send + Sync>> {
+        lock(&self.services().supervisors).get(&self.scope_id()).cloned()
     }
 
     pub(crate) fn scope_id(&self) -> ScopeId {

@@ -3,6 +3,7 @@
 //! A run reports `Started` at most once and its exit exactly once, after its future has been dropped for whatever reason. An idle run costs
 //! nothing.
 
+use std::any::Any;
 use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
@@ -19,15 +20,15 @@ use super::kinds::{Failure, Runner};
 use super::stop_signal::{StopLevel, StopNotice};
 use super::store_use::{Completed, SharedStore, StoreUse};
 use super::wake_batches::WakeBatches;
-use crate::error::{LoadError, SaveError};
+use crate::error::{LoadError, RateError, SaveError};
 use crate::logging::{Escaped, line, target};
-use crate::proto::base::ordered::OrdSet;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::rpc::RunMark;
 use crate::proto::store::rows::Found;
-use crate::proto::{ChildEvent, RunId, RunTable, StartChild, Time};
+use crate::proto::{ChildEvent, RunId, RunTable, ScopeId, StartChild, Time};
 use crate::runtime::observe::blocking::Threads;
-use crate::runtime::sync::{erased, panic_text};
-use crate::spec::{Kind, Shutdown, Spec};
+use crate::runtime::sync::{erased, lock, panic_text};
+use crate::spec::{ChildId, Kind, Shutdown, Spec};
 use crate::status::Outcome;
 use crate::status::reasons::{StartReason, StopReason};
 
@@ -54,6 +55,8 @@ pub(crate) struct Runs {
     start_infos: Vec<Arc<StartInfo>>,
     by_id: RunTable<Run>,
     deadlines: OrdSet<(Time, RunId)>,
+    /// The runs whose `init` waits for a shared rate.
+    init_waits: OrdMap<RunId, InitWaits>,
     threads: Threads,
     /// The caller of `start` and `stop` must call `end_turn` on this.
     pub(crate) wake_batches: WakeBatches,
@@ -64,6 +67,14 @@ struct Run {
     phase: Phase,
     is_on_demand: bool,
     deadline: Option<Time>,
+}
+
+struct InitWaits {
+    /// An `init` may wait for several permits at once.
+    count: usize,
+    rate: Arc<str>,
+    /// What is left of its `start_timeout`.
+    left: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +98,12 @@ impl Runs {
             start_infos: Vec::new(),
             by_id: RunTable::default(),
             deadlines: OrdSet::new(),
+            init_waits: OrdMap::new(),
         }
+    }
+
+    pub(crate) fn set_supervisor(&self, scope: ScopeId, supervisor: Arc<dyn Any + Send + Sync>) {
+        lock(&self.services.supervisors).insert(scope, supervisor);
     }
 
     /// Starts a run in the named scope.
@@ -218,8 +234,39 @@ impl Runs {
         let _ = self.services.reports.send((run, ChildEvent::Declined(shortened(why))));
     }
 
+    /// Takes the deadline from a run whose `init` begins to wait for a shared rate.
+    pub(crate) fn begin_init_wait(&mut self, now: Time, run: RunId, rate: Arc<str>) {
+        if let Some(waits) = self.init_waits.get_mut(&run) {
+            waits.count += 1;
+        } else if let Some(&Run { phase: Phase::Starting, deadline: Some(deadline), .. }) = self.by_id.get(run) {
+            self.init_waits.insert(run, InitWaits { count: 1, rate, left: deadline.since(now) });
+            self.set_deadline(run, None);
+        }
+    }
+
+    pub(crate) fn end_init_wait(&mut self, now: Time, run: RunId) {
+        let Some(waits) = self.init_waits.get_mut(&run) else { return };
+        waits.count -= 1;
+        if waits.count == 0 {
+            self.restore_start_deadline(now, run);
+        }
+    }
+
+    fn restore_start_deadline(&mut self, now: Time, run: RunId) {
+        if let Some(waits) = self.init_waits.remove(&run) {
+            self.set_deadline(run, Some(now + waits.left));
+        }
+    }
+
+    /// Returns the shared rate for which the `init` of a child waits.
+    pub(crate) fn awaited_rate(&self, scope: ScopeId, id: &ChildId) -> Option<Arc<str>> {
+        let (_, waits) = self.init_waits.iter().find(|(run, _)| self.child_of(**run) == Some((scope, id)))?;
+        Some(waits.rate.clone())
+    }
+
     /// Stops a run according to a shutdown policy. A later call overrides the policy. Does nothing if the run has ended.
     pub(crate) fn stop(&mut self, now: Time, run: RunId, shutdown: Shutdown, reason: StopReason) {
+        self.restore_start_deadline(now, run);
         let Some(Run { ctx, phase, deadline, .. }) = self.by_id.get_mut(run) else { return };
         let starting = *phase == Phase::Starting;
         *phase = Phase::Stopping;
@@ -273,12 +320,13 @@ impl Runs {
     }
 
     /// Returns the child of a run.
-    pub(crate) fn child_of(&self, run: RunId) -> Option<(crate::proto::ScopeId, &crate::spec::ChildId)> {
+    pub(crate) fn child_of(&self, run: RunId) -> Option<(ScopeId, &ChildId)> {
         self.by_id.get(run).map(|run| (run.ctx.scope_id(), run.ctx.id()))
     }
 
     /// Aborts an exclusive run whose lease has ended. Does nothing if it has ended.
     pub(crate) fn revoke(&mut self, now: Time, run: RunId) {
+        self.init_waits.remove(&run);
         let Some(Run { ctx, phase, .. }) = self.by_id.get_mut(run) else { return };
         ctx.revoke().wake();
         *phase = Phase::Revoked;
@@ -343,6 +391,11 @@ impl Runs {
 
     /// Updates phases and deadlines from a report, before the report goes to the state machine.
     pub(crate) fn observe(&mut self, run: RunId, event: &ChildEvent) {
+        // The end of a wait takes another way to the loop, and may come later.
+        if matches!(event, ChildEvent::Prepared | ChildEvent::Started | ChildEvent::Declined(_) | ChildEvent::Exited(_))
+        {
+            self.init_waits.remove(&run);
+        }
         match event {
             ChildEvent::Readable
             | ChildEvent::Leaves(_)
@@ -578,6 +631,8 @@ impl Report {
 
         // A run that could not load had nothing to lose, and the store's status has the error.
         let has_not_loaded = matches!(load_error, Some(LoadError::Store(_)));
+        let has_only_waited =
+            matches!(&ended, Ok(Err(Failure::Error(error))) if error.downcast_ref() == Some(&RateError::Stopping));
         let outcome = match ended {
             Ok(Err(Failure::Declined(why))) => return ChildEvent::Declined(shortened(&why)),
             Ok(Ok(())) => Outcome::Success,
@@ -593,6 +648,7 @@ impl Report {
                 if let Some(error) = outcome.error()
                     && !is_replaced
                     && !has_not_loaded
+                    && !has_only_waited
                 {
                     warn!(target: target::SCOPE, child = %Escaped(self.ctx.id()), error = %Escaped(&error), "child failed while it was stopping; see its error");
                 }

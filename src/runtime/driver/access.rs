@@ -1,5 +1,6 @@
 //! What a handle or a request of an operator may touch on the protocol loop. None of it blocks or runs user code.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +29,8 @@ use crate::status::{Event, MemberInfo};
 /// What the protocol loop needs to serve a scope.
 pub(crate) struct ScopeParts {
     pub(crate) name: Arc<str>,
+    /// The `Supervisor` for the children of the scope. Its type belongs to a later layer.
+    pub(crate) supervisor: Arc<dyn Any + Send + Sync>,
     /// Holds whatever the user's closures have captured.
     pub(crate) runners: DeferredDrop<OrdMap<Kind, Runner>>,
     /// The loop takes it when it registers the scope.
@@ -165,6 +168,10 @@ impl<'a> LoopAccess<'a> {
 
     pub(crate) fn send_queue(self, scope: ScopeId) -> Option<Arc<SendQueue>> {
         self.0.stores.send_queue(scope)
+    }
+
+    pub(crate) fn awaited_rate(self, scope: ScopeId, id: &ChildId) -> Option<Arc<str>> {
+        self.0.runs.awaited_rate(scope, id)
     }
 
     pub(crate) fn note_sent(self, scope: ScopeId) {

@@ -138,6 +138,8 @@ impl Driver {
             LoopRequest::Woken(to, result) => {
                 self.node.write().handle_wake_call_result(now, to.scope(), to.id().clone(), result)
             }
+            LoopRequest::InitWait(run, Some(rate)) => self.runs.begin_init_wait(now, run, rate),
+            LoopRequest::InitWait(run, None) => self.runs.end_init_wait(now, run),
             LoopRequest::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
         }
     }
@@ -167,6 +169,7 @@ impl Driver {
             }
             self.histories.add_scope(parts.name.clone());
             self.node.write().keep_losses();
+            self.runs.set_supervisor(scope, parts.supervisor.clone());
             self.scopes.insert(scope, parts);
         }
 
@@ -190,6 +193,9 @@ impl Driver {
 
     pub(super) fn on_report(&mut self, now: Time, run: RunId, event: ChildEvent) {
         if self.runs.is_current(run, &event) {
+            if matches!(&event, ChildEvent::Exited(outcome) if outcome.error().is_some()) {
+                self.count_failure(run);
+            }
             self.runs.observe(run, &event);
             self.node.write().handle_child(now, run, event);
         }

@@ -9,6 +9,7 @@ use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Driver;
+use super::census::Census;
 use super::inputs::Inputs;
 use super::leave_timeout::LeaveTimeout;
 use super::leaving::LeaveOutcome;
@@ -32,6 +33,7 @@ use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
 use crate::runtime::observe::runtime_stall::{Stall, StallDetector};
 use crate::runtime::observe::workers::Workers;
+use crate::runtime::rates::Rates;
 use crate::runtime::rpc::{Dispatcher, LoopRequest, NodeHandler, NodeServer, SharedState};
 use crate::runtime::sync::{erased, panic_text};
 use crate::runtime::system::clock::{self, Clock};
@@ -55,11 +57,14 @@ pub(crate) struct NodeParts {
     pub(crate) standing: watch::Receiver<Standing>,
     /// Closes without an outcome if the loop has panicked.
     pub(crate) left: watch::Receiver<LeaveOutcome>,
-    /// The only strong sender. The node leaves when it is dropped.
-    pub(crate) to_loop: mpsc::UnboundedSender<LoopRequest>,
+    pub(crate) rates: Arc<Rates>,
+    pub(crate) census: Arc<Census>,
     pub(crate) workers: Workers,
     pub(crate) dispatcher: Arc<Dispatcher>,
 }
+
+/// The only strong sender to the protocol loop. The node leaves when it is dropped.
+pub(crate) type KeepAlive = mpsc::UnboundedSender<LoopRequest>;
 
 /// Everything that moves to the thread of the protocol loop.
 struct Launch {
@@ -80,16 +85,12 @@ impl Launch {
     }
 }
 
-type Started = Result<NodeParts, StartNodeError>;
+type Started = Result<(NodeParts, KeepAlive), StartNodeError>;
 /// Where the thread reports whether the node has started.
 type Ready = oneshot::Sender<Started>;
 
 /// Opens the sockets and starts the protocol loop.
-pub(crate) async fn node(
-    config: Config,
-    options: NodeOptions,
-    handler: NodeHandler,
-) -> Result<NodeParts, StartNodeError> {
+pub(crate) async fn node(config: Config, options: NodeOptions, handler: NodeHandler) -> Started {
     begin(config, options, handler)?.await.map_err(|_| StartNodeError::Crashed)?
 }
 
@@ -209,7 +210,7 @@ fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWri
 async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWriter>) -> LeaveOutcome {
     let (sentinel, user_runtime) = watch_runtime(&launch.user);
     let handler = launch.handler;
-    let (driver, parts) = match assemble(launch, span, log_writer, user_runtime) {
+    let (driver, (parts, keep_alive)) = match assemble(launch, span, log_writer, user_runtime) {
         Ok(assembled) => assembled,
         Err(error) => {
             sentinel.abort();
@@ -221,7 +222,7 @@ async fn drive(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<Log
     let _server = NodeServer::spawn(&parts.dispatcher, parts.instance, handler);
     let name = parts.name.to_string();
     // Fails if the caller is gone. The loop then finds that it has no handles, and leaves.
-    let _ = ready.send(Ok(parts));
+    let _ = ready.send(Ok((parts, keep_alive)));
 
     let outcome = driver.run().await;
     sentinel.abort();
@@ -235,7 +236,7 @@ fn assemble(
     span: NodeSpan,
     log_writer: Arc<LogWriter>,
     user_runtime: oneshot::Receiver<()>,
-) -> Result<(Driver, NodeParts), StartNodeError> {
+) -> Result<(Driver, (NodeParts, KeepAlive)), StartNodeError> {
     let Launch { config, options, port, clock, birth, user, workers, left, .. } = launch;
     let NodeParams { addr, instance, rules, .. } = birth;
     let buffer_bytes = port.datagram_buffer_bytes().unwrap_or(config.limits.datagram_buffer_bytes);
@@ -270,6 +271,7 @@ fn assemble(
         start_timeout: config.start_timeout,
         dispatcher: dispatcher.clone(),
         state_bytes_max: options.state_bytes_max,
+        supervisors: Default::default(),
     };
 
     let driver = Driver {
@@ -297,11 +299,27 @@ fn assemble(
         inputs: Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime },
         leave_timeout,
         exit: Default::default(),
+        rates: Arc::default(),
+        census: Arc::default(),
     };
     let left = left.subscribe();
-    let parts =
-        NodeParts { name, addr, instance, leave_timeout, lag, stall, standing, left, to_loop, workers, dispatcher };
-    Ok((driver, parts))
+    let rates = driver.rates.clone();
+    let census = driver.census.clone();
+    let parts = NodeParts {
+        name,
+        addr,
+        instance,
+        leave_timeout,
+        lag,
+        stall,
+        standing,
+        left,
+        rates,
+        census,
+        workers,
+        dispatcher,
+    };
+    Ok((driver, (parts, to_loop)))
 }
 
 fn log_start(node: &Node, buffer_bytes: usize, wanted: usize) {

@@ -5,9 +5,10 @@ use crate::admin::{Observations, RefusedHost, RunningHandler};
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::InboxLoad;
 use crate::proto::store::messages::to_system_time;
-use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
+use crate::proto::{RunId, ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::child::kinds::CheckState;
-use crate::runtime::observe::snapshot::{ChildGauge, HEAVIEST_MAX, NamedChild, QUARANTINED_MAX, Snapshot};
+use crate::runtime::observe::series::{self, HEAVIEST_MAX, QUARANTINED_MAX, Series};
+use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::tasks::{Clocks, STORED_MAX};
 use crate::runtime::sync::lock;
 use crate::spec::{ChildId, Kind, is_actor_of};
@@ -23,29 +24,18 @@ impl Driver {
         if self.observers.metrics.is_due(now) {
             let snapshot = self.snapshot();
             self.observers.metrics.publish(now, snapshot);
+            self.census.refresh_in_background(&self.dispatcher, now);
         }
     }
 
     pub(super) fn snapshot(&mut self) -> Snapshot {
-        let names = Vec::from_iter(self.scopes.iter().map(|(scope, parts)| (*scope, parts.name.clone())));
+        let names = self.node.read().scope_names();
         let mut scopes = Vec::new();
-        let mut children = Vec::new();
-        let mut loads = Vec::new();
-        for (scope, name) in names {
-            let named =
-                |gauge, id: &ChildId, value| NamedChild { gauge, scope: name.clone(), child: id.to_string(), value };
-            for id in self.node.read().quarantined(scope, QUARANTINED_MAX) {
-                children.push(named(ChildGauge::Quarantined, &id, 1.0));
-            }
-            for id in self.dispatcher.with(|calls, now| calls.overloaded(now, scope)) {
-                children.push(named(ChildGauge::Overloaded, &id, 1.0));
-            }
-            if let Some(report) = self.dispatcher.loads.report(scope) {
-                for child in report.heaviest.iter().take(HEAVIEST_MAX) {
-                    children.push(named(ChildGauge::Load, &child.id, child.load));
-                }
-                loads.push((name.clone(), report.total));
-            }
+        let mut series = self.census.series();
+        series.extend(self.rates.series());
+        for name in names {
+            let scope = ScopeId::of(&name);
+            self.add_series(scope, &name, &mut series);
             if let Some((stats, _)) = self.measure_scope(scope) {
                 scopes.push((name, stats));
             }
@@ -67,7 +57,36 @@ impl Driver {
 
         let histograms = [self.dispatcher.call_durations(), self.stores.durations()];
         let handlers = self.dispatcher.handlers.totals();
-        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers, children, loads }
+        Snapshot { node: self.name.clone(), stats, scopes, histograms, handlers, series }
+    }
+
+    /// Adds the series of a scope that name children and kinds.
+    fn add_series(&self, scope: ScopeId, name: &str, all: &mut Vec<Series>) {
+        for id in self.node.read().quarantined(scope, QUARANTINED_MAX) {
+            all.push(series::CHILD_QUARANTINED.series(&[name, &id.to_string()], 1.0));
+        }
+        for id in self.dispatcher.with(|calls, now| calls.overloaded(now, scope)) {
+            all.push(series::CHILD_OVERLOADED.series(&[name, &id.to_string()], 1.0));
+        }
+        if let Some(report) = self.dispatcher.loads.report(scope) {
+            for child in report.heaviest.iter().take(HEAVIEST_MAX) {
+                all.push(series::CHILD_LOAD.series(&[name, &child.id.to_string()], child.load));
+            }
+            all.push(series::SCOPE_LOAD.series(&[name], report.total));
+        }
+        // Each kind has its series from the start, because Prometheus sees no increase in a first sample.
+        for kind in self.scopes.get(&scope).into_iter().flat_map(|parts| parts.runners.keys()) {
+            let failures = self.health.get(&scope).and_then(|health| health.failed_runs.get(kind));
+            all.push(series::KIND_FAILURES.series(&[name, kind.as_str()], failures.copied().unwrap_or(0) as f64));
+        }
+    }
+
+    /// Counts the failure of a run, of which the state machine has yet to be told.
+    pub(super) fn count_failure(&mut self, run: RunId) {
+        let Some((scope, id)) = self.runs.child_of(run) else { return };
+        if let Some(kind) = self.node.read().own_kind(scope, id) {
+            *self.health.entry(scope).or_default().failed_runs.entry(kind).or_default() += 1;
+        }
     }
 
     /// Returns the gauges of a scope, and its inboxes that are behind.

@@ -15,12 +15,16 @@ pub(crate) use self::failures::RECOVERY_MAX;
 use self::losses::Losses;
 use self::lost_commits::LostCommitsLog;
 use self::suspects::Suspects;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Node, ScopeId, ScopeStats, Time};
+use crate::spec::Kind;
 use crate::status::{Event, StoreStatus};
 
 #[derive(Default)]
 pub(crate) struct Health {
     pub(crate) failures: FailureLog,
+    /// How many runs of each kind have failed on this node.
+    pub(crate) failed_runs: OrdMap<Kind, u64>,
     pub(crate) losses: Losses,
     pub(crate) lost_commits: LostCommitsLog,
     pub(crate) suspects: Suspects,

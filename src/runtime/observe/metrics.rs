@@ -1,14 +1,15 @@
 //! Publishes the metrics of a node to the recorder that the service has installed for the `metrics` crate. Each version of that crate has a
 //! recorder of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::handlers::Labels;
 use super::handlers::counters::Totals;
 use super::histogram::Durations;
-use super::snapshot::{ChildGauge, HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, NamedChild, SCOPE_LOAD, Snapshot};
+use super::series::{FAMILIES, Family, Series};
+use super::snapshot::{HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, Snapshot};
 use super::workers::{DeliveryQueue, Workers};
 use crate::proto::{Figure, FigureKind, ScopeStats, Stats, Time};
 use crate::runtime::sync::lock;
@@ -29,13 +30,14 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new(workers: &Workers) -> Self {
         let mut before = None;
-        let mut named = Vec::<NamedChild>::new();
+        let mut gauges = BTreeSet::new();
         let recorder = workers.queue(move |snapshot: Snapshot| {
             let is_first = before.is_none();
             let before = before.get_or_insert_with(|| lock(&COUNTED).get(&snapshot.node).cloned().unwrap_or_default());
             let total = before.and(&snapshot);
-            let mut released = std::mem::replace(&mut named, snapshot.children.clone());
-            released.retain(|old| !named.iter().any(|new| is_same_series(old, new)));
+            let current = snapshot.series.iter().filter(|series| !series.family.is_counter).map(key_of).collect();
+            let previous = std::mem::replace(&mut gauges, current);
+            let released = Vec::from_iter(previous.difference(&gauges).cloned());
             #[cfg(feature = "metrics")]
             v0_24::record(&snapshot, &total, &released, is_first);
             #[cfg(feature = "metrics-0-25")]
@@ -63,10 +65,11 @@ struct Counted {
     scopes: BTreeMap<Arc<str>, ScopeStats>,
     histograms: [Durations; 2],
     handlers: BTreeMap<Labels, Totals>,
+    series: BTreeMap<SeriesKey, f64>,
 }
 
 impl Counted {
-    fn and(&self, Snapshot { stats, scopes, histograms, handlers, .. }: &Snapshot) -> Counted {
+    fn and(&self, Snapshot { stats, scopes, histograms, handlers, series, .. }: &Snapshot) -> Counted {
         let mut total = self.clone();
         total.stats.add(stats);
         for (scope, stats) in scopes {
@@ -78,12 +81,18 @@ impl Counted {
         for (labels, totals) in handlers {
             total.handlers.entry(labels.clone()).or_default().add(totals);
         }
+        for series in series.iter().filter(|series| series.family.is_counter) {
+            *total.series.entry(key_of(series)).or_default() += series.value;
+        }
         total
     }
 }
 
-fn is_same_series(one: &NamedChild, other: &NamedChild) -> bool {
-    one.gauge == other.gauge && one.scope == other.scope && one.child == other.child
+/// A family and the values of its labels.
+type SeriesKey = (&'static Family, Vec<Arc<str>>);
+
+fn key_of(series: &Series) -> SeriesKey {
+    (series.family, series.labels.clone())
 }
 
 /// Returns the names of a metric: one, or an older and a newer one.
@@ -100,7 +109,7 @@ macro_rules! facade {
             use super::*;
 
             /// Counters and gauges are looked up each time, so that a recorder can be installed after the node has started.
-            pub(super) fn record(snapshot: &Snapshot, total: &Counted, released: &[NamedChild], is_first: bool) {
+            pub(super) fn record(snapshot: &Snapshot, total: &Counted, released: &[SeriesKey], is_first: bool) {
                 if is_first {
                     for figure in Stats::default().figures().chain(ScopeStats::default().figures()) {
                         describe(figure);
@@ -111,8 +120,12 @@ macro_rules! facade {
                     for (name, help) in HANDLER_COUNTERS {
                         describe_counter!(name, Unit::Count, help);
                     }
-                    for (name, help) in ChildGauge::ALL.map(ChildGauge::describe).into_iter().chain([SCOPE_LOAD]) {
-                        describe_gauge!(name, Unit::Count, help);
+                    for Family { name, help, is_counter, .. } in FAMILIES {
+                        if is_counter {
+                            describe_counter!(name, help);
+                        } else {
+                            describe_gauge!(name, help);
+                        }
                     }
                 }
 
@@ -126,16 +139,20 @@ macro_rules! facade {
                     set_histogram(name, durations, std::slice::from_ref(&node));
                 }
 
-                // The crate can't remove a series, so that of a child that is no longer named is set to 0.
-                let released = released.iter().map(|child| (child, 0.0));
-                for (named, value) in released.chain(snapshot.children.iter().map(|child| (child, child.value))) {
-                    let scope = Label::new("scope", SharedString::from(named.scope.clone()));
-                    let (name, _) = named.gauge.describe();
-                    gauge!(name, vec![node.clone(), scope, Label::new("child", named.child.clone())]).set(value);
+                let labels_of = |family: &Family, values: &[Arc<str>]| {
+                    let pairs = family.labels.iter().zip(values);
+                    let own = pairs.map(|(key, value)| Label::new(*key, SharedString::from(value.clone())));
+                    Vec::from_iter(std::iter::once(node.clone()).chain(own))
+                };
+                // The crate can't remove a series, so one that has ended is set to 0.
+                for (family, values) in released {
+                    gauge!(family.name, labels_of(family, values)).set(0.0);
                 }
-                for (scope, load) in &snapshot.loads {
-                    let (name, _) = SCOPE_LOAD;
-                    gauge!(name, vec![node.clone(), Label::new("scope", SharedString::from(scope.clone()))]).set(*load);
+                for series in snapshot.series.iter().filter(|series| !series.family.is_counter) {
+                    gauge!(series.family.name, labels_of(series.family, &series.labels)).set(series.value);
+                }
+                for ((family, values), value) in &total.series {
+                    counter!(family.name, labels_of(family, values)).absolute(*value as u64);
                 }
 
                 for (Labels { scope, kind, request }, totals) in &total.handlers {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use super::handlers::Labels;
 use super::handlers::counters::Totals;
 use super::histogram::Durations;
-use super::snapshot::{ChildGauge, HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, NamedChild, SCOPE_LOAD, Snapshot};
+use super::series::{FAMILIES, Family};
+use super::snapshot::{HANDLER_COUNTERS, HANDLER_HISTOGRAM, HISTOGRAMS, Snapshot};
 use crate::proto::{Figure, FigureKind, ScopeStats};
 
 /// Returns the name of a metric by the conventions of Prometheus, and whether its value has to be converted to seconds.
@@ -97,17 +98,16 @@ impl Display for Snapshot {
             write_family(f, &figure, scopes.iter().map(|(labels, values)| (labels.as_str(), values[at])))?;
         }
 
-        for gauge in ChildGauge::ALL {
-            let (name, help) = gauge.describe();
-            writeln!(f, "# HELP {name} {help}\n# TYPE {name} gauge")?;
-            for NamedChild { scope, child, value, .. } in self.children.iter().filter(|child| child.gauge == gauge) {
-                writeln!(f, "{name}{{{node},{},{}}} {value}", label("scope", scope), label("child", child))?;
+        for Family { name, help, labels, is_counter } in FAMILIES {
+            let (suffix, kind) = if is_counter { ("_total", "counter") } else { ("", "gauge") };
+            writeln!(f, "# HELP {name}{suffix} {help}\n# TYPE {name}{suffix} {kind}")?;
+            for series in self.series.iter().filter(|series| series.family.name == name) {
+                write!(f, "{name}{suffix}{{{node}")?;
+                for (key, value) in labels.iter().zip(&series.labels) {
+                    write!(f, ",{}", label(key, value))?;
+                }
+                writeln!(f, "}} {}", series.value)?;
             }
-        }
-        let (name, help) = SCOPE_LOAD;
-        writeln!(f, "# HELP {name} {help}\n# TYPE {name} gauge")?;
-        for (scope, load) in &self.loads {
-            writeln!(f, "{name}{{{node},{}}} {load}", label("scope", scope))?;
         }
 
         for ((name, help), durations) in HISTOGRAMS.into_iter().zip(&self.histograms) {
@@ -121,17 +121,16 @@ impl Display for Snapshot {
 mod tests {
     use super::*;
     use crate::proto::Stats;
+    use crate::runtime::observe::series::{CHILD_QUARANTINED, SCOPE_LOAD};
 
     #[test]
     fn names_follow_the_conventions_and_labels_are_escaped() {
         let stats = Stats { orphan_nanos: 1_500_000_000, calls_in_flight: 2, ..Stats::default() };
         let scopes = vec![("a\"b\\\n".into(), ScopeStats { orphan_nanos_max: 250_000_000, ..ScopeStats::default() })];
         let handlers = vec![(Labels { scope: "s".into(), kind: "k", request: "say \"hi\"" }, Totals::default())];
-        let children =
-            vec![NamedChild { gauge: ChildGauge::Quarantined, scope: "s".into(), child: "a\"b".into(), value: 1.0 }];
+        let series = vec![CHILD_QUARANTINED.series(&["s", "a\"b"], 1.0), SCOPE_LOAD.series(&["s"], 0.25)];
         let histograms = Default::default();
-        let loads = vec![("s".into(), 0.25)];
-        let text = Snapshot { node: "n".into(), stats, scopes, histograms, handlers, children, loads }.to_string();
+        let text = Snapshot { node: "n".into(), stats, scopes, histograms, handlers, series }.to_string();
         for line in [
             r#"haulout_child_quarantined{node="n",scope="s",child="a\"b"} 1"#,
             r#"haulout_scope_load{node="n",scope="s"} 0.25"#,

@@ -219,6 +219,10 @@ impl Dispatcher {
         }
     }
 
+    pub(in crate::runtime) fn is_loop_gone(&self) -> bool {
+        self.to_loop.upgrade().is_none_or(|to_loop| to_loop.is_closed())
+    }
+
     /// Sends a request to the protocol loop. Returns `false` if the loop is gone.
     pub(in crate::runtime) fn send_to_loop(&self, call: LoopRequest) -> bool {
         let Some(to_loop) = self.to_loop.upgrade() else { return false };

@@ -41,6 +41,8 @@ pub(crate) enum LoopRequest {
     ConfirmCalls(InstanceId, u64),
     /// The `init` of a run is waiting for a child.
     Dependency(RunId, Target),
+    /// The `init` of a run begins to wait for this shared rate, or with `None` ends such a wait.
+    InitWait(RunId, Option<std::sync::Arc<str>>),
     /// A wake call has ended.
     Woken(Target, Result<(), CallError>),
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_64;
 
 use crate::admin::{TaskInfo, TaskState, TaskWait};
 use crate::proto::base::store_gate::store_only;
@@ -33,6 +34,9 @@ pub(crate) const INLINE_BYTES_MAX: usize = 512;
 pub(crate) const HOLD_MAX: Duration = Duration::from_secs(86_400);
 /// A task needs attention after this many crashes in a row. Two can be bad luck.
 pub(crate) const REPORTED_CRASHES_MIN: u32 = 3;
+
+/// The label of a row with a [`RateRecord`].
+const RATE_LABEL: &str = "rate";
 
 /// The rows of one task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -137,6 +141,33 @@ pub(crate) struct Head {
     /// When the recent attempts of all tasks of this actor and type began, with counts. A planned stop leaves them in one head (K13).
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rate_usage: Vec<(u64, u32)>,
+    /// The last failure, until its handler `attempt_failed` is committed (K17). 0.1.6 drops it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) unhandled: Option<Box<FailureMark>>,
+}
+
+/// A failed attempt that waits for its handler.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct FailureMark {
+    /// The encoded `TaskError`.
+    pub(crate) error: Bytes,
+    /// The wait before the next attempt, or `None` if this was the last.
+    pub(crate) delay: Option<Duration>,
+    /// When that wait ends. The head loses it if the handler is committed as open.
+    pub(crate) retry_at: u64,
+}
+
+/// When the recent attempts of one actor and one type of task have begun (K18).
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RateRecord {
+    pub(crate) task_type: Arc<str>,
+    /// Like [`Head::rate_usage`]. The last group is the attempts that are about to begin, with a time by which they will have.
+    pub(crate) usage: Vec<(u64, u32)>,
+    pub(crate) written: u64,
+    /// From this time on it counts no attempt any more.
+    pub(crate) expires: u64,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -173,7 +204,17 @@ impl Head {
 
     /// Returns the time from which the task needs its actor to run.
     pub(crate) fn due(&self) -> u64 {
-        self.not_before.max(self.held_until)
+        if self.unhandled.is_some() { 0 } else { self.not_before.max(self.held_until) }
+    }
+
+    /// Records that no user code of the task is under way, and that its next attempt is due at this time.
+    pub(crate) fn close_for_retry(&mut self, not_before: u64) {
+        self.is_open = false;
+        self.is_early = false;
+        self.is_alone = false;
+        self.crashes = 0;
+        self.lone_crashes = 0;
+        self.not_before = not_before;
     }
 
     /// Returns how long after its creation the task has first become due, or will.
@@ -258,6 +299,19 @@ impl Row {
             deferred_until: None,
             label: format!("{what} {id}").into(),
             body,
+        }
+    }
+
+    /// It has the form of a task's progress, so that 0.1.6 lists it neither as a message nor, without a head, as a task. Its name is
+    /// longer than that of any task.
+    pub(crate) fn rate(record: &RateRecord) -> Row {
+        let hash = XxHash3_64::oneshot(record.task_type.as_bytes());
+        let name = format!("{RATE_LABEL}:{hash:0NAME_BYTES_MAX$x}");
+        Row {
+            key: RowKey { task: name.into(), part: Part::Progress },
+            deferred_until: None,
+            label: RATE_LABEL.into(),
+            body: values::write_compact(record).unwrap_or_default().into(),
         }
     }
 
@@ -376,6 +430,26 @@ mod tests {
         let expected = b"\xa8held_for\xa6paused\xaastart_time\x03\xa8is_early\xc3\xaarate_usage\x91\x92\x04\x05";
         assert!(written.content.body.ends_with(expected), "{:?}", written.content.body);
         assert_eq!(StoredHead::of(&stored(written).unwrap()).unwrap().head, head);
+    }
+
+    #[test]
+    fn marks_of_failures_and_records_of_rates_keep_their_format() {
+        let mark = FailureMark { error: Bytes::from_static(b"\x01"), delay: Some(Duration::from_secs(2)), retry_at: 9 };
+        let head = Head { not_before: 9, unhandled: Some(Box::new(mark)), ..Head::default() };
+        let written = sent(Row::head(&Arc::from("turn"), "answer", &head));
+        let expected = b"\xa9unhandled\x83\xa5error\xc4\x01\x01\xa5delay\x82\xa4secs\x02\xa5nanos\x00\xa8retry_at\x09";
+        assert!(written.content.body.ends_with(expected), "{:?}", written.content.body);
+        assert_eq!(written.deferred_until, None);
+
+        let record = RateRecord { task_type: "t".into(), usage: vec![(4, 5)], written: 3, expires: 6 };
+        let Outgoing { content, due, .. } = sent(Row::rate(&record));
+        let expected = b"\x84\xa9task_type\xa1t\xa5usage\x91\x92\x04\x05\xa7written\x03\xa7expires\x06";
+        assert_eq!((&*content.name, &content.body[..]), ("rate", &expected[..]));
+        let (part, name) = Part::of(due.unwrap(), &content).unwrap();
+        assert_eq!(
+            (part, name.len(), name.trim_start_matches(['r', 'a', 't', 'e', ':', '0'])),
+            (Part::Progress, 205, "HASH")
+        );
     }
 
     #[test]

@@ -5,7 +5,9 @@ use haulout::admin::TaskWait;
 use haulout::testing::Cluster;
 
 use super::results::problems;
-use super::tenant::{Add, Settings, Sleep, Work, fails, in_order, labelled, notes, paused, start, takes, waits};
+use super::tenant::{
+    Add, Settings, Sleep, Work, fails, in_order, labelled, notes, paused, row_ids, start, takes, waits,
+};
 use crate::{millis, secs, seeds};
 
 async fn unhandled_failures(cluster: &Cluster) -> u64 {
@@ -197,7 +199,7 @@ fn each_counted_failure_is_handled_once_and_committed_with_its_handler() {
 }
 
 #[test]
-fn a_failure_is_committed_without_a_handler_that_fails_or_gets_no_turn() {
+fn a_failure_is_committed_without_a_handler_that_fails_but_waits_for_a_late_one() {
     seeds(1, async |cluster| {
         let (t, _) = start(&cluster, 1, TaskOptions::default().attempts_max(2)).await?;
         t.call(labelled("fails in attempt_failed")).await?;
@@ -210,7 +212,88 @@ fn a_failure_is_committed_without_a_handler_that_fails_or_gets_no_turn() {
         cluster.advance(millis(50)).await;
         t.call(Sleep(2_000)).await?;
         t.wait_for_task("1", secs(1)).await?;
-        assert_eq!((&notes(&cluster)[1..], unhandled_failures(&cluster).await), (&["1 is done".into()][..], 3));
+        assert_eq!(
+            (&notes(&cluster)[1..], unhandled_failures(&cluster).await),
+            (&["1 had failure 1".into(), "1 is done".into()][..], 2)
+        );
+        Ok(())
+    });
+}
+
+/// Goal: a failure that waits for its handler is handled once by the next run, at once and with its backoff kept. Method: a handler
+/// hangs until a crash or a restart.
+#[test]
+fn a_failure_that_waits_for_its_handler_outlasts_the_run() {
+    for (attempts_max, crashes) in [(1, true), (2, true), (1, false), (2, false)] {
+        seeds(1, async |cluster| {
+            let (t, world) = start(&cluster, 1, TaskOptions::default().attempts_max(attempts_max)).await?;
+            t.call(labelled("describes")).await?;
+            t.call(Add(0..1, Work { takes: 100, ..fails(1, 60_000) })).await?;
+            cluster.advance(millis(50)).await;
+            _ = t.call(Sleep(600_000)).within(secs(2)).await;
+            if crashes {
+                cluster.crash_all();
+                cluster.restart_stopped().await?;
+            } else {
+                cluster.client("s").await?.restart_child("tenant/t").await?;
+            }
+            cluster.advance(secs(20)).await;
+            let described = if attempts_max == 1 { "None 1 true None" } else { "Some(60s) 1 false None" };
+            assert_eq!(
+                (&notes(&cluster)[..2], world.begun().len()),
+                (&["0 had failure 1".into(), described.into()][..], 1)
+            );
+            t.wait_for_task("0", secs(60)).await?;
+            assert_eq!((notes(&cluster).len(), world.begun().len()), (3, attempts_max as usize));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn the_handler_of_a_failure_sees_the_input_of_its_attempt_and_what_follows() {
+    seeds(1, async |cluster| {
+        let (t, _) = start(&cluster, 1, TaskOptions::default().attempts_max(2)).await?;
+        t.call(labelled("old")).await?;
+        t.call(Add(0..1, Work { takes: 100, ..fails(2, 300) })).await?;
+        cluster.advance(millis(50)).await;
+        t.call(labelled("describes")).await?;
+        t.wait_for_task("0", secs(1)).await?;
+        let notes = notes(&cluster);
+        assert_eq!([&notes[1], &notes[3]], [r#"Some(300ms) 1 false Some("old")"#, r#"None 2 true Some("describes")"#]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_long_rate_outlasts_crashes_moves_and_a_lower_count_until_its_record_expires() {
+    seeds(1, async |cluster| {
+        let per_minute = |count| Settings { rate: Some((count, 120_000)), ..labelled("quiet") };
+        let (t, world) = start(&cluster, 2, TaskOptions::default()).await?;
+        t.call(per_minute(5)).await?;
+        t.call(Add(0..4, takes(0))).await?;
+        t.wait_for_task("3", secs(1)).await?;
+        t.call(per_minute(1)).await?;
+        cluster.crash_all();
+        cluster.restart_stopped().await?;
+        t.call(Sleep(0)).await?;
+        cluster.deploy(world.service(TaskOptions::default(), secs(2))).await?;
+        let messages = cluster.store().handle().messages(&cluster.config().cluster, "s");
+        assert_eq!((messages.tasks(None).await?.len(), messages.page_without_tasks(None, None).await?.len()), (0, 0));
+
+        t.call(per_minute(5)).await?;
+        t.call(Add(4..6, takes(0))).await?;
+        cluster.advance(secs(10)).await;
+        assert_eq!(world.begun().len(), 5);
+        t.wait_for_task("5", secs(125)).await?;
+        let begun = world.begun();
+        assert!(begun[5].at >= begun[0].at + secs(120));
+
+        cluster.advance(secs(130)).await;
+        assert_eq!(row_ids(&cluster).await.len(), 1);
+        t.call(Sleep(0)).await?;
+        cluster.advance(secs(1)).await;
+        assert_eq!(row_ids(&cluster).await.len(), 0);
         Ok(())
     });
 }

@@ -9,7 +9,7 @@ use haulout::actor::{Actor, ActorContext, ActorOptions, ActorRef, Background, Fi
 use haulout::actor::{Retry, Task, TaskContext, TaskError, TaskOptions};
 use haulout::admin::TaskWait;
 use haulout::messages::MessageId;
-use haulout::tasks::TaskLimits;
+use haulout::tasks::{TaskFailure, TaskLimits};
 use haulout::testing::{Cluster, Host};
 use haulout::{BoxError, Supervisor};
 use serde::{Deserialize, Serialize};
@@ -243,6 +243,11 @@ impl Task<Tenant> for Work {
         tenant.notes.push(format!("{name} had {error}"));
         match &*tenant.settings.label {
             "fails in attempt_failed" => return Err("a bug".into()),
+            "describes" => {
+                let TaskFailure { delay, failures, is_last, .. } = ctx.task_failure().ok_or("no failure")?;
+                let label = ctx.take_prepared_input::<Work>().map(|work| work.label);
+                tenant.notes.push(format!("{delay:?} {failures} {is_last} {label:?}"));
+            }
             "cancels" => ctx.cancel_task(name),
             "deletes" => ctx.delete(),
             "pauses" => tenant.settings.is_paused = true,

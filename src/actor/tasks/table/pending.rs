@@ -13,7 +13,8 @@ use tokio::sync::oneshot;
 use super::TaskTable;
 use crate::actor::erased::AnyState;
 use crate::actor::panics::catch;
-use crate::actor::tasks::live_task::{FailedAttempt, LiveTask, Outcome, Preparation, TaskType};
+use crate::actor::tasks::failure::FailedAttempt;
+use crate::actor::tasks::live_task::{LiveTask, Outcome, Preparation, TaskType};
 use crate::actor::tasks::queue::Preparations;
 use crate::for_actors::abridged;
 use crate::messages::EncodedState;
@@ -21,7 +22,7 @@ use crate::messages::EncodedState;
 /// A worker's request for a call, while it waits for the actor's loop.
 pub(super) enum Pending {
     Prepare(Preparation),
-    Failed(Arc<LiveTask>),
+    Failed(Arc<LiveTask>, oneshot::Sender<()>),
     Finished(Arc<LiveTask>, oneshot::Sender<String>),
 }
 
@@ -66,12 +67,11 @@ impl TaskTable {
                 self.entry_of(&preparation.task)?;
                 Some(TaskStep::Prepare(preparation))
             }
-            Pending::Failed(task) => {
+            Pending::Failed(task, committed) => {
                 let entry = self.entry_of(&task)?;
-                // The failure is gone if the worker has waited too long, and has committed it without the handler.
-                let failed = task.progress().failed_attempt.take()?;
+                let failed = task.failed_attempt(committed)?;
                 entry.note_rows(&failed.rows);
-                Some(TaskStep::Failed(task, *failed))
+                Some(TaskStep::Failed(task, failed))
             }
             Pending::Finished(task, failed) => {
                 self.entry_of(&task)?;
@@ -88,8 +88,18 @@ impl TaskTable {
         if queue.pause(self.shared.now()).is_some() {
             return;
         }
-        match catch(|| task.task_type.prepare(state, &mut input)) {
-            Ok(()) => {
+        let prepare = || {
+            task.task_type.prepare(state, &mut input);
+            // The attempt consumes its input, and what was prepared can't be serialized. So `attempt_failed` needs one of its own.
+            let needs_copy =
+                (task.task_type.code.has_attempt_failed)() && task.task_type.has_preparation() == Some(true);
+            let mut copy = if needs_copy { task.decode_input()? } else { return None };
+            task.task_type.prepare(state, &mut copy);
+            Some(copy)
+        };
+        match catch(prepare) {
+            Ok(copy) => {
+                task.progress().prepared_copy = copy;
                 queue.preparations = Preparations::Work;
                 _ = reply.send(input);
             }

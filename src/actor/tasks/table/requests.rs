@@ -193,6 +193,7 @@ impl TaskTable {
 
         // Another `LiveTask` with the same id takes the entry, so that the table ignores the notes that the aborted worker has already
         // sent.
+        replacement.head.unhandled = None;
         replacement.close();
         replacement.head.not_before = 0;
         // `finish` follows at once, so this commit also marks it as under way, in case it ends the process (K4).

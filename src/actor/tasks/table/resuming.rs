@@ -14,7 +14,7 @@ use super::{Entry, Spawned, TaskTable};
 use crate::actor::effects::Effects;
 use crate::actor::tasks::live_task::{Hold, LiveTask, Note, Outcome, Progress, RunShared};
 use crate::actor::tasks::{TaskError, worker};
-use crate::for_actors::task_rows::{self, Head, Part, Serial, StoredHead, StoredTask, Value};
+use crate::for_actors::task_rows::{self, Head, Part, RateRecord, Serial, StoredHead, StoredTask, Value};
 use crate::for_actors::{Awake, TaskWait};
 
 /// How many stored tasks are taken over at a time. Other tokio tasks and the actor's handlers run in between.
@@ -30,6 +30,8 @@ pub(super) struct Listing {
     first_own_arrival: Option<u64>,
     /// The requests about tasks. Unlike handlers, they wait for the listing.
     pub(super) requests: Vec<TaskRequest>,
+    /// The records of rates so far, by the names of their rows.
+    rate_records: Vec<(Arc<str>, RateRecord)>,
     /// Is dropped with the listing, which wakes a handler that waits for that.
     end: Option<oneshot::Sender<()>>,
     _reader: Spawned,
@@ -43,6 +45,7 @@ impl Listing {
             last_arrival: 0,
             first_own_arrival: None,
             requests: Vec::new(),
+            rate_records: Vec::new(),
             end: None,
             _awake: shared.child.keep_awake(),
             _reader: Spawned::new(read(shared.clone())),
@@ -123,6 +126,10 @@ impl TaskTable {
         let latest = listing.first_own_arrival.unwrap_or_else(|| self.shared.now());
         let mut to_commit = Vec::new();
         for (name, mut stored_task) in stored.into_iter().filter(|(name, _)| !listing.ended.contains(name)) {
+            if let Some(record) = stored_task.rate_record() {
+                listing.rate_records.push((name, record));
+                continue;
+            }
             // Even a task that this node can't run gets an entry, so that a handler or an operator can remove its rows.
             self.entries
                 .insert(name, Entry { task: None, worker: None, rows: stored_task.rows(), is_cancelling: false });
@@ -135,6 +142,7 @@ impl TaskTable {
             self.listing = Some(listing);
             return to_commit;
         }
+        to_commit.extend(self.resume_rates(std::mem::take(&mut listing.rate_records)));
         for request in listing.into_requests() {
             to_commit.extend(self.handle(request));
         }
@@ -203,19 +211,19 @@ impl TaskTable {
         }
 
         self.entries.get_mut(&name)?.task = Some(task.clone());
-        if has_outcome {
-            self.begin_finish(task);
+        if has_outcome || head.unhandled.is_some() {
+            self.begin_handlers(task);
             return None;
         }
         self.enqueue(task.clone());
         if must_be_deferred { self.row_effects(&task, vec![task.head_row()]) } else { None }
     }
 
-    /// Spawns the worker that has `finish` called for a stored outcome.
-    fn begin_finish(&mut self, task: Arc<LiveTask>) {
+    /// Spawns the worker that has the handlers called for a stored failure or outcome.
+    fn begin_handlers(&mut self, task: Arc<LiveTask>) {
         let awake = self.shared.child.keep_awake();
         if let Some(entry) = self.entry_of(&task) {
-            entry.worker = Some(Spawned::new(worker::finish_stored(task, awake)));
+            entry.worker = Some(Spawned::new(worker::handle_stored(task, awake)));
         }
     }
 }

@@ -139,7 +139,9 @@ impl TaskTable {
 /// Closes a task's open attempt, and applies a change to its head. Returns the row, or `None` if neither was needed.
 fn last_head_row(task: &LiveTask, change: Option<HeadChange>) -> Option<Row> {
     let was_open = task.progress().close();
-    if !was_open && change.is_none() {
+    // The mark of a failure may not be stored yet.
+    let is_marked = task.failure().is_some();
+    if !was_open && !is_marked && change.is_none() {
         return None;
     }
     let HeadChange { hold, rate_usage } = change.unwrap_or_default();

@@ -109,6 +109,7 @@ impl Bench {
             start_timeout: START_TIMEOUT,
             dispatcher: Dispatcher::disconnected(user.clone()),
             state_bytes_max: crate::proto::STATE_BYTES_MAX,
+            supervisors: Default::default(),
         };
         Bench { runs: Runs::new(user, services), reports }
     }

@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Part, RowKey, StoredHead, Value};
+use super::{Part, RATE_LABEL, RateRecord, RowKey, StoredHead, Value};
 use crate::error::StoreError;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{AlarmQuery, AlarmRange, Content, MessageRow};
+use crate::runtime::codec::values;
 use crate::runtime::store::PendingMessages;
 use crate::spec::ChildId;
 
@@ -41,6 +42,12 @@ impl StoredTask {
     pub(crate) fn rows(&self) -> [bool; 3] {
         let has_inline_input = self.head.as_ref().is_some_and(|stored| stored.head.input.is_some());
         [true, !has_inline_input || self.input.is_some(), self.progress.is_some()]
+    }
+
+    /// Returns the record of a rate, if that is what the store has under this name. A damaged one has expired.
+    pub(crate) fn rate_record(&self) -> Option<RateRecord> {
+        let content = self.progress.as_ref().filter(|content| *content.name == *RATE_LABEL)?;
+        Some(values::read_own(&content.body).unwrap_or_default())
     }
 
     /// Returns the value in a row beside the head, if it was read and belongs to the task with this id.

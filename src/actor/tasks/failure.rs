@@ -1,0 +1,133 @@
+//! Sees a failed attempt through to its handler `attempt_failed`, which takes effect exactly once (K17).
+//!
+//! The failure is *marked* in the head until the commit of that handler. Usually the handler runs at once, and the mark is never stored.
+//! If it has to wait, the mark is committed, so that a later run calls the handler in place of this one.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::TaskError;
+use super::code::Input;
+use super::live_task::{LiveTask, Note};
+use crate::actor::panics::guarded;
+use crate::for_actors::Working;
+use crate::for_actors::task_rows::{self, FailureMark, Row};
+
+/// A failure that has waited this long for its handler is stored, because a handler may hang until the run is aborted.
+const STORE_AFTER: Duration = Duration::from_secs(1);
+
+/// What [`attempt_failed`](super::Task::attempt_failed) is told about a failure, by
+/// [`ActorContext::task_failure`](crate::actor::ActorContext::task_failure).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TaskFailure {
+    /// The wait from the failure to the next attempt: the backoff, or what [`Retry::after`](super::Retry::after) has chosen. `None` if
+    /// this was the last.
+    pub delay: Option<Duration>,
+    /// How many of the task's attempts have failed, including this one.
+    pub failures: u32,
+    /// Whether no attempt follows, so that [`Finish`](super::Finish) gets this error.
+    pub is_last: bool,
+}
+
+/// A failure when the actor's loop takes it for its handler.
+pub(in crate::actor) struct FailedAttempt {
+    pub(in crate::actor) error: TaskError,
+    /// The rows of the task without the mark, for the handler's commit.
+    pub(in crate::actor) rows: Vec<Row>,
+    pub(in crate::actor) committed: oneshot::Sender<()>,
+}
+
+impl LiveTask {
+    /// Marks the failure of the attempt that has just ended. The head must have its backoff.
+    pub(super) fn mark_failure(&self, error: &TaskError, delay: Option<Duration>) {
+        // Without `prepare_attempt`, the attempt has got the input as it is stored.
+        if self.task_type.has_preparation() == Some(false) {
+            let copy = self.decode_input();
+            self.progress().prepared_copy = copy;
+        }
+        let progress = &mut *self.progress();
+        let error = task_rows::encode(error).unwrap_or_default();
+        let retry_at = progress.head.not_before;
+        progress.head.unhandled = Some(Box::new(FailureMark { error, delay, retry_at }));
+    }
+
+    pub(super) fn decode_input(&self) -> Option<Input> {
+        let encoded = self.input()?;
+        guarded(|| (self.task_type.code.decode)(&encoded)).ok()?.ok()
+    }
+
+    /// Waits until the handler of the marked failure is committed.
+    ///
+    /// `working` is `Some` while the failure is only in memory, and makes a move or a leave wait. It is returned if that was never long.
+    pub(super) async fn handle_failure(self: &Arc<Self>, mut working: Option<Working>) -> Option<Working> {
+        let (sender, mut committed) = oneshot::channel();
+        self.shared.send(Note::Failed(self.clone(), sender));
+        let result = tokio::select! {
+            biased;
+            result = &mut committed => result,
+            () = self.shared.child.sleep(STORE_AFTER), if working.is_some() => {
+                let (sender, stored) = oneshot::channel();
+                self.shared.send(Note::StoreFailure(self.clone(), sender));
+                _ = stored.await;
+                working = None;
+                committed.await
+            }
+        };
+        if result.is_err() {
+            // The task or the run is ending.
+            pending().await
+        }
+        working
+    }
+
+    /// Returns the rows that store the marked failure, or none if its handler has run.
+    pub(super) fn marked_rows(&self) -> Vec<Row> {
+        if self.progress().head.unhandled.is_none() {
+            return Vec::new();
+        }
+        let mut rows = vec![self.head_row()];
+        rows.extend(self.outcome_row());
+        rows
+    }
+
+    /// Returns the marked failure for its handler. The mark stays until [`note_failure_handled`](Self::note_failure_handled), because the
+    /// head may be stored while the handler runs.
+    pub(super) fn failed_attempt(&self, committed: oneshot::Sender<()>) -> Option<FailedAttempt> {
+        let mut head = self.progress().head.clone();
+        let mark = head.unhandled.take()?;
+        if mark.delay.is_some() {
+            head.close_for_retry(mark.retry_at);
+        }
+        let mut rows = vec![self.row_of(head)];
+        rows.extend(self.outcome_row());
+        let error = task_rows::decode(&mark.error).unwrap_or_else(TaskError::Failed);
+        Some(FailedAttempt { error, rows, committed })
+    }
+
+    /// Removes the mark, because the effects of its handler are about to be queued.
+    pub(in crate::actor) fn note_failure_handled(&self) {
+        let copy = self.take_prepared_copy();
+        _ = guarded(|| drop(copy));
+        let head = &mut self.progress().head;
+        if let Some(mark) = head.unhandled.take()
+            && mark.delay.is_some()
+        {
+            head.close_for_retry(mark.retry_at);
+        }
+    }
+
+    /// Describes the marked failure.
+    pub(in crate::actor) fn failure(&self) -> Option<TaskFailure> {
+        let head = &self.progress().head;
+        let delay = head.unhandled.as_ref()?.delay;
+        Some(TaskFailure { delay, failures: head.failures, is_last: delay.is_none() })
+    }
+
+    pub(in crate::actor) fn take_prepared_copy(&self) -> Option<Input> {
+        self.progress().prepared_copy.take()
+    }
+}

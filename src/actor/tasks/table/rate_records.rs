@@ -1,0 +1,37 @@
+//! Keeps the usage of an actor's long rates in the store, so that neither a crash nor a move begins a new period (K18).
+//!
+//! Each type of task with such a rate has one record. The table adds it to the commit that opens an attempt. A worker could not do that,
+//! because the records of two workers might reach the table in the wrong order.
+
+use std::sync::Arc;
+
+use super::TaskTable;
+use crate::actor::effects::Effects;
+use crate::actor::tasks::live_task::LiveTask;
+use crate::for_actors::task_rows::{Part, RateRecord, Row};
+
+impl TaskTable {
+    /// Adds the record of a task's type to the effects that open its attempt, if the actor has a long rate for it.
+    pub(super) fn add_rate_record(&mut self, task: &LiveTask, effects: &mut Effects) {
+        let now = self.shared.now();
+        if let Some(record) = self.schedule.queue(&task.task_type).limits.record(now) {
+            effects.put_task_row(Row::rate(&record));
+        }
+    }
+
+    /// Continues the periods in the records that a listing has found, and returns the effects that remove the expired ones.
+    ///
+    /// Call it after the heads are taken over, because the usage that a planned stop leaves there is more exact.
+    pub(super) fn resume_rates(&mut self, records: Vec<(Arc<str>, RateRecord)>) -> Option<Effects> {
+        let now = self.shared.now();
+        let mut effects = Effects::default();
+        for (name, record) in records {
+            if record.expires <= now {
+                effects.remove_task_row(&name, Part::Progress);
+            } else if let Some(task_type) = self.task_type(&record.task_type) {
+                self.schedule.queue(&task_type).limits.continue_from_record(&record, now);
+            }
+        }
+        effects.need_commit().then_some(effects)
+    }
+}

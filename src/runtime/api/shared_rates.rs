@@ -1,0 +1,64 @@
+//! Declaring shared rates, which joins their hidden scopes, and getting their handles.
+
+use std::sync::Arc;
+
+use super::node::Node;
+use super::scope_builder::ScopeBuilder;
+use crate::error::{JoinScopeError, RateError};
+use crate::runtime::child::context::ChildContext;
+use crate::runtime::rates::{Pool, RateLimit, SharedRate, keeper};
+
+/// The longest name of a rate, which leaves room for the prefix in the name of its scope.
+const NAME_BYTES_MAX: usize = 200;
+
+impl Node {
+    /// Returns a rate that this node has [declared](ScopeBuilder::shared_rate) in any scope. [`SharedRate`] has an example.
+    ///
+    /// # Errors
+    /// [`RateError::Undeclared`] for any other name.
+    pub fn shared_rate(&self, name: &str) -> Result<SharedRate, RateError> {
+        self.rates().get(name)
+    }
+
+    /// Joins the scope of a rate, unless this node has declared it before.
+    pub(super) async fn declare_rate(&self, name: Arc<str>, limit: RateLimit) -> Result<(), JoinScopeError> {
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+            return Err(JoinScopeError::InvalidRate { name, reason: "its name must have 1 to 200 bytes" });
+        }
+        let pool = Pool::new(self.dispatcher(), name.clone(), limit);
+        match self.rates().insert(&pool) {
+            Some(known) if known.limit == limit => return Ok(()),
+            Some(_) => {
+                let reason = "this node has declared it with another limit: use one limit for each name";
+                return Err(JoinScopeError::InvalidRate { name, reason });
+            }
+            None => {}
+        }
+
+        let for_keeper = pool.clone();
+        let mut scope = ScopeBuilder::new(self.clone(), pool.scope_name()).quarantine(false);
+        scope = scope.kind_fn(keeper::KIND, move |ctx, _| keeper::run(ctx, for_keeper.clone()));
+        for (key, value) in limit.labels() {
+            scope = scope.label(key, value);
+        }
+        match scope.join_alone().await {
+            Ok(supervisor) => pool.note_joined(supervisor.members()),
+            Err(error) => {
+                self.rates().remove(&name);
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// # Shared rates
+impl ChildContext {
+    /// Returns a rate that this node has [declared](ScopeBuilder::shared_rate). [`SharedRate`] has an example.
+    ///
+    /// # Errors
+    /// [`RateError::Undeclared`] for any other name.
+    pub fn shared_rate(&self, name: &str) -> Result<SharedRate, RateError> {
+        self.supervisor().node().shared_rate(name)
+    }
+}
