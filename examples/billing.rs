@@ -97,22 +97,30 @@ impl Child for Billing {
     }
 }
 
-async fn serve(flags: Flags) -> Result<(), BoxError> {
+async fn run(flags: Flags) -> Result<(), BoxError> {
+    let shutdown = haulout::shutdown_signal()?; // first, so that no SIGTERM or Ctrl-C is missed
     flags.schedule.parse::<Cron>().map_err(|error| format!("--schedule is not a cron pattern: {error}"))?;
-    let store = Store::connect(&flags.store).await?.lease(Duration::from_secs(flags.lease));
     let node = Node::builder(Config::from_env()?).start().await?;
+    tokio::select! {
+        () = shutdown => {}
+        result = serve(&node, flags) => result?,
+    }
+    Ok(node.leave().await?)
+}
+
+async fn serve(node: &Node, flags: Flags) -> Result<(), BoxError> {
+    let store = Store::connect(&flags.store).await?.lease(Duration::from_secs(flags.lease));
     let supervisor = node.scope("billing").store(store).durable_messages().kind::<Billing>().join().await?;
     let job = ChildSpec::new("billing", &Billing { schedule: flags.schedule, missed: flags.missed })?.exclusive()?;
     supervisor.start_child(job).or_update().await?;
     println!("{} is ready; stop it with Ctrl-C", node.name());
-    haulout::shutdown_signal()?.await;
-    Ok(node.leave().await?)
+    std::future::pending().await
 }
 
 #[tokio::main]
 async fn main() -> std::process::ExitCode {
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
-    match serve(Flags::parse()).await {
+    match run(Flags::parse()).await {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error}");

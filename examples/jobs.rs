@@ -1,4 +1,4 @@
-//! A service for containers. It reads its configuration from the environment, answers Kubernetes probes, and moves its children to other
+//! A service for containers. It reads its configuration from the environment, serves probes and metrics, and moves its children to other
 //! nodes when it receives SIGTERM. It has twelve jobs and, if `HAULOUT_STORE` is set, an actor for each that counts its runs.
 //!
 //! `docs/kubernetes.md` explains it, and `docs/deploy/` has its manifests.
@@ -14,7 +14,7 @@ use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Store};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-/// The port for probes, on the same interfaces as the node.
+/// The port for probes and metrics, on the same interfaces as the node.
 const PROBES_PORT: u16 = 8080;
 
 /// A protocol loop that lags by more than this is considered stuck.
@@ -129,7 +129,9 @@ fn variable(name: &str) -> Option<String> {
 /// Answers probes on a dedicated thread, which no job can block.
 #[allow(clippy::disallowed_methods, reason = "a job may block every thread that jobs run on")]
 fn answer_probes(listener: TcpListener, node: Node, ready: Arc<AtomicBool>) {
+    let runtime = tokio::runtime::Handle::current();
     std::thread::spawn(move || {
+        let _entered = runtime.enter();
         for probe in listener.incoming().flatten() {
             if let Err(error) = answer(&probe, &node, ready.load(Ordering::Relaxed)) {
                 tracing::debug!(%error, "failed to answer a probe");
@@ -145,10 +147,18 @@ fn answer(mut probe: &TcpStream, node: &Node, is_ready: bool) -> io::Result<()> 
     let mut request = [0; 4_096];
     let length = probe.read(&mut request)?;
     let status = match String::from_utf8_lossy(&request[..length]).split(' ').nth(1) {
+        Some("/metrics") => return serve_metrics(probe, node),
         Some("/live") if node.lateness().is_ok_and(|late| late < LATENESS_MAX) => "200 OK",
         Some("/ready") if is_ready => "200 OK",
         Some("/live" | "/ready") => "503 Service Unavailable",
         _ => "404 Not Found",
     };
     write!(probe, "HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+}
+
+/// The node's own thread computes the metrics, so they can be scraped while the jobs block theirs.
+fn serve_metrics(mut scraper: &TcpStream, node: &Node) -> io::Result<()> {
+    let text = tokio::runtime::Handle::current().block_on(node.prometheus_text()).map_err(io::Error::other)?;
+    let headers = format!("Content-Type: text/plain; version=0.0.4\r\nContent-Length: {}", text.len());
+    scraper.write_all(format!("HTTP/1.1 200 OK\r\n{headers}\r\nConnection: close\r\n\r\n{text}").as_bytes())
 }

@@ -41,16 +41,24 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //!     }
 //! }
 //!
+//! async fn serve(node: &Node) -> Result<(), BoxError> {
+//!     let supervisor = node.scope("monitors").kind::<Monitor>().join().await?;
+//!     let monitor = Monitor { target: "db:5432".into() };
+//!     supervisor.start_child(ChildSpec::new("db", &monitor)?).await?;
+//!     std::future::pending().await
+//! }
+//!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), BoxError> {
+//! let shutdown = haulout::shutdown_signal()?; // first, so that no SIGTERM or Ctrl-C is missed
 //! let bind = std::env::args().nth(1).unwrap_or("127.0.0.1:7946".into()).parse()?; // a different port in each process
 //! let seeds = vec!["127.0.0.1:7946".into(), "127.0.0.1:7947".into()]; // the same in every process
 //! let config = Config { bind, seeds, ..Config::default() };
 //! let node = Node::builder(config).start().await?;
-//! let supervisor = node.scope("monitors").kind::<Monitor>().join().await?;
-//! let monitor = Monitor { target: "db:5432".into() };
-//! supervisor.start_child(ChildSpec::new("db", &monitor)?).await?;
-//! haulout::shutdown_signal()?.await; // SIGTERM or Ctrl-C
+//! tokio::select! {
+//!     () = shutdown => {}
+//!     result = serve(&node) => result?,
+//! }
 //! node.leave().await?;
 //! # Ok(())
 //! # }

@@ -41,19 +41,41 @@ pub(crate) mod target {
     /// Calls to children.
     #[cfg(feature = "runtime")]
     pub(crate) const CALLS: &str = "haulout::calls";
+    /// The changes that operators make.
+    #[cfg(feature = "runtime")]
+    pub(crate) const OPERATOR: &str = "haulout::operator";
 }
 
 /// Writes a line: `line!(NET, [from, reason = error.reason()], debug!(%from, %reason, "a connection ended"))`.
 ///
 /// The first argument names a [`target`]. The brackets list the values that the line captures; they are copied only if the level
-/// is enabled. The `tracing` macro gives the level, the fields and the message.
+/// is enabled. The `tracing` macro gives the level, the fields and the message. Each field with a `%` is [`Escaped`], so no line can forget
+/// that for a user's text. Subscribers escape the other fields themselves.
 macro_rules! line {
     ($target:ident, [$($name:ident $(= $value:expr)?),*], $level:ident!($($line:tt)*)) => {
         if $crate::logging::is_on($crate::logging::line!(@level $level)) {
             $($crate::logging::line!(@copy $name $(= $value)?);)*
             let warning = $crate::logging::line!(@warning $level $($line)*);
-            $crate::logging::write(warning, move || tracing::$level!(target: $crate::logging::target::$target, $($line)*));
+            $crate::logging::write(warning, move || $crate::logging::line!(@fields $target $level [] $($line)*));
         }
+    };
+    (@fields $target:ident $level:ident [$($done:tt)*] $message:literal $(, $value:expr)* $(,)?) => {
+        tracing::$level!(target: $crate::logging::target::$target, $($done)* $message $(, $crate::logging::Escaped(&$value))*)
+    };
+    (@fields $target:ident $level:ident [$($done:tt)*] %$name:ident, $($rest:tt)+) => {
+        $crate::logging::line!(@fields $target $level [$($done)* $name = %$crate::logging::Escaped(&$name),] $($rest)+)
+    };
+    (@fields $target:ident $level:ident [$($done:tt)*] $name:ident = %$value:expr, $($rest:tt)+) => {
+        $crate::logging::line!(@fields $target $level [$($done)* $name = %$crate::logging::Escaped(&$value),] $($rest)+)
+    };
+    (@fields $target:ident $level:ident [$($done:tt)*] $name:ident = ?$value:expr, $($rest:tt)+) => {
+        $crate::logging::line!(@fields $target $level [$($done)* $name = ?$value,] $($rest)+)
+    };
+    (@fields $target:ident $level:ident [$($done:tt)*] ?$name:ident, $($rest:tt)+) => {
+        $crate::logging::line!(@fields $target $level [$($done)* ?$name,] $($rest)+)
+    };
+    (@fields $target:ident $level:ident [$($done:tt)*] $name:ident $(= $value:expr)?, $($rest:tt)+) => {
+        $crate::logging::line!(@fields $target $level [$($done)* $name $(= $value)?,] $($rest)+)
     };
     (@copy $name:ident) => { let $name = $name.to_owned(); };
     (@copy $name:ident = $value:expr) => { let $name = $value; };

@@ -559,6 +559,9 @@ pub(crate) struct Console {
     /// A host name under which it is reached, as through a proxy. Reading then needs a token
     #[arg(long, value_name = "NAME")]
     pub(crate) allow_host: Vec<String>,
+    /// Logs changes with the user that your proxy names in this header
+    #[arg(long, value_name = "HEADER")]
+    pub(crate) trust_user_header: Option<String>,
     /// Shows saved states and pending messages to all who may read. --store implies it
     #[arg(long)]
     pub(crate) show_state: bool,

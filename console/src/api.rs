@@ -1,10 +1,12 @@
 //! The routes: the page, and the JSON that it asks for.
 
+use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::{DefaultBodyLimit, Query, Request, State};
+use axum::extract::{ConnectInfo, DefaultBodyLimit, Query, Request, State};
 use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{Extensions, HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
@@ -36,11 +38,19 @@ pub(crate) struct App {
     pub(crate) guard: Guard,
     pub(crate) scopes: Vec<Scope>,
     pub(crate) database: Option<Database>,
+    pub(crate) user_header: Option<String>,
 }
 
 struct Failure(StatusCode, String);
 
 type Answer = Result<Json<Value>, Failure>;
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Failure(_, why) = self;
+        f.write_str(why)
+    }
+}
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
@@ -237,9 +247,48 @@ enum Action {
     MoveBack,
 }
 
-async fn change(State(app): State<Arc<App>>, Json(change): Json<Change>) -> Answer {
-    let Change { scope, action, target, to } = change;
-    let scope = app.scope(&scope)?;
+impl Change {
+    /// Returns the action as the log names it.
+    fn describe(&self) -> String {
+        match self.action {
+            Action::Restart => "restart".into(),
+            Action::Terminate => "terminate".into(),
+            Action::Drain => "drain".into(),
+            Action::Undrain => "undrain".into(),
+            Action::Suspend => "suspend".into(),
+            Action::Resume => "resume".into(),
+            Action::Move => format!("move to {}", self.to.as_deref().unwrap_or_default()),
+            Action::MoveBack => "move back".into(),
+        }
+    }
+}
+
+async fn change(
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+    extensions: Extensions,
+    Json(change): Json<Change>,
+) -> Answer {
+    // A proxy that appends to a header puts its own value last.
+    let last = |name: &str| Some(String::from_utf8_lossy(headers.get_all(name).iter().next_back()?.as_bytes()));
+    let user = app.user_header.as_deref().and_then(last).filter(|user| !user.is_empty());
+    let forwarded = app.user_header.as_ref().and_then(|_| last("x-forwarded-for"));
+    let browser = forwarded.as_deref().and_then(|all| all.rsplit(',').next()?.trim().parse::<std::net::IpAddr>().ok());
+    let peer = extensions.get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(peer)| peer.to_string());
+    let from = Vec::from_iter(browser.map(|ip| ip.to_string()).into_iter().chain(peer)).join(",");
+
+    let scope = app.scope(&change.scope)?;
+    let action = change.describe();
+    let target = change.target.clone();
+    let work = carry_out(scope, change);
+    with_handle!(scope.source, |handle| handle
+        .record_for_console(user.as_deref(), &from, [&action, &target], work)
+        .await)?;
+    scope.invalidate().await;
+    Ok(Json(json!({})))
+}
+
+async fn carry_out(scope: &Scope, Change { action, target, to, .. }: Change) -> Result<(), Failure> {
     with_handle!(scope.source, |handle| match action {
         Action::Restart => handle.restart_child(&resolve(scope, &target).await?).await?,
         Action::Terminate => {
@@ -265,6 +314,5 @@ async fn change(State(app): State<Arc<App>>, Json(change): Json<Change>) -> Answ
             handle.move_child_back(&resolve(scope, &target).await?).await?;
         }
     });
-    scope.invalidate().await;
-    Ok(Json(json!({})))
+    Ok(())
 }

@@ -68,6 +68,7 @@ fn member(member: &MemberStatus) -> Value {
         "uptime_seconds": report.map(|report| report.uptime.as_secs_f64()),
         "requests_taken": report.map(|report| report.requests_taken),
         "store": report.and_then(|report| report.store.as_ref()),
+        "keys": report.and_then(|report| report.keys.as_ref()),
     })
 }
 

@@ -43,6 +43,7 @@ pub struct Console {
     guard: guard::Guard,
     sources: Vec<Source>,
     database: Option<stored::Database>,
+    user_header: Option<String>,
 }
 
 impl Console {
@@ -52,6 +53,7 @@ impl Console {
             guard: guard::Guard { read: Some(token), change: None, hosts: Vec::new() },
             sources: Vec::new(),
             database: None,
+            user_header: None,
         }
     }
 
@@ -62,6 +64,7 @@ impl Console {
             guard: guard::Guard { read: None, change: None, hosts: Vec::new() },
             sources: Vec::new(),
             database: None,
+            user_header: None,
         }
     }
 
@@ -93,10 +96,25 @@ impl Console {
         self
     }
 
+    /// Logs each change with the user that a proxy names in this header, such as `X-Forwarded-User`, and with the address in its
+    /// `X-Forwarded-For`. Default: both are ignored.
+    ///
+    /// The header grants no right. Anybody with the token for changes can forge it, unless all requests pass a proxy that overwrites it.
+    /// The address of the direct peer is logged if the router is served with `into_make_service_with_connect_info::<SocketAddr>`.
+    pub fn trust_user_header(mut self, name: impl Into<String>) -> Self {
+        self.user_header = Some(name.into());
+        self
+    }
+
     /// Returns the routes. They work at any path. Mount them with `Router::nest_service`, which serves the page with and without a
     /// trailing slash. `Router::nest` serves only the path that it is given.
     pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
         let scopes = self.sources.into_iter().map(scope::Scope::new).collect();
-        api::routes(Arc::new(api::App { guard: self.guard, scopes, database: self.database }))
+        api::routes(Arc::new(api::App {
+            guard: self.guard,
+            scopes,
+            database: self.database,
+            user_header: self.user_header,
+        }))
     }
 }

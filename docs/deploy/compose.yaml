@@ -1,4 +1,4 @@
-# A cluster on one host: docker compose -f docs/deploy/compose.yaml up
+# A cluster on one host: JOBS_KEYS=$(cat haulout.keys) docker compose -f docs/deploy/compose.yaml up
 services:
   jobs:
     image: jobs:1
@@ -22,8 +22,14 @@ services:
       HAULOUT_SECURITY_FILE: /run/secrets/haulout.keys
       HAULOUT_STORE: postgres://jobs:${DB_PASSWORD:?}@db/jobs
       JOBS_VERSION: ${JOBS_VERSION:-1}
+    # For probes and /metrics.
+    expose:
+      - "8080"
     secrets:
-      - haulout.keys
+      - source: haulout.keys
+        uid: "65534"
+        gid: "65534"
+        mode: 0400
   db:
     image: postgres:17
     restart: unless-stopped
@@ -36,4 +42,5 @@ volumes:
   db: {}
 secrets:
   haulout.keys:
-    file: haulout.keys
+    # Compose would mount a file with its owner on the host, which the image's user can't read. A variable is copied in as a file.
+    environment: JOBS_KEYS

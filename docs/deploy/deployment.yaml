@@ -16,6 +16,10 @@ spec:
     metadata:
       labels:
         app: jobs
+      annotations: # for a Prometheus that finds pods by these; a PodMonitor names the port `probes`
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "8080"
+        prometheus.io/path: /metrics
     spec:
       # Enough for a node to leave, even with running tasks. See "How long a shutdown takes" in docs/deployments.md.
       terminationGracePeriodSeconds: 120

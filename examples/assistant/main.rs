@@ -88,15 +88,11 @@ async fn converse(conversation: ActorRef<Conversation>) {
     }
 }
 
-#[tokio::main]
-async fn main() -> Result<(), BoxError> {
-    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
-    let flags = Flags::parse();
+async fn serve(node: &Node, flags: Flags) -> Result<(), BoxError> {
     let store = Store::connect(&flags.store).await.map_err(|error| error.to_string())?;
     let bill = Arc::new(|key: &str| eprintln!("[the model is called for {key}]"));
     let model = Model { answer_time: Duration::from_secs(flags.answer_seconds.into()), bill };
 
-    let node = Node::builder(Config::from_env()?).start().await?;
     let scope =
         node.scope("assistant").store(store).actor_with::<Conversation>(ActorOptions::default().resource(model));
     let assistant = scope.join().await?;
@@ -104,6 +100,18 @@ async fn main() -> Result<(), BoxError> {
 
     tokio::spawn(follow(assistant.actor(&flags.conversation)));
     tokio::spawn(converse(assistant.actor(&flags.conversation)));
-    haulout::shutdown_signal()?.await;
+    std::future::pending().await
+}
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    let shutdown = haulout::shutdown_signal()?; // first, so that no SIGTERM or Ctrl-C is missed
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
+    let flags = Flags::parse();
+    let node = Node::builder(Config::from_env()?).start().await?;
+    tokio::select! {
+        () = shutdown => {}
+        result = serve(&node, flags) => result?,
+    }
     Ok(node.leave().await?)
 }

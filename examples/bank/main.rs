@@ -45,19 +45,25 @@ async fn keep_paying(bank: &Supervisor) {
     }
 }
 
-#[tokio::main]
-async fn main() -> Result<(), BoxError> {
-    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
-    let flags = Flags::parse();
+async fn serve(node: &Node, flags: Flags) -> Result<(), BoxError> {
     let store = Store::connect(&flags.store).await.map_err(|error| error.to_string())?;
-    let node = Node::builder(Config::from_env()?).start().await?;
     let options = ActorOptions::default().resource(Month(Duration::from_secs(flags.month.into())));
     let bank = node.scope("bank").store(store).actor_with::<Account>(options).join().await?;
     bank.ready().await?;
     println!("{} is ready; stop it with Ctrl-C", node.addr());
+    keep_paying(&bank).await;
+    Ok(())
+}
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    let shutdown = haulout::shutdown_signal()?; // first, so that no SIGTERM or Ctrl-C is missed
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
+    let flags = Flags::parse();
+    let node = Node::builder(Config::from_env()?).start().await?;
     tokio::select! {
-        () = haulout::shutdown_signal()? => {}
-        () = keep_paying(&bank) => {}
+        () = shutdown => {}
+        result = serve(&node, flags) => result?,
     }
     Ok(node.leave().await?)
 }

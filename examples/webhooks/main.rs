@@ -76,12 +76,8 @@ async fn print_totals(webhooks: Supervisor) {
     }
 }
 
-#[tokio::main]
-async fn main() -> Result<(), BoxError> {
-    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
-    let flags = Flags::parse();
+async fn serve(node: &Node, flags: Flags) -> Result<(), BoxError> {
     let store = Store::connect(&flags.store).await.map_err(|error| error.to_string())?;
-    let node = Node::builder(Config::from_env()?).start().await?;
     let scope = node.scope("webhooks").store(store).actor_with::<Endpoint>(endpoint::options(http(flags.requests)));
     let webhooks = scope.join().await?;
     webhooks.ready().await?;
@@ -95,6 +91,18 @@ async fn main() -> Result<(), BoxError> {
     if !flags.requests {
         tokio::spawn(print_totals(webhooks));
     }
-    haulout::shutdown_signal()?.await;
+    std::future::pending().await
+}
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    let shutdown = haulout::shutdown_signal()?; // first, so that no SIGTERM or Ctrl-C is missed
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
+    let flags = Flags::parse();
+    let node = Node::builder(Config::from_env()?).start().await?;
+    tokio::select! {
+        () = shutdown => {}
+        result = serve(&node, flags) => result?,
+    }
     Ok(node.leave().await?)
 }

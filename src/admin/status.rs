@@ -85,6 +85,10 @@ pub struct NodeReport {
     /// The messages from outside that wait to be moved, as it last counted them. `None` if there are none, or if it is older than 0.1.5.
     #[serde(default)]
     pub unmoved_messages: Option<UnmovedMessages>,
+    /// The [fingerprints](crate::Key::fingerprint) of its keys. It encrypts with the first. Empty in plaintext mode, and `None` if it is
+    /// older than 0.1.7.
+    #[serde(default)]
+    pub keys: Option<Vec<String>>,
     /// `None` if it is older than 0.1.3.
     #[serde(default)]
     pub(crate) observations: Option<Box<Observations>>,

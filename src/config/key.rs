@@ -76,6 +76,21 @@ impl Key {
         hide(text)
     }
 
+    /// Returns 8 hexadecimal digits that tell keys apart and reveal nothing else. The status shows them for the keys of each member.
+    ///
+    /// # Example
+    /// ```
+    /// assert_eq!(haulout::Key::new([0; 32]).fingerprint(), "746e986c");
+    /// ```
+    pub fn fingerprint(&self) -> String {
+        format!("{:08x}", self.fingerprint_number())
+    }
+
+    pub(crate) fn fingerprint_number(&self) -> u32 {
+        let derived = chacha20::hchacha::<chacha20::R20>(&self.0.into(), &(*b"key fingerprint ").into());
+        u32::from_be_bytes([derived[0], derived[1], derived[2], derived[3]])
+    }
+
     pub(crate) fn bytes(&self) -> &[u8; BYTES] {
         &self.0
     }

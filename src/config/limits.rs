@@ -30,7 +30,8 @@ pub struct Limits {
     pub waiting_calls_max: usize,
     /// The maximum number of children that this node starts concurrently. It counts children whose `init` is running, and children that
     /// another node is stopping so that they can move here. The rest are queued, scope by scope. Default: 256, which does not delay
-    /// children with a fast `init` and keeps slow ones from overloading a shared dependency.
+    /// children with a fast `init` and keeps slow ones from overloading a shared dependency. It limits no rate: use
+    /// `ScopeBuilder::shared_rate` for that.
     ///
     /// Retries after a backoff get at most three quarters of these slots, or a quarter while other starts are queued. Children that a call
     /// is waiting for use an additional reserve: a quarter of this number (at least 8), and up to eight times that for chains of calls from

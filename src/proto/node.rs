@@ -665,6 +665,11 @@ impl Node {
         self.auth.refused_hosts.persistent(self.cx.now())
     }
 
+    /// Returns the fingerprints of this node's keys, the one that it encrypts with first.
+    pub fn key_fingerprints(&self) -> Vec<String> {
+        self.cx.codec().fingerprints()
+    }
+
     /// Whether an operator has drained this node.
     pub fn is_drained(&self) -> bool {
         self.cx.is_drained()

@@ -462,6 +462,8 @@ metrics_table! {
     client_call_nanos,
     /// Log lines that this node dropped because the log subscriber was blocked or too slow. No event is lost with them.
     log_lines_left_out,
+    /// Changes by operators that this node did not log, because the log subscriber was blocked or too slow.
+    operator_lines_left_out,
     gauges:
     /// Other members that are alive and not suspected.
     members_alive,

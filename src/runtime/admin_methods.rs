@@ -11,8 +11,17 @@ use crate::admin::{
 };
 use crate::error::{AdminError, SpecError};
 use crate::proto::Override;
+use crate::runtime::observe::operator_log::OperatorChange;
 use crate::runtime::rpc::actor_requests::TaskChange;
+use crate::runtime::rpc::recording::Recording;
 use crate::spec::{ChildId, ChildSpec, Kind};
+
+fn task_action(verb: &str, name: Option<&str>) -> String {
+    match name {
+        Some(name) => format!("{verb} the task {name}"),
+        None => format!("{verb} all tasks"),
+    }
+}
 
 macro_rules! admin_methods {
     ($handle:ident, $name:literal) => {
@@ -23,6 +32,27 @@ macro_rules! admin_methods {
                 after: Option<&str>,
             ) -> Result<Vec<String>, AdminError> {
                 self.admin().actor_keys(kind, after).await
+            }
+
+            /// For `haulout-console`: makes a change, and has a node log it for this user, whose browser is at `from`.
+            #[doc(hidden)]
+            pub async fn record_for_console<T, E: std::fmt::Display>(
+                &self,
+                user: Option<&str>,
+                from: &str,
+                [action, subject]: [&str; 2],
+                change: impl Future<Output = Result<T, E>>,
+            ) -> Result<T, E> {
+                let admin = self.admin();
+                let line = OperatorChange {
+                    by: user.or(admin.by.as_deref()).unwrap_or("the console").into(),
+                    from: from.into(),
+                    scope: self.scope().into(),
+                    action: action.into(),
+                    subject: subject.into(),
+                    outcome: None,
+                };
+                Recording::new(admin.access, line).around(change, ToString::to_string).await
             }
         }
 
@@ -216,7 +246,8 @@ macro_rules! admin_methods {
                 SpecError: From<I::Error>,
             {
                 let id = id.try_into().map_err(SpecError::from)?;
-                self.admin().restart(id).await
+                let admin = self.admin();
+                admin.access.record("restart", id.clone(), admin.restart(id)).await
             }
 
             /// Stops a child, and keeps it from running until it is [resumed](Self::resume_child). Returns `false` if it was suspended
@@ -246,7 +277,8 @@ macro_rules! admin_methods {
                 SpecError: From<I::Error>,
             {
                 let id = id.try_into().map_err(SpecError::from)?;
-                self.admin().override_child(id, Override::Suspend).await
+                let admin = self.admin();
+                admin.access.record("suspend", id.clone(), admin.override_child(id, Override::Suspend)).await
             }
 
             /// Ends the suspension of a child, and grants a trial to one that the [quarantine](crate::manual::failures) holds. Returns
@@ -263,7 +295,8 @@ macro_rules! admin_methods {
                 SpecError: From<I::Error>,
             {
                 let id = id.try_into().map_err(SpecError::from)?;
-                self.admin().override_child(id, Override::Resume).await
+                let admin = self.admin();
+                admin.access.record("resume", id.clone(), admin.override_child(id, Override::Resume)).await
             }
 
             /// Moves a child to a node, with the state that it hands over. No other child moves. Returns `false` if it was moved there
@@ -292,7 +325,15 @@ macro_rules! admin_methods {
                 SpecError: From<I::Error>,
             {
                 let id = id.try_into().map_err(SpecError::from)?;
-                self.admin().override_child(id, Override::Move(Some(node.into()))).await
+                let admin = self.admin();
+                admin
+                    .access
+                    .record(
+                        format!("move to {node}"),
+                        id.clone(),
+                        admin.override_child(id, Override::Move(Some(node.into()))),
+                    )
+                    .await
             }
 
             /// Undoes [`move_child`](Self::move_child), so that the child goes where placement puts it. A [staying](ChildSpec::staying)
@@ -307,7 +348,8 @@ macro_rules! admin_methods {
                 SpecError: From<I::Error>,
             {
                 let id = id.try_into().map_err(SpecError::from)?;
-                self.admin().override_child(id, Override::Move(None)).await
+                let admin = self.admin();
+                admin.access.record("move back", id.clone(), admin.override_child(id, Override::Move(None))).await
             }
 
             /// Ends the wait of an actor's [task](crate::actor::Task) with this name, for a retry or for its start time. With `None` it
@@ -333,7 +375,11 @@ macro_rules! admin_methods {
                 SpecError: From<I::Error>,
             {
                 let id = id.try_into().map_err(SpecError::from)?;
-                self.admin().change_tasks(id, name, TaskChange::Retry).await
+                let admin = self.admin();
+                admin
+                    .access
+                    .record(task_action("retry", name), id.clone(), admin.change_tasks(id, name, TaskChange::Retry))
+                    .await
             }
 
             /// Cancels an actor's [task](crate::actor::Task) with this name, or all its tasks with `None`. Returns how many it has
@@ -359,7 +405,11 @@ macro_rules! admin_methods {
                 SpecError: From<I::Error>,
             {
                 let id = id.try_into().map_err(SpecError::from)?;
-                self.admin().change_tasks(id, name, TaskChange::Cancel).await
+                let admin = self.admin();
+                admin
+                    .access
+                    .record(task_action("cancel", name), id.clone(), admin.change_tasks(id, name, TaskChange::Cancel))
+                    .await
             }
 
             /// Begins to move the children of all scopes off a node, which stays a member and still serves calls and commands. It gets no
@@ -384,7 +434,8 @@ macro_rules! admin_methods {
             /// ```
             #[doc(alias = "cordon")]
             pub async fn drain(&self, node: &str) -> Result<DrainProgress, AdminError> {
-                self.admin().drain(node, Some(true)).await
+                let admin = self.admin();
+                admin.access.record("drain", node, admin.drain(node, Some(true))).await
             }
 
             /// Returns the children that a node still has. The node passes over all children of its scopes.
@@ -401,7 +452,8 @@ macro_rules! admin_methods {
             /// As for [`drain`](Self::drain).
             #[doc(alias = "uncordon")]
             pub async fn undrain(&self, node: &str) -> Result<(), AdminError> {
-                self.admin().drain(node, Some(false)).await.map(drop)
+                let admin = self.admin();
+                admin.access.record("undrain", node, admin.drain(node, Some(false))).await.map(drop)
             }
 
             /// Returns the metrics of a member, like [`Node::prometheus_text`](crate::Node::prometheus_text) there.

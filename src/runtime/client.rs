@@ -75,7 +75,8 @@ impl Client {
 
     /// Like [`connect`](Self::connect), for a tool of [operators](crate::admin).
     ///
-    /// The nodes log its commands with `name`, such as `ana@laptop`. Nothing checks that name. It only connects to nodes that are new
+    /// Its node [logs](crate::manual::operating#who-changed-what) each of its changes, calls and sends with `name`, such as `ana@laptop`.
+    /// That costs another round trip for each. Nothing checks the name. It only connects to nodes that are new
     /// enough for the operators' methods. If no seed accepts it, it tries other members, so the seeds need not have joined the scope.
     ///
     /// # Errors
@@ -97,6 +98,7 @@ impl Client {
             }
             gateway => gateway?,
         };
+        gateway.set_operator(name.into(), scope.clone());
         Ok(Client { gateway, scope, operator: Some(name.into()) })
     }
 
@@ -224,8 +226,10 @@ impl Client {
     {
         let id = id.try_into().map_err(SpecError::from);
         tokio::task::coop::consume_budget().await;
+        let id = id?;
         // Each of its steps has the time of a command.
-        self.gateway.ask(Delete { id: id?, by: self.operator.clone() }, 4 * CALL_TIMEOUT).await.map(drop)
+        let delete = self.gateway.ask(Delete { id: id.clone(), by: self.operator.clone() }, 4 * CALL_TIMEOUT);
+        self.access().record("delete", id, delete).await.map(drop)
     }
 
     /// Deletes an actor with its idempotency keys, like [`Supervisor::delete_child_with_keys`](crate::Supervisor::delete_child_with_keys).
@@ -247,8 +251,10 @@ impl Client {
     {
         let id = id.try_into().map_err(SpecError::from);
         tokio::task::coop::consume_budget().await;
-        let delete = Delete { id: id?, by: self.operator.clone() };
-        self.gateway.ask(DeleteWithKeys(delete), 4 * CALL_TIMEOUT).await.map(drop)
+        let id = id?;
+        let delete = Delete { id: id.clone(), by: self.operator.clone() };
+        let delete = self.gateway.ask(DeleteWithKeys(delete), 4 * CALL_TIMEOUT);
+        self.access().record("delete with keys", id, delete).await.map(drop)
     }
 
     /// Lists all children of the scope as known to the connected node, sorted by id. Costs one round trip per 512 children.
@@ -291,6 +297,15 @@ impl Client {
 
     /// Sends a command. Returns whether it changed anything.
     async fn change(&self, change: Change) -> Result<bool, ClientError> {
+        let (action, id) = match &change {
+            Change::Start(id, _) => ("start", id.clone()),
+            Change::Update(id, _) => ("update", id.clone()),
+            Change::Terminate(id) => ("terminate", id.clone()),
+        };
+        self.access().record(action, id, self.ask_for_change(change)).await
+    }
+
+    async fn ask_for_change(&self, change: Change) -> Result<bool, ClientError> {
         let changed = match self.operator.clone() {
             Some(by) => self.gateway.ask(ChangeBy { change, by }, CALL_TIMEOUT).await?,
             None => self.gateway.ask(change, CALL_TIMEOUT).await?,

@@ -12,6 +12,7 @@ pub(crate) mod loads;
 pub(crate) mod log_writer;
 #[cfg(any(feature = "metrics", feature = "metrics-0-25"))]
 pub(crate) mod metrics;
+pub(crate) mod operator_log;
 mod prometheus;
 pub(crate) mod runtime_stall;
 pub(crate) mod series;

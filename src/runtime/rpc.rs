@@ -19,6 +19,7 @@ mod in_flight;
 mod loop_requests;
 mod node_server;
 mod outcomes;
+pub(super) mod recording;
 pub(crate) mod request;
 mod shared_state;
 mod subscription;

@@ -144,9 +144,14 @@ fn the_compose_file_fits_the_library() {
     assert!(config.bind.ip().is_unspecified(), "a container does not know its address in advance");
     let grace_period = service["stop_grace_period"].as_str().expect("a duration");
     assert_enough(humantime::parse_duration(grace_period).expect("a duration"), &config);
-    let secret = service["secrets"][0].as_str().expect("a name");
+    let secret = service["secrets"][0]["source"].as_str().expect("a name");
     assert_keyring(&config, &format!("/run/secrets/{secret}"));
-    assert_eq!(documents[0]["secrets"][secret]["file"], Value::from("haulout.keys"));
+    assert_eq!(documents[0]["secrets"][secret]["environment"], Value::from("JOBS_KEYS"));
+    let owner = service["secrets"][0]["uid"].as_str().expect("a user");
+    assert!(
+        owner != "0" && text("docs/deploy/Dockerfile").contains(&format!("\nUSER {owner}:")),
+        "it can't read the key"
+    );
     let replicas = service["deploy"]["replicas"].as_u64().expect("a number");
     assert!(replicas >= members_min() as u64, "they would wait for ever");
     let dockerfile = service["build"]["dockerfile"].as_str().expect("a path");

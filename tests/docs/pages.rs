@@ -394,10 +394,11 @@ fn the_readme_is_short_and_shows_the_actor_of_the_example() {
 }
 
 #[test]
-fn the_guides_to_webhooks_and_reports_show_their_tested_code() {
+fn the_guides_show_their_tested_code() {
     let guides = [
         ("docs/webhooks.md", "examples/webhooks/endpoint.rs"),
         ("docs/reports.md", "tests/kit/reports_guide/tenant.rs"),
+        ("docs/schedules.md", "examples/schedule.rs"),
     ];
     for (guide, code) in guides {
         let guide = read(guide);
@@ -405,7 +406,7 @@ fn the_guides_to_webhooks_and_reports_show_their_tested_code() {
         let blocks = guide.split("```rust,ignore\n").skip(1).filter_map(|rest| rest.split("```").next());
         let items =
             Vec::from_iter(blocks.filter(|block| !block.starts_with("// In ")).flat_map(|block| block.split("\n\n")));
-        assert!(items.len() > 5);
+        assert!(items.len() > 2);
         for item in items {
             assert!(code.contains(item), "outdated:\n{item}");
         }

@@ -2,6 +2,7 @@
 
 mod billing_example;
 mod durable;
+mod erased_bytes;
 mod exclusive;
 mod on_demand;
 mod reports;
@@ -9,6 +10,7 @@ mod saved_state;
 mod sql;
 #[cfg(feature = "postgres")]
 mod sql_bodies;
+mod start_up_signal;
 mod stops;
 mod support;
 #[cfg(feature = "postgres")]

@@ -18,7 +18,7 @@ fn open(context: &Context, database: arguments::Database) -> Result<Store> {
 
 pub(super) async fn serve(
     context: &Context,
-    arguments::Console { listen, allow_changes, allow_host, show_state, database }: arguments::Console,
+    arguments::Console { listen, allow_changes, allow_host, trust_user_header, show_state, database }: arguments::Console,
 ) -> Result {
     let cannot_listen = |error| {
         Failure::usage(format_args!("cannot listen on {listen}: {error}; choose another address with --listen"))
@@ -41,6 +41,9 @@ pub(super) async fn serve(
     }
     for host in allow_host {
         console = console.allow_host(host);
+    }
+    if let Some(header) = trust_user_header {
+        console = console.trust_user_header(header);
     }
     for client in context.clients("console").await? {
         console = console.scope(client);
@@ -70,6 +73,7 @@ pub(super) async fn serve(
             context.out.unwrapped(format_args!("With changes: {url}"))?;
         }
     }
-    axum::serve(listener, console.router()).await.map_err(cannot_listen)?;
+    let service = console.router().into_make_service_with_connect_info::<std::net::SocketAddr>();
+    axum::serve(listener, service).await.map_err(cannot_listen)?;
     Ok(Exit::Fine)
 }

@@ -83,6 +83,24 @@ fn print_suspended(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
     out.text("")
 }
 
+/// Prints which members hold which keys, so that a step of a rotation can be verified. It prints nothing in plaintext mode.
+fn print_keys(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
+    let mut holders = std::collections::BTreeMap::<Option<&[String]>, Vec<&str>>::new();
+    for member in &status.members {
+        let keys = if let Report::Answered(report) = &member.report { report.keys.as_deref() } else { None };
+        holders.entry(keys).or_default().push(&member.info.name);
+    }
+    if holders.keys().flatten().all(|keys| keys.is_empty()) {
+        return Ok(());
+    }
+    for (keys, members) in &holders {
+        let keys = keys.map_or("unknown".into(), |keys| keys.join(", "));
+        let members = if holders.len() == 1 { "all members".into() } else { members.join(", ") };
+        out.text(format_args!("Keys of {members}: {keys}"))?;
+    }
+    Ok(())
+}
+
 fn print_scope(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
     out.text("")?;
     let total = status.children.values().sum();
@@ -116,6 +134,7 @@ fn print_scope(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
         out.text("")?;
     }
 
+    print_keys(out, status)?;
     print_suspended(out, status)?;
 
     let store_problems = status.members.iter().filter_map(|member| match &member.report {

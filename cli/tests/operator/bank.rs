@@ -67,6 +67,7 @@ impl Handle<Credit> for Account {
 
 impl Handle<Open> for Account {
     async fn handle(&mut self, Open(alarms): Open, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        assert_ne!(alarms, usize::MAX, "a bug that a test has asked for");
         let now = ctx.now();
         let credit = |cents| Credit { cents, note: "\x1b[31m".into() };
         self.cents += 100;

@@ -21,13 +21,13 @@ pub(crate) async fn start(cluster: &Cluster, flags: &str) -> (Child, Value) {
 }
 
 /// Returns the address and the token in a URL.
-fn parts(url: &Value) -> (&str, &str) {
+pub(crate) fn parts(url: &Value) -> (&str, &str) {
     let (addr, rest) = url.as_str().unwrap().trim_start_matches("http://").split_once('/').unwrap();
     (addr, rest.trim_start_matches("#token="))
 }
 
 /// Returns the status of a request. `headers` replace the usual ones.
-async fn status((addr, token): (&str, &str), request: &str, headers: &str) -> u16 {
+pub(crate) async fn status((addr, token): (&str, &str), request: &str, headers: &str) -> u16 {
     let body = json!({"scope": "jobs", "action": "restart", "target": "job-1"}).to_string();
     let headers = if headers.is_empty() { format!("host: {addr}") } else { headers.into() };
     let mut stream = TcpStream::connect(addr).await.unwrap();
@@ -54,7 +54,7 @@ pub(crate) async fn get(urls: &Value, path: &str) -> String {
 }
 
 const READ: &str = "GET /api/overview?scope=jobs";
-const CHANGE: &str = "POST /api/change";
+pub(crate) const CHANGE: &str = "POST /api/change";
 
 #[tokio::test]
 async fn it_is_read_only_and_private_unless_told_otherwise() {

@@ -1,5 +1,7 @@
 //! The metrics of a running node and the alert rules, as `promtool` sees them.
 
+use serde_json::json;
+
 use crate::cluster::Cluster;
 
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/deploy");
@@ -42,4 +44,30 @@ async fn promtool_accepts_the_metrics_and_the_alerts() {
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
+}
+
+/// Goal: the rules see a first panic, and the loss of all processes. Method: promtool gets the metrics of a real node as its only sample
+/// for a while, and then none.
+#[tokio::test]
+#[ignore = "needs promtool"]
+async fn a_first_panic_and_the_end_of_all_nodes_raise_alerts() {
+    let cluster = crate::bank::start(&["node-a"], 0).await;
+    cluster.run(&format!("haulout call account/bob open {}", usize::MAX)).await.expect(5, &["panicked"]);
+    let metrics = cluster.run("haulout metrics node-a > text").await;
+    metrics.expect(0, &[]);
+    let text = std::fs::read_to_string(cluster.folder.join("text")).unwrap();
+    let samples = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
+    let input = samples.map(|(series, value)| json!({"series": series, "values": format!("_x2 {value}x5 stale")}));
+    let firing = |minute: u32, alert: &str| {
+        json!({
+            "expr": r#"count by (alertname) (ALERTS{alertstate="firing", alertname=~"HauloutAbsent|HauloutHandlersPanicking"})"#,
+            "eval_time": format!("{minute}m"),
+            "exp_samples": [{"labels": format!(r#"{{alertname="{alert}"}}"#), "value": 1}],
+        })
+    };
+    let checks = [firing(4, "HauloutHandlersPanicking"), firing(15, "HauloutAbsent")];
+    let test = json!({"interval": "1m", "input_series": Vec::from_iter(input), "promql_expr_test": checks});
+    let file = json!({"rule_files": [format!("{DEPLOY}/alerts.yml")], "tests": [test]});
+    std::fs::write(cluster.folder.join("test.yml"), file.to_string()).unwrap();
+    cluster.run("promtool test rules test.yml").await.expect(0, &["SUCCESS"]);
 }

@@ -34,6 +34,7 @@ function memberPanel(member) {
       ["Labels", Object.entries(member.labels).map((label) => label.join("=")).join(", ")],
       ["Weight", number(member.weight)],
       ["haulout", member.haulout],
+      ["Keys", member.keys?.join(", ")],
       ["Store", member.store],
     ])),
   ];

@@ -48,9 +48,13 @@ pub(crate) async fn main() -> ExitCode {
 }
 
 async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
+    let mut stop = haulout::shutdown_signal()?;
     let listener =
         tokio::net::TcpListener::bind(listen).await.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
-    let store = Store::connect(&flags.store).await?;
+    let store = tokio::select! {
+        () = &mut stop => return Ok(()),
+        store = Store::connect(&flags.store) => store?,
+    };
     let node = Node::builder(Config::from_env()?).start().await?;
     let options = ActorOptions::default().idle_timeout(Duration::from_secs(flags.idle));
     let scope = node.scope("chat").store(store).actor_with::<Room>(options);
@@ -58,7 +62,6 @@ async fn serve(listen: SocketAddr, flags: &Flags) -> Result<(), BoxError> {
 
     let (drain, is_draining) = watch::channel(false);
     let app = routes(App { supervisor, is_draining });
-    let stop = haulout::shutdown_signal()?;
     println!("process {} serves http://{}", std::process::id(), listener.local_addr()?);
     let (close, closed) = oneshot::channel::<()>();
     let server =

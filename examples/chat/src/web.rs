@@ -29,6 +29,7 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/rooms/{name}/messages", post(post_message).layer(DefaultBodyLimit::max(4_096)))
         .route("/rooms/{name}/events", get(events))
         .route("/ready", get(ready))
+        .route("/metrics", get(metrics))
         .with_state(app)
 }
 
@@ -90,4 +91,8 @@ async fn events(
     // An open response would keep the server from shutting down.
     let draining = async move { _ = app.is_draining.wait_for(|is_draining| *is_draining).await };
     Ok(Sse::new(events.take_until(draining)).keep_alive(KeepAlive::default()))
+}
+
+async fn metrics(State(app): State<App>) -> Result<String, StatusCode> {
+    app.supervisor.node().prometheus_text().await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)
 }

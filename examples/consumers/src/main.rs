@@ -36,7 +36,8 @@ async fn run() -> Result<(), BoxError> {
 
     let node = Node::builder(config).start().await?;
     let supervisor = fleet::join(&node, broker::Redis { url, connection: None }, &version).await?;
-    let probes = Router::new().route("/ready", get(ready)).route("/live", get(live)).with_state(supervisor.clone());
+    let probes = Router::new().route("/ready", get(ready)).route("/live", get(live));
+    let probes = probes.route("/metrics", get(metrics)).with_state(supervisor.clone());
     tokio::spawn(axum::serve(listener, probes).into_future());
 
     let serve = async {
@@ -57,6 +58,10 @@ async fn ready(supervisor: State<Supervisor>) -> StatusCode {
         Ok(Ok(())) if HAS_APPLIED.load(Ordering::Relaxed) => StatusCode::OK,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }
+}
+
+async fn metrics(supervisor: State<Supervisor>) -> Result<String, StatusCode> {
+    supervisor.node().prometheus_text().await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)
 }
 
 async fn live(supervisor: State<Supervisor>) -> StatusCode {

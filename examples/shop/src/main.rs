@@ -39,28 +39,35 @@ async fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-async fn serve(Flags { listen, database }: Flags) -> Result<(), BoxError> {
-    let listener =
-        tokio::net::TcpListener::bind(listen).await.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
-    let addr = listener.local_addr()?;
-    let store = Store::connect(&database).await?;
-    let pool = PgPoolOptions::new().max_connections(8).connect(&database).await?;
+async fn start(node: &Node, database: &str) -> Result<web::App, BoxError> {
+    let store = Store::connect(database).await?;
+    let pool = PgPoolOptions::new().max_connections(8).connect(database).await?;
     // A real service does this in its migrations. The lock is for processes that start together.
     sqlx::raw_sql(&format!("SELECT pg_advisory_xact_lock(1); {}; {}", web::TABLES, provider::TABLE))
         .execute(&pool)
         .await?;
 
-    let node = Node::builder(Config::from_env()?).start().await?;
-    let provider = Provider(pool.clone());
     let scope = node.scope("shop").store(store).outside_messages();
-    let scope = scope.actor_with::<order::Order>(ActorOptions::default().resource(provider.clone()));
+    let scope = scope.actor_with::<order::Order>(ActorOptions::default().resource(Provider(pool.clone())));
     let shop = scope.actor::<stock::Stock>().actor::<books::Books>().join().await?;
     shop.ready().await?;
+    Ok(web::App { shop, pool })
+}
 
-    let shutdown = haulout::shutdown_signal()?;
+async fn serve(Flags { listen, database }: Flags) -> Result<(), BoxError> {
+    let mut shutdown = haulout::shutdown_signal()?;
+    let listener =
+        tokio::net::TcpListener::bind(listen).await.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
+    let addr = listener.local_addr()?;
+    let node = Node::builder(Config::from_env()?).start().await?;
+    let app = tokio::select! {
+        () = &mut shutdown => return Ok(node.leave().await?),
+        app = start(&node, &database) => app?,
+    };
+
+    let provider = Provider(app.pool.clone());
     let (close, closed) = tokio::sync::oneshot::channel::<()>();
-    let server =
-        axum::serve(listener, web::routes(web::App { shop, pool })).with_graceful_shutdown(async { _ = closed.await });
+    let server = axum::serve(listener, web::routes(app)).with_graceful_shutdown(async { _ = closed.await });
     let server = tokio::spawn(server.into_future());
     println!("process {} serves http://{addr}", std::process::id());
 

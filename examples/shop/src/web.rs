@@ -38,6 +38,7 @@ pub fn routes(app: App) -> Router {
         .route("/", get(page))
         .route("/orders", post(place))
         .route("/webhooks/payments", post(webhook))
+        .route("/metrics", get(metrics))
         .with_state(app)
 }
 
@@ -115,4 +116,8 @@ fn money(cents: i64) -> String {
 
 fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;")
+}
+
+async fn metrics(State(app): State<App>) -> Result<String, StatusCode> {
+    app.shop.node().prometheus_text().await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)
 }

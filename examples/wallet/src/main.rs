@@ -21,12 +21,15 @@ async fn main() -> ExitCode {
 }
 
 async fn run() -> Result<(), BoxError> {
-    let shutdown = haulout::shutdown_signal()?; // SIGTERM or Ctrl-C
+    let mut shutdown = haulout::shutdown_signal()?; // SIGTERM or Ctrl-C
     let config = Config::from_env()?;
     let port = env::var("PORT").map_or(Ok(8080), |port| port.parse())?;
     let listener = TcpListener::bind((config.bind.ip(), port)).await?;
 
-    let store = Store::from_env().await?;
+    let store = tokio::select! {
+        () = &mut shutdown => return Ok(()),
+        store = Store::from_env() => store?,
+    };
     let node = Node::builder(config).start().await?;
     let scope = node.scope("bank").store(store).actor::<account::Account>();
     let bank = scope.version(env::var("SERVICE_VERSION").unwrap_or_default()).join().await?;

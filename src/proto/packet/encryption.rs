@@ -26,6 +26,7 @@ pub(super) struct RingKey {
     /// The one-byte id of the key in packets.
     pub(super) name: u8,
     cipher: XChaCha20Poly1305,
+    fingerprint: u32,
     /// The key from which connection keys are derived.
     root: Zeroizing<[u8; 32]>,
 }
@@ -36,7 +37,7 @@ impl RingKey {
         // The id is a one-way function of the key, with 255 values. It helps to tell keys apart and reveals nothing else.
         let name = hchacha::<chacha20::R20>(&bytes, &(*b"name of this key").into())[0] % 255 + 1;
         let root = derive(key.bytes(), b"streams of calls");
-        RingKey { name, cipher: XChaCha20Poly1305::new(&bytes), root }
+        RingKey { name, fingerprint: key.fingerprint_number(), cipher: XChaCha20Poly1305::new(&bytes), root }
     }
 }
 
@@ -62,6 +63,11 @@ impl Codec {
         let stream = derive(&derive(root, &dialler), &acceptor);
         let keys = [derive(&stream, b"from the dialler"), derive(&stream, b"from the acceptr")];
         Some((mark(root), keys))
+    }
+
+    /// Returns the [fingerprints](Key::fingerprint) of the keyring, in its order.
+    pub fn fingerprints(&self) -> Vec<String> {
+        self.keys.iter().map(|key| format!("{:08x}", key.fingerprint)).collect()
     }
 
     /// Whether a key is still in the keyring.

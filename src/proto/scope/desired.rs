@@ -13,7 +13,7 @@ use super::sync::SyncState;
 use super::table::Table;
 use super::waiters::Waiters;
 use crate::config::suggest::nearest;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
@@ -223,7 +223,7 @@ impl Writer<'_> {
                 SCOPE,
                 [scope = self.table.scope_name(), id = key.id().clone(), kind = kind.clone(), nearest],
                 warn!(
-                    scope = &*scope, child = %Escaped(&id), %kind, nearest,
+                    scope = &*scope, child = %id, %kind, nearest,
                     "no live member knows the kind of a child, so it waits; register the kind on the nodes that should run it"
                 )
             );

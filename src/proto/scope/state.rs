@@ -26,7 +26,7 @@ use self::sending::Routes;
 use super::placement::Placement;
 use super::roster::Roster;
 use super::table::{Phase, Table, has_run};
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{Capability, ChildKey, ClaimState, Desired, Record};
@@ -129,7 +129,7 @@ fn count_loss(cx: &mut Context, scope: ScopeId, key: &ChildKey, reason: &'static
     line!(
         SCOPE,
         [id = key.id().clone(), reason],
-        warn!(child = %Escaped(&id), reason, "the state that a child handed over is lost; see the reason")
+        warn!(child = %id, reason, "the state that a child handed over is lost; see the reason")
     );
 }
 
@@ -225,7 +225,7 @@ impl Transfers<'_> {
         line!(
             SCOPE,
             [id = key.id().clone(), error],
-            warn!(child = %Escaped(&id), error = %Escaped(&error), "a child can't decode its state, so it starts again without it; see the error")
+            warn!(child = %id, %error, "a child can't decode its state, so it starts again without it; see the error")
         );
     }
 

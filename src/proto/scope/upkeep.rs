@@ -5,7 +5,7 @@
 
 use super::Scope;
 use super::delivery::Notice;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::Loss;
 use crate::proto::context::Context;
 
@@ -34,7 +34,7 @@ impl Scope {
             line!(
                 SCOPE,
                 [id = key.id().clone()],
-                error!(child = %Escaped(&id), "bug: the audit found a child in a wrong state and repaired it; report it")
+                error!(child = %id, "bug: the audit found a child in a wrong state and repaired it; report it")
             );
             self.placement.place(&mut self.table, &self.roster, key);
             self.table.mark(key);

@@ -116,6 +116,7 @@ impl Answers<'_> {
             store: store.map(|status| status.to_string().into()),
             overdue_messages: (overdue.count > 0).then_some(overdue),
             unmoved_messages: (unmoved.count > 0).then_some(unmoved),
+            keys: Some(self.read(|node| Some(node.key_fingerprints())).await?),
             observations: Some(Box::new(observations)),
         };
 

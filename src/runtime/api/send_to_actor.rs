@@ -87,7 +87,10 @@ impl IntoFuture for SendToActor {
         Box::pin(async move {
             let (message, digest) = self.message?;
             let row = OutsideRow { key: self.key, ..message.into_outside(digest, &self.metadata)? };
-            send(&self.to.access().map_err(MessageError::from)?, row, self.within).await
+            let access = self.to.access().map_err(MessageError::from)?;
+            let name = row.name.clone();
+            let to = row.to.id().clone();
+            access.record(format!("send {name}"), to, send(&access, row, self.within)).await
         })
     }
 }

@@ -381,7 +381,7 @@ impl Runs {
         line!(
             SCOPE,
             [scope = ctx.scope().to_owned(), id = ctx.id().clone(), aborts_process = store.aborts_process()],
-            error!(scope, child = %Escaped(&id), aborts_process, "exclusive child still runs after its lease has ended, so it may run twice; let it await")
+            error!(scope, child = %id, aborts_process, "exclusive child still runs after its lease has ended, so it may run twice; let it await")
         );
         if store.aborts_process() {
             *phase = Phase::Fatal;
@@ -482,7 +482,7 @@ impl Runs {
             line!(
                 SCOPE,
                 [id = overdue.ctx.id().clone(), stop_level],
-                debug!(child = %Escaped(&id), ?stop_level, "a run missed its deadline and is aborted")
+                debug!(child = %id, ?stop_level, "a run missed its deadline and is aborted")
             );
             if stop_level == StopLevel::Abort {
                 not_stopped.push(overdue.ctx.id().clone());
@@ -496,7 +496,7 @@ impl Runs {
             line!(
                 SCOPE,
                 [id, children = not_stopped.len()],
-                warn!(child = %Escaped(&id), children, "child did not stop in time and is aborted; let it end sooner, or raise its shutdown timeout")
+                warn!(child = %id, children, "child did not stop in time and is aborted; let it end sooner, or raise its shutdown timeout")
             );
         }
     }

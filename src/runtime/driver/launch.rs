@@ -31,6 +31,7 @@ use crate::runtime::net::seeds::Seeds;
 use crate::runtime::observe::activity::ActivityLog;
 use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::log_writer::{LogWriter, NodeSpan};
+use crate::runtime::observe::operator_log::OperatorLog;
 use crate::runtime::observe::runtime_stall::{Stall, StallDetector};
 use crate::runtime::observe::workers::Workers;
 use crate::runtime::rates::Rates;
@@ -264,6 +265,7 @@ fn assemble(
     let calls = Calls::new(instance, rules);
     let bytes_max = options.call_bytes_max;
     let dispatcher = Arc::new(Dispatcher::new(calls, clock.clone(), user, node.view(), to_loop.downgrade(), bytes_max));
+    dispatcher.operator_log.get_or_init(|| OperatorLog::new(&workers, span.clone()));
     let services = NodeServices {
         clock: clock.clone(),
         node: span,

@@ -49,6 +49,7 @@ impl Driver {
         self.dispatcher.measure(&mut stats);
         self.dispatcher.tasks.measure(&mut stats);
         stats.log_lines_left_out += self.observers.log_writer.left_out();
+        stats.operator_lines_left_out = self.dispatcher.operator_log.get().map_or(0, |log| log.left_out());
         stats.stream_backlog_bytes += self.connections.backlog_bytes() as u64;
         let stall = self.stall_detector.stall().duration(self.clock.now());
         stats.blocked_nanos_max = nanos(stall.max(self.runs.threads().longest_block()));

@@ -52,7 +52,7 @@ impl EventLog {
             line!(
                 SCOPE,
                 [scope, id, reason],
-                info!(scope, child = %Escaped(&id), %reason, "timed out waiting for a child to run; see the reason")
+                info!(scope, child = %id, %reason, "timed out waiting for a child to run; see the reason")
             );
         }
     }

@@ -13,7 +13,7 @@ use std::time::SystemTime;
 use self::bursts::Bursts;
 pub(crate) use self::notes::Note;
 use crate::admin::{HistoryEntry, HistoryEvent};
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::sort::sort_by;
 use crate::proto::{InstanceId, ScopeId, Time};
@@ -125,9 +125,9 @@ impl ScopeHistory {
                     times = (entry.count > 1).then_some(entry.count),
                     text = entry.predicate()
                 ],
-                info!(scope = &*scope, child = %Escaped(&id), times, "child {}", Escaped(&text))
+                info!(scope = &*scope, child = %id, times, "child {}", text)
             ),
-            None => line!(SCOPE, [scope = self.name.clone(), entry], info!(scope = &*scope, "{}", Escaped(&entry))),
+            None => line!(SCOPE, [scope = self.name.clone(), entry], info!(scope = &*scope, "{}", entry)),
         }
 
         if entry.event == StateLost {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::request::Request;
 use crate::proto::{InstanceId, ScopeId};
+use crate::runtime::observe::operator_log::OperatorChange;
 use crate::spec::{ChildId, ChildSpec, Encoding, Spec};
 use crate::status::{ChildInfo, ChildStatus};
 
@@ -94,6 +95,19 @@ pub(in crate::runtime) struct DeleteWithKeys(pub(in crate::runtime) Delete);
 impl Request for DeleteWithKeys {
     const NAME: &'static str = "delete-with-keys";
     type Reply = Changed;
+}
+
+/// Tells the node of an operator's change, for its log: first without its outcome, and then with it.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ReportChange {
+    /// Is the same in both reports.
+    pub(super) number: u64,
+    pub(super) change: OperatorChange,
+}
+
+impl Request for ReportChange {
+    const NAME: &'static str = "report-change";
+    type Reply = ();
 }
 
 /// Requests one page of a listing.

@@ -9,7 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::client_requests::{self, Change, ChangeBy, Changed, Delete, DeleteWithKeys, List, Listed, Watch};
+use super::client_requests::{
+    self, Change, ChangeBy, Changed, Delete, DeleteWithKeys, List, Listed, ReportChange, Watch,
+};
 use super::dispatcher::Dispatcher;
 use super::request::Request;
 use super::{PEEKED_MAX, node_server, unexpected};
@@ -18,12 +20,17 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{self, Answer, CallNo, Ended, Question, RunMark, Target};
 use crate::proto::{Command, ConnId, Node, Page, Reply, ScopeId};
 use crate::runtime::codec::values::{read_own, write_compact};
+use crate::runtime::observe::operator_log::OperatorChange;
 use crate::runtime::sync::Watched;
 use crate::spec::{ChildId, ChildSpec, Spec};
 use crate::status::{ChildState, ChildStatus, Which};
 
 /// The most requests that one client may have in progress. Most are watches, which take about a kilobyte each.
 const REQUESTS_MAX: usize = 16_384;
+/// The most changes whose lines wait for an outcome. Further ones are logged at once without it, and again with it.
+const OPEN_CHANGES_MAX: usize = 1_024;
+/// How much is logged of the addresses that a console reports for its browser.
+const CLAIMED_ADDRESS_CHARS_MAX: usize = 128;
 /// How often a request checks whether its client's replies are still backed up.
 const BACKPRESSURE_POLL: Duration = Duration::from_millis(50);
 
@@ -34,6 +41,9 @@ pub(super) struct ClientServer {
     scope: ScopeId,
     /// How the history names this client.
     name: Arc<str>,
+    addr: SocketAddr,
+    /// The changes of an operator that have begun and have no outcome yet, by their numbers.
+    open_changes: OrdMap<u64, OperatorChange>,
     drains: Arc<Watched<bool>>,
     tasks: JoinSet<CallNo>,
     /// The task of each request, and whether it has been answered. The client may give up just as its task answers.
@@ -66,7 +76,17 @@ impl ClientServer {
         drains: Arc<Watched<bool>>,
     ) -> Self {
         let name = format!("a client at {}", addr.ip()).into();
-        ClientServer { dispatcher, conn, scope, name, drains, tasks: JoinSet::new(), in_progress: OrdMap::new() }
+        ClientServer {
+            dispatcher,
+            conn,
+            scope,
+            name,
+            addr,
+            open_changes: OrdMap::new(),
+            drains,
+            tasks: JoinSet::new(),
+            in_progress: OrdMap::new(),
+        }
     }
 
     /// Removes the messages that are addressed to the node from `questions`, and handles them.
@@ -91,6 +111,10 @@ impl ClientServer {
 
         for question in questions.extract_if(.., is_taken) {
             match question {
+                Question::Ask { call, request, .. } if request.name.as_bytes() == ReportChange::NAME.as_bytes() => {
+                    let result = self.note_change(request);
+                    respond(&dispatcher, conn, call, result);
+                }
                 Question::Ask { call, request, .. } => self.begin(call, request),
                 Question::GiveUp { call, .. } => {
                     let Some((task, is_answered)) = self.in_progress.remove(&call) else { continue };
@@ -104,6 +128,24 @@ impl ClientServer {
                 _ => {}
             }
         }
+    }
+
+    /// Logs the change of an operator, or keeps it until its outcome follows.
+    fn note_change(&mut self, request: rpc::Request) -> Result<Bytes, Failure> {
+        let ReportChange { number, mut change } = read(request)?;
+        // The address that this node sees goes last, where no claim of the client can hide it.
+        change.from = change.from.chars().take(CLAIMED_ADDRESS_CHARS_MAX).collect();
+        let separator = if change.from.is_empty() { "" } else { "," };
+        change.from = format!("{}{separator}{}", change.from, self.addr);
+        change.shorten();
+
+        self.open_changes.remove(&number);
+        if change.outcome.is_none() && self.open_changes.len() < OPEN_CHANGES_MAX {
+            self.open_changes.insert(number, change);
+        } else if let Some(log) = self.dispatcher.operator_log.get() {
+            log.add(change);
+        }
+        write_compact(&()).map(Bytes::from).map_err(refused)
     }
 
     fn begin(&mut self, call: CallNo, request: rpc::Request) {
@@ -134,6 +176,15 @@ impl ClientServer {
         });
         if let Some((replaced, _)) = self.in_progress.insert(call, (task, is_answered)) {
             replaced.abort();
+        }
+    }
+}
+
+impl Drop for ClientServer {
+    fn drop(&mut self) {
+        let Some(log) = self.dispatcher.operator_log.get() else { return };
+        for change in self.open_changes.values() {
+            log.add(change.clone());
         }
     }
 }

@@ -78,7 +78,11 @@ impl Drop for Reservation {
 pub(super) fn send(asked: PreparedCall) -> Result<(), CallError> {
     let bytes = asked.request.as_ref().map_or(0, |request| request.body.len());
     let reservation = Reservation::take(asked.handle.clone()?, bytes)?;
+    let recording = asked.recording();
     let mut call = asked.start()?;
+    if let Some(recording) = recording {
+        recording.note_sent();
+    }
     if let Some(ended) = call.try_finish() {
         return ended.map(drop);
     }

@@ -29,6 +29,7 @@ use crate::runtime::observe::blocking::Polls;
 use crate::runtime::observe::handlers::HandlerLog;
 use crate::runtime::observe::histogram::Durations;
 use crate::runtime::observe::loads::Loads;
+use crate::runtime::observe::operator_log::OperatorLog;
 use crate::runtime::observe::tasks::TaskLog;
 use crate::runtime::sync::{erased, lock};
 use crate::runtime::system::clock::Clock;
@@ -70,6 +71,8 @@ pub(crate) struct Dispatcher {
     pub(in crate::runtime) polls: Arc<Polls>,
     pub(in crate::runtime) handlers: HandlerLog,
     pub(in crate::runtime) loads: Loads,
+    /// It is set in a node, and not in a client.
+    pub(in crate::runtime) operator_log: OnceLock<OperatorLog>,
     pub(in crate::runtime) tasks: TaskLog,
     pub(in crate::runtime) actor_tasks: ActorTasks,
     /// The scopes in which this node fails the readiness check of a rolling update, for the status.
@@ -119,6 +122,7 @@ impl Dispatcher {
             polls: Arc::default(),
             handlers: HandlerLog::default(),
             loads: Loads::default(),
+            operator_log: OnceLock::new(),
             tasks: TaskLog::default(),
             actor_tasks: ActorTasks::default(),
             halted_rollouts: Mutex::default(),

@@ -1,8 +1,8 @@
 //! The gateway: the node to which a client is currently connected.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
@@ -27,12 +27,20 @@ pub(in crate::runtime) struct Outage {
     pub(in crate::runtime) is_final: bool,
 }
 
+/// Who uses a client that has connected as an operator, and for which scope.
+#[derive(Debug)]
+pub(in crate::runtime) struct Operator {
+    pub(in crate::runtime) name: Arc<str>,
+    pub(in crate::runtime) scope: Arc<str>,
+}
+
 /// Sends a client's requests to its current node.
 #[derive(Debug)]
 pub(in crate::runtime) struct Gateway {
     dispatcher: Arc<Dispatcher>,
     outage: Arc<Watched<Outage>>,
     next_request: AtomicU64,
+    pub(super) operator: OnceLock<Operator>,
     /// The addresses that the dialler of an operator tries after the seeds.
     members: watch::Sender<Vec<SocketAddr>>,
     /// The dialler task ends when this is dropped.
@@ -46,7 +54,23 @@ impl Gateway {
         members: watch::Sender<Vec<SocketAddr>>,
         to_loop: mpsc::UnboundedSender<LoopRequest>,
     ) -> Arc<Self> {
-        Arc::new(Gateway { dispatcher, outage, next_request: AtomicU64::new(0), members, _to_loop: to_loop })
+        Arc::new(Gateway {
+            dispatcher,
+            outage,
+            next_request: AtomicU64::new(0),
+            operator: OnceLock::new(),
+            members,
+            _to_loop: to_loop,
+        })
+    }
+
+    /// Has all changes through this client recorded from now on.
+    pub(in crate::runtime) fn set_operator(&self, name: Arc<str>, scope: Arc<str>) {
+        _ = self.operator.set(Operator { name, scope });
+    }
+
+    pub(super) fn next_number(&self) -> u64 {
+        self.next_request.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Notes the addresses of the members.
@@ -68,7 +92,7 @@ impl Gateway {
         request: R,
         within: Duration,
     ) -> Result<R::Reply, ClientError> {
-        let id = self.next_request.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+        let id = self.next_number().to_be_bytes();
         self.access(client_requests::scope()).child(&id[..]).call(request).within(within).await.map_err(ClientError::of)
     }
 

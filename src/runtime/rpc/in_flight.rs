@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use super::child_ref::ChildHandle;
+use super::recording::{Recording, describe_call_error};
 use super::sweeps::{Progress, SWEEP_INTERVAL};
 use super::wrappers;
 use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
@@ -44,10 +45,14 @@ pub(super) struct PreparedCall {
 impl PreparedCall {
     /// Queues the request now, so that the future need not hold it.
     pub(super) fn run(self) -> impl Future<Output = Result<Bytes, CallError>> {
+        let recording = self.recording();
         let mut started = self.start();
         async move {
             match &mut started {
-                Ok(call) => call.finish().await,
+                Ok(call) => match recording {
+                    Some(recording) => Box::pin(recording.around(call.finish(), describe_call_error)).await,
+                    None => call.finish().await,
+                },
                 Err(error) => {
                     consume_budget().await;
                     Err(error.clone())
@@ -57,6 +62,22 @@ impl PreparedCall {
     }
 
     /// Attaches a name and a value to the request. If they are invalid, the call fails.
+    /// Returns the recording of this call, if an operator makes it to a child. haulout's own requests change nothing by themselves.
+    pub(super) fn recording(&self) -> Option<Box<Recording>> {
+        let ChildHandle { access, to, .. } = &**self.handle.as_ref().ok()?;
+        if access.gateway.as_ref()?.operator.get().is_none() || to.scope() == ScopeId::none() || to.node().is_some() {
+            return None;
+        }
+        let mut request = self.request.as_ref().ok()?.clone();
+        wrappers::take_key(&mut request);
+        wrappers::take_if_exists(&mut request);
+        let name = String::from_utf8_lossy(request.name.as_bytes());
+        if name.starts_with("haulout:") {
+            return None;
+        }
+        access.recording(format_args!("call {name}"), to.id())
+    }
+
     pub(super) fn add_metadata(&mut self, name: &str, value: &str) {
         if let Ok(request) = &mut self.request
             && let Err(why) = request.options.metadata.push(name, value)

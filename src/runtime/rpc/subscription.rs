@@ -76,7 +76,11 @@ impl<R: Request> IntoFuture for Subscribe<R> {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             consume_budget().await;
+            let recording = self.call.recording();
             let mut call = self.call.start()?;
+            if let Some(recording) = recording {
+                recording.note_sent();
+            }
             call.finish().await?;
             Ok(Subscription { call: Some(call.into_stream()), item: PhantomData })
         })

@@ -15,6 +15,9 @@ use std::task::Poll;
 /// the future is dropped, so these signals no longer end the process by themselves. Nothing else in haulout handles signals. Each of
 /// several futures resolves on the same signal.
 ///
+/// Call it first in `main`, because PID 1 of a container ignores SIGTERM until it has a handler. Race all of your start-up against it,
+/// because a node may wait for its cluster or its store for any time.
+///
 /// Windows ends the process a few seconds after a closing or a shutdown, even during a leave. A Windows service is stopped by a control
 /// request instead, which this function does not see.
 ///
@@ -29,7 +32,11 @@ use std::task::Poll;
 /// # async fn example() -> Result<(), haulout::BoxError> {
 /// let shutdown = haulout::shutdown_signal()?;
 /// let node = haulout::Node::builder(haulout::Config::from_env()?).start().await?;
-/// shutdown.await;
+/// # async fn serve(_: &haulout::Node) -> Result<(), haulout::BoxError> { Ok(()) }
+/// tokio::select! {
+///     () = shutdown => {}
+///     result = serve(&node) => result?,
+/// }
 /// node.leave().await?;
 /// # Ok(())
 /// # }
@@ -54,6 +61,11 @@ fn listen() -> io::Result<impl Future<Output = ()> + Send + Unpin> {
 #[cfg(windows)]
 fn listen() -> io::Result<impl Future<Output = ()> + Send + Unpin> {
     use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
+
+    // Unlike on Unix, tokio lets an event end the process again once it has no listener. A second Ctrl-C would then cut the leave short.
+    static KEPT: std::sync::OnceLock<Box<dyn Send + Sync>> = std::sync::OnceLock::new();
+    let kept = (ctrl_c()?, ctrl_break()?, ctrl_close()?, ctrl_shutdown()?);
+    KEPT.get_or_init(|| Box::new(kept));
 
     let mut interrupt = ctrl_c()?;
     let mut break_key = ctrl_break()?;

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 
 use haulout::actor::ActorOptions;
 use haulout::{CallError, ChildRef, Received, Request};
+use opentelemetry::Context;
 use opentelemetry::propagation::TextMapPropagator;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
@@ -21,7 +22,7 @@ pub fn request_span(received: &Received) -> tracing::Span {
     let fields: HashMap<String, String> =
         received.metadata().map(|(name, value)| (name.into(), value.into())).collect();
     let span = tracing::info_span!(parent: None, "request", name = received.name());
-    let _ = span.set_parent(TraceContextPropagator::new().extract(&fields));
+    let _ = span.set_parent(TraceContextPropagator::new().extract_with_context(&Context::new(), &fields));
     span
 }
 
@@ -29,7 +30,8 @@ pub fn request_span(received: &Received) -> tracing::Span {
 pub fn traced(options: ActorOptions) -> ActorOptions {
     options.link_spans(|span, fields| {
         let propagator = TraceContextPropagator::new();
-        let _ = span.set_parent(propagator.extract(fields));
+        // With an empty context, a request without a `traceparent` begins a trace. `extract` would put it below the node's span.
+        let _ = span.set_parent(propagator.extract_with_context(&Context::new(), fields));
         propagator.inject_context(&span.context(), fields);
     })
 }

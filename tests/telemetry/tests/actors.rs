@@ -110,10 +110,17 @@ fn a_request_is_one_trace_through_a_call_a_message_and_a_task() {
         span.set_parent(TraceContextPropagator::new().extract(&headers))?;
         let order = cluster.nodes()[0].supervisor().actor::<Order>(42);
         traced_call(order.child(), Pay {}).instrument(span).await?;
+        for key in [1, 2, 2] {
+            cluster.nodes()[0].supervisor().actor::<Order>(key).call(Pay {}).await?;
+        }
         cluster.advance(Duration::from_secs(3)).await;
         Ok(())
     });
     let mut spans = exporter.get_finished_spans().unwrap();
+    let untraced = spans.iter().filter(|span| ["handler order 1 pay", "handler order 2 pay"].contains(&&*label(span)));
+    let traces = std::collections::BTreeSet::from_iter(untraced.map(|span| span.span_context.trace_id().to_string()));
+    assert_eq!(traces.len(), 3, "each call without a traceparent begins a trace of its own");
+
     spans.retain(|span| span.span_context.trace_id().to_string() == TRACE);
     let parent = |span: &SpanData| spans.iter().find(|it| it.span_context.span_id() == span.parent_span_id).map(label);
     let mut links =

@@ -120,11 +120,23 @@ fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
         cluster.drop_if(move |packet| {
             let is_about_it = packet.bytes.windows(id.len()).any(|bytes| bytes == id.as_bytes());
             let is_exchange = has_message(packet, |it| matches!(it, ScopeMessage::Exchange(_)));
-            if is_about_it { has_message(packet, |it| { eprintln!("DBG {:?}->{:?} {} {:.300}", packet.from, packet.to, is_missed.is_on(), format!("{it:?}")); false }); }
+            if is_about_it || !is_missed.is_on() {
+                has_message(packet, |it| {
+                    eprintln!(
+                        "DBG {:?}->{:?} {} {:.300}",
+                        packet.from,
+                        packet.to,
+                        is_missed.is_on(),
+                        format!("{it:?}")
+                    );
+                    false
+                });
+            }
             packet.to == C && (is_about_it && is_missed.is_on() || is_exchange)
         });
         cluster.run_for(secs(10));
         misses_all.set(false);
+        eprintln!("DBG {:?}", cluster.which(C, haulout::Which::Global));
         call(&mut cluster, C);
         cluster.run_for(secs(6));
         all_succeed(&cluster)

@@ -123,8 +123,8 @@ fn a_deploy_keeps_the_balance_around_a_heavy_child() {
         new
     });
     cluster.run_for(Duration::from_secs(200));
-    for run in cluster.journal().runs() {
-        eprintln!("RUN {run:?}");
+    for n in successors {
+        eprintln!("DBG {:?}", cluster.members(n));
     }
     assert_eq!((counts(&cluster, successors), cluster.journal().runs().len() - before), ([1, 3, 3], ids.len()));
 }

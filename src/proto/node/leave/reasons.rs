@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::Time;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
@@ -62,7 +62,7 @@ fn log_waits(cx: &Context, scope: &Scope) {
                 SCOPE,
                 [scope = scope.table().scope_name(), id = id.clone(), children, waits_for],
                 warn!(
-                    scope = &*scope, child = %Escaped(&id), children, waits_for,
+                    scope = &*scope, child = %id, children, waits_for,
                     "the leave waits for the store, which is failing; check the store"
                 )
             );
@@ -70,7 +70,7 @@ fn log_waits(cx: &Context, scope: &Scope) {
             line!(
                 SCOPE,
                 [scope = scope.table().scope_name(), id = id.clone(), children, waits_for],
-                info!(scope = &*scope, child = %Escaped(&id), children, waits_for, "leaving: the stop of a child has to wait")
+                info!(scope = &*scope, child = %id, children, waits_for, "leaving: the stop of a child has to wait")
             );
         }
     }

@@ -2,7 +2,7 @@
 //! children runs, and both services log a warning.
 
 use super::Writer;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::roster::Member;
 use crate::spec::Kind;
@@ -57,7 +57,7 @@ impl<'a> Writer<'a> {
             SCOPE,
             [scope, id, name, addr, kinds],
             warn!(
-                scope = &*scope, child = %Escaped(&id), member = %name, %addr, kinds,
+                scope = &*scope, child = %id, member = %name, %addr, kinds,
                 "another service lists a start-up child of the same id in this scope; use a different cluster or scope name for one"
             )
         );

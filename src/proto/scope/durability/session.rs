@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::Durability;
 use super::closing::CloseStep;
 use crate::error::StoreError;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim};
@@ -49,7 +49,7 @@ impl Durability<'_> {
                 line!(
                     SCOPE,
                     [scope = self.table.scope_name(), id = first.id().clone(), children = children.len()],
-                    warn!(scope = &*scope, child = %Escaped(&id), children, "the lease was not renewed in time, so exclusive children stop; check the store")
+                    warn!(scope = &*scope, child = %id, children, "the lease was not renewed in time, so exclusive children stop; check the store")
                 );
             }
             for key in &children {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::downs::{NotedDown, hash};
 use super::suspects::{HASHES_MAX, Suspect, TRIAL_MAX, TRIAL_MIN};
 use super::{CrashCauses, Evidence, RELATED_WITHIN};
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::sort::sort_by;
 use crate::proto::base::time::Past;
@@ -298,7 +298,7 @@ impl Evidence<'_> {
                 id = first.id().clone()
             ],
             warn!(
-                scope = &*scope, %member, count, first = %Escaped(&id),
+                scope = &*scope, %member, count, first = %id,
                 "children were running in several crashes, so they are tried apart in case one of them is the cause"
             )
         );

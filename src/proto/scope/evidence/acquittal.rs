@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Evidence;
 use super::accusation::NOTICED_WITHIN;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::time::Past;
 use crate::proto::context::Context;
 use crate::proto::wire::evidence::{DownCause, Suspicion};
@@ -95,7 +95,7 @@ impl Evidence<'_> {
                     SCOPE,
                     [scope = self.table.scope_name(), id = key.id().clone()],
                     info!(
-                        scope = &*scope, child = %Escaped(&id),
+                        scope = &*scope, child = %id,
                         "child is not quarantined any more, because processes crash without it too"
                     )
                 );

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::time::Past;
 use crate::proto::context::Context;
@@ -143,7 +143,7 @@ impl Suspects {
                 SCOPE,
                 [scope = table.scope_name(), id = key.id().clone(), crashes, pause = suspect.pause()],
                 error!(
-                    scope = &*scope, child = %Escaped(&id), crashes, ?pause,
+                    scope = &*scope, child = %id, crashes, ?pause,
                     "child is quarantined, because its processes crash; check its memory use, and update it or deploy a fix"
                 )
             );

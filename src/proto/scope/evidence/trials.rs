@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::Evidence;
 use super::downs::hash;
 use super::suspects::{Attempt, Suspect, WAIT_MAX, run_of};
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::hash::fmix64;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::time::Past;
@@ -114,7 +114,7 @@ fn log_passed(table: &Table, key: &ChildKey, suspect: &Suspect) {
         line!(
             SCOPE,
             [scope = table.scope_name(), id = key.id().clone()],
-            info!(scope = &*scope, child = %Escaped(&id), "child has passed its trial, and is not quarantined any more")
+            info!(scope = &*scope, child = %id, "child has passed its trial, and is not quarantined any more")
         );
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::pacing::Stops;
 use super::{States, Transfers};
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey};
@@ -185,7 +185,7 @@ impl Transfers<'_> {
         line!(
             SCOPE,
             [id = key.id().clone(), to = self.roster.display_name(asker.instance)],
-            warn!(child = %Escaped(&id), %to, "a state transfer made no progress for state_timeout; check TCP between the nodes")
+            warn!(child = %id, %to, "a state transfer made no progress for state_timeout; check TCP between the nodes")
         );
         false
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::state::{Input, Signal, Stop};
 use super::{Stops, StopsState, Wait};
 use crate::error::SaveError;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
@@ -205,7 +205,7 @@ impl Stops<'_> {
                 SCOPE,
                 [scope = self.table.scope_name(), id = first.clone(), children = children.len()],
                 warn!(
-                    scope = &*scope, child = %Escaped(&id), children,
+                    scope = &*scope, child = %id, children,
                     "child has stopped before its last save was committed, so that state may be lost; check the store"
                 )
             );

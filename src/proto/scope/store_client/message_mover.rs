@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::{Channel, REQUEST_TIMEOUT, unexpected};
 use crate::error::StoreError;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::Time;
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::context::Context;
@@ -174,7 +174,7 @@ impl Outside {
             line!(
                 SCOPE,
                 [scope = table.scope_name(), child = to.id().clone(), key = String::from_utf8_lossy(key).into_owned()],
-                warn!(scope = &*scope, child = %Escaped(&child), key = %Escaped(&key), "a message from outside is dropped, because its key was already processed with another request; if it is a new request, give it a key of its own")
+                warn!(scope = &*scope, %child, %key, "a message from outside is dropped, because its key was already processed with another request; if it is a new request, give it a key of its own")
             );
         }
     }

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use super::{Channel, REQUEST_TIMEOUT, unexpected};
 use crate::error::{CallError, StoreError};
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
@@ -471,7 +471,7 @@ impl Wakes {
             line!(
                 SCOPE,
                 [scope = table.scope_name(), child = from.id().clone(), id, error],
-                warn!(scope = &*scope, child = %Escaped(&child), %id, error = %Escaped(&error), "a durable message has failed and will be retried; see the error")
+                warn!(scope = &*scope, %child, %id, %error, "a durable message has failed and will be retried; see the error")
             );
         }
     }

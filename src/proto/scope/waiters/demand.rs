@@ -300,10 +300,7 @@ impl Waiters {
         }
 
         // A long wait may mean that this node has missed the idle end of the version that it waits for.
-        let is_starting = table.claims(key).any(|(_, claim)| claim.state == ClaimState::Starting);
-        // The claim that says so may be just as outdated.
-        let doubt_pause = if is_starting { REMINDER_PAUSE_MAX } else { DOUBT_PAUSE };
-        if reminder.pause >= doubt_pause && self.is_awaited(key) && !cx.lacks(Rule::CallersCheckTheirVersion) {
+        if reminder.pause >= DOUBT_PAUSE && self.is_awaited(key) && !cx.lacks(Rule::CallersCheckTheirVersion) {
             send_version(cx, table, key);
         }
         self.remind_after(cx, table, key, (reminder.pause * 4).min(REMINDER_PAUSE_MAX));
@@ -379,12 +376,13 @@ fn lacks_slot(table: &Table, key: &ChildKey) -> bool {
     is_queued || table.run(key).is_some_and(|run| run.phase() == Phase::Waiting(Wait::Slot))
 }
 
-/// Sends the owner the version of an on-demand child that a call waits for. The owner has it, or lacks it and starts it, or has removed
-/// it and says so.
+/// Sends the owner the version of an on-demand child that a call waits for, unless it is known to be starting. The owner either lacks it
+/// and starts it, or has removed it and says so.
 fn send_version(cx: &mut Context, table: &Table, key: &ChildKey) {
     let Some(record) = table.live(key).filter(|record| record.value.spec.is_on_demand()) else { return };
     let Some(owner) = table.owner(key).filter(|owner| *owner != table.me()) else { return };
-    if let Some(owner) = cx.membership().identity_of(owner) {
+    let is_starting = table.claims(key).any(|(_, claim)| claim.state == ClaimState::Starting);
+    if !is_starting && let Some(owner) = cx.membership().identity_of(owner) {
         cx.send_scoped(owner, table.scope(), ScopeMessage::PutDirect(key.clone(), record.clone()));
     }
 }

@@ -193,7 +193,7 @@ fn log(scope: &Arc<str>, mut hung: Vec<RunningHandler>) {
             SCOPE,
             [scope = scope.clone(), calling = calling.map(|child| tracing::field::display(Escaped(child)))],
             warn!(
-                scope = &*scope, child = %Escaped(&child), request = &*request, lasted_secs = age.as_secs(), attempt, calling, handlers,
+                scope = &*scope, %child, request = &*request, lasted_secs = age.as_secs(), attempt, calling, handlers,
                 "a handler hangs; restart its child, and put a timeout on what it awaits"
             )
         );

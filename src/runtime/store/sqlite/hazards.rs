@@ -8,7 +8,7 @@ use rusqlite::Connection;
 use super::errors::classify;
 use super::{POLL_INTERVAL, sleep};
 use crate::error::StoreError;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::{invalid, now};
 
@@ -22,7 +22,7 @@ pub(super) fn check_spelling(path: &str) {
             NODE,
             [path],
             warn!(
-                path = %Escaped(&path),
+                %path,
                 "the SQLite path is not percent-decoded, so other libraries may open another file; write it without escapes"
             )
         );
@@ -57,7 +57,7 @@ pub(super) fn check_file(path: &Path) -> Result<()> {
         NODE,
         [path = path.display().to_string()],
         warn!(
-            path = %Escaped(&path),
+            %path,
             "the SQLite file is mounted without its directory, so its latest commits stay in this container; mount the directory"
         )
     );

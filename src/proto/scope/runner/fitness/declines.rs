@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::record::Tests;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
 use crate::proto::scope::runner::{Kinds, Runner};
@@ -40,7 +40,7 @@ impl Runner<'_> {
         line!(
             SCOPE,
             [id = key.id().clone(), error = error.clone()],
-            warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't run here, so another node is tried; see its error")
+            warn!(child = %id, %error, "child can't run here, so another node is tried; see its error")
         );
         if self.table.run(key).is_some() {
             self.decline_run(cx, key, error);

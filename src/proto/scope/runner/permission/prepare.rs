@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey, ClaimState};
 use crate::proto::scope::runner::supervision::start_error;
@@ -153,7 +153,7 @@ impl Runner<'_> {
                 line!(
                     SCOPE,
                     [id = key.id().clone(), error = error.clone()],
-                    warn!(child = %Escaped(&id), error = %Escaped(&error), "child can't start here, so it stays where it runs; see its error")
+                    warn!(child = %id, %error, "child can't start here, so it stays where it runs; see its error")
                 );
                 self.decline_unprepared(cx, key, error.clone());
                 cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::CallError;
-use crate::logging::{Escaped, line};
+use crate::logging::line;
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
@@ -170,7 +170,7 @@ impl WakeCalls {
             line!(
                 SCOPE,
                 [scope = table.scope_name(), child = key.id().clone(), error],
-                warn!(scope = &*scope, child = %Escaped(&child), error = %Escaped(&error), "durable messages wait for a child that can't be reached; see the error")
+                warn!(scope = &*scope, %child, %error, "durable messages wait for a child that can't be reached; see the error")
             );
         }
 
