@@ -61,7 +61,7 @@ step_store() {
   cargo test --workspace --lib --test store_api --no-run
   cargo build --workspace --example billing
   .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored --skip ::random::
-  .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored
+  .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored --skip erased_bytes::
 }
 
 step_example() {

@@ -3,6 +3,9 @@
 //! Two clusters of three processes run side by side, and one of them balances. The requests of a node share one resource that each holds
 //! for a fixed time, like a connection to a database. So a node has a capacity of its own, whatever cores the machine has.
 
+#[path = "../examples/service_monitor/clock.rs"]
+#[allow(dead_code, reason = "only the quantiles use it")]
+mod clock;
 #[path = "processes/stats.rs"]
 #[allow(dead_code, reason = "only quantiles are shown")]
 mod stats;

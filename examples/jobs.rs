@@ -147,7 +147,13 @@ fn answer(mut probe: &TcpStream, node: &Node, is_ready: bool) -> io::Result<()> 
     let mut request = [0; 4_096];
     let length = probe.read(&mut request)?;
     let status = match String::from_utf8_lossy(&request[..length]).split(' ').nth(1) {
-        Some("/metrics") => return serve_metrics(probe, node),
+        Some("/metrics") => {
+            // On another thread, because it waits for the node's protocol loop, and probes must not.
+            let scraper = probe.try_clone()?;
+            let node = node.clone();
+            tokio::task::spawn_blocking(move || serve_metrics(&scraper, &node));
+            return Ok(());
+        }
         Some("/live") if node.lateness().is_ok_and(|late| late < LATENESS_MAX) => "200 OK",
         Some("/ready") if is_ready => "200 OK",
         Some("/live" | "/ready") => "503 Service Unavailable",

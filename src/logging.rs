@@ -49,7 +49,7 @@ pub(crate) mod target {
 /// Writes a line: `line!(NET, [from, reason = error.reason()], debug!(%from, %reason, "a connection ended"))`.
 ///
 /// The first argument names a [`target`]. The brackets list the values that the line captures; they are copied only if the level
-/// is enabled. The `tracing` macro gives the level, the fields and the message. Each field with a `%` is [`Escaped`], so no line can forget
+/// is enabled. The `tracing` macro gives the level, the fields and the message. Each field with a `%` or a `?` is [`Escaped`], so no line can forget
 /// that for a user's text. Subscribers escape the other fields themselves.
 macro_rules! line {
     ($target:ident, [$($name:ident $(= $value:expr)?),*], $level:ident!($($line:tt)*)) => {
@@ -69,10 +69,10 @@ macro_rules! line {
         $crate::logging::line!(@fields $target $level [$($done)* $name = %$crate::logging::Escaped(&$value),] $($rest)+)
     };
     (@fields $target:ident $level:ident [$($done:tt)*] $name:ident = ?$value:expr, $($rest:tt)+) => {
-        $crate::logging::line!(@fields $target $level [$($done)* $name = ?$value,] $($rest)+)
+        $crate::logging::line!(@fields $target $level [$($done)* $name = %$crate::logging::Escaped(format_args!("{:?}", $value)),] $($rest)+)
     };
     (@fields $target:ident $level:ident [$($done:tt)*] ?$name:ident, $($rest:tt)+) => {
-        $crate::logging::line!(@fields $target $level [$($done)* ?$name,] $($rest)+)
+        $crate::logging::line!(@fields $target $level [$($done)*] $name = ?$name, $($rest)+)
     };
     (@fields $target:ident $level:ident [$($done:tt)*] $name:ident $(= $value:expr)?, $($rest:tt)+) => {
         $crate::logging::line!(@fields $target $level [$($done)* $name $(= $value)?,] $($rest)+)

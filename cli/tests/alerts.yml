@@ -1,4 +1,5 @@
 # For `promtool test rules`: a healthy cluster raises no alert, and a split one with failing calls raises two.
+# Most cases lack the series of the members, so they leave `HauloutAbsent` out. `operator/monitoring.rs` tests it.
 rule_files: [../../docs/deploy/alerts.yml]
 tests:
   - interval: 1m
@@ -10,7 +11,7 @@ tests:
       - { series: 'haulout_call_duration_seconds_count{job="j",node="a"}', values: 0+1000x31 }
     promql_expr_test:
       - { expr: count(ALERTS), eval_time: 10m, exp_samples: [] }
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="HauloutAbsent"})
         eval_time: 25m
         exp_samples:
           - { labels: '{alertname="HauloutClusterSplit"}', value: 1 }
@@ -60,8 +61,8 @@ tests:
       - { series: 'haulout_hosts_refused{job="j",node="a"}', values: 0x4 1x1 0x4 1x20 }
       - { series: 'haulout_rejoins_total{job="j",node="a"}', values: 0x4 1x9 2x20 }
     promql_expr_test:
-      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [] }
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - { expr: 'count(ALERTS{alertstate="firing", alertname!="HauloutAbsent"})', eval_time: 6m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="HauloutAbsent"})
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="HauloutMemberLost"}', value: 1 }
@@ -84,7 +85,7 @@ tests:
       - { series: 'haulout_calls_undelivered_total{job="old",node="a"}', values: 0+300x20 }
       - { series: 'haulout_call_duration_seconds_count{job="old",node="a"}', values: 0+1000x20 }
     promql_expr_test:
-      - expr: count by (job) (ALERTS{alertstate="firing"})
+      - expr: count by (job) (ALERTS{alertstate="firing", alertname!="HauloutAbsent"})
         eval_time: 15m
         exp_samples:
           - { labels: '{job="down"}', value: 1 }
@@ -95,8 +96,8 @@ tests:
       - { series: 'haulout_scope_handlers_hung{job="j",scope="s",node="a"}', values: 0x2 1 0x4 1x9 }
       - { series: 'haulout_handler_panics_total{job="j",scope="s",kind="k",request="r",node="a"}', values: 0x8 1x9 }
     promql_expr_test:
-      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - { expr: 'count(ALERTS{alertstate="firing", alertname!="HauloutAbsent"})', eval_time: 3m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="HauloutAbsent"})
         eval_time: 12m
         exp_samples:
           - { labels: '{alertname="HauloutHandlersHung"}', value: 1 }
@@ -106,8 +107,8 @@ tests:
     input_series:
       - { series: 'haulout_scope_tasks_failing{job="j",scope="s",node="a"}', values: 0 1 0x3 1x9 }
     promql_expr_test:
-      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [] }
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - { expr: 'count(ALERTS{alertstate="firing", alertname!="HauloutAbsent"})', eval_time: 4m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="HauloutAbsent"})
         eval_time: 12m
         exp_samples:
           - { labels: '{alertname="HauloutTasksFailing"}', value: 1 }
@@ -159,7 +160,7 @@ tests:
       - { series: 'haulout_blocked_max_seconds{job="j",node="stuck"}', values: 0+60x50 0x15 }
       - { series: 'haulout_blocks_noticed_total{job="j",node="often"}', values: 0+1x65 }
     promql_expr_test:
-      - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, node) (ALERTS{alertstate="firing", alertname!="HauloutAbsent"})
         eval_time: 5m
         exp_samples:
           - { labels: '{alertname="HauloutThreadBlocked",node="stuck"}', value: 1 }
@@ -172,3 +173,9 @@ tests:
             exp_annotations:
               summary: "A thread of the children on stuck has been blocked for 3000 s. If a child blocks it, the log names the child."
       - { alertname: HauloutThreadBlocked, eval_time: 52m, exp_alerts: [] }
+  # A failed scrape does not make an old count look new.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_states_lost_total{job="j",node="a"}', values: 4x20 stale 4x20 }
+    alert_rule_test:
+      - { alertname: HauloutStateLost, eval_time: 31m, exp_alerts: [] }

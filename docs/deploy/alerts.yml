@@ -1,7 +1,7 @@
 # Alert rules for the metrics of `Node::prometheus_text`. ../monitoring.md explains the metrics.
 # They take the label `job` for one cluster. If you have several under one job, add the label that tells them apart to each `by`.
 # `increase` does not see the first sample of a series, as of a new process or of a handler's first call. So rules on counters also look at
-# series that did not exist at the start of their window, with `unless … offset`.
+# series that had no sample in the hour before their window. With less than an hour, a failed scrape would make a series look new.
 groups:
   - name: haulout
     rules:
@@ -75,7 +75,7 @@ groups:
           summary: "A node or client keeps being refused for its key, cluster, version or name. See `haulout status`."
 
       - alert: HauloutNodeRejoining
-        expr: increase(haulout_rejoins_total[30m]) > 1.5 or (haulout_rejoins_total unless haulout_rejoins_total offset 30m) > 1.5
+        expr: increase(haulout_rejoins_total[30m]) > 1.5 or (haulout_rejoins_total unless last_over_time(haulout_rejoins_total[1h] offset 30m)) > 1.5
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node }} keeps being declared down while it runs. Check it for pauses and packet loss."
@@ -135,7 +135,7 @@ groups:
 
       # This also works if the metrics are served by the blocked runtime, so that they can only be scraped between two blocks.
       - alert: HauloutChildrenBlocking
-        expr: increase(haulout_blocks_noticed_total[10m]) > 2.5 or (haulout_blocks_noticed_total unless haulout_blocks_noticed_total offset 10m) > 2.5
+        expr: increase(haulout_blocks_noticed_total[10m]) > 2.5 or (haulout_blocks_noticed_total unless last_over_time(haulout_blocks_noticed_total[1h] offset 10m)) > 2.5
         labels: { severity: warning }
         annotations:
           summary: "Children on {{ $labels.node }} block their thread, repeatedly or for several seconds. The log names them."
@@ -143,7 +143,7 @@ groups:
       - alert: HauloutHandlersPanicking
         expr: >-
           sum by (job, scope, kind, request) (increase(haulout_handler_panics_total[10m])) > 0
-          or sum by (job, scope, kind, request) (haulout_handler_panics_total unless haulout_handler_panics_total offset 10m) > 0
+          or sum by (job, scope, kind, request) (haulout_handler_panics_total unless last_over_time(haulout_handler_panics_total[1h] offset 10m)) > 0
         labels: { severity: warning }
         annotations:
           summary: "The handler of {{ $labels.request }} in {{ $labels.kind }} panics. See `haulout handlers`."
@@ -172,7 +172,7 @@ groups:
       - alert: HauloutStateLost
         expr: >-
           sum by (job) (increase(haulout_states_lost_total[10m])) > 0
-          or sum by (job) (haulout_states_lost_total unless haulout_states_lost_total offset 10m) > 0
+          or sum by (job) (haulout_states_lost_total unless last_over_time(haulout_states_lost_total[1h] offset 10m)) > 0
         labels: { severity: warning }
         annotations:
           summary: "Handed-over state was lost. The log names the children."
@@ -180,7 +180,7 @@ groups:
       - alert: HauloutChildrenRanTwice
         expr: >-
           sum by (job) (increase(haulout_duplicate_seconds_total[10m])) > 0
-          or sum by (job) (haulout_duplicate_seconds_total unless haulout_duplicate_seconds_total offset 10m) > 0
+          or sum by (job) (haulout_duplicate_seconds_total unless last_over_time(haulout_duplicate_seconds_total[1h] offset 10m)) > 0
         labels: { severity: warning }
         annotations:
           summary: "Children have run twice, after a pause or a partition. See `haulout events`."

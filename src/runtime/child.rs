@@ -12,6 +12,7 @@ pub(crate) mod inbox;
 pub(crate) mod init;
 pub(crate) mod kinds;
 mod load;
+mod load_sampler;
 pub(crate) mod reply_to;
 pub(crate) mod runs;
 mod specs;

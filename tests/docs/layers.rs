@@ -84,7 +84,7 @@ fn check_order(parent: &str, io: &str) {
 #[test]
 fn actors_use_only_the_public_interface_and_what_is_listed_for_them() {
     let is_public = |name: &str| {
-        name.starts_with(char::is_uppercase) || ["actor", "manual", "messages", "for_actors"].contains(&name)
+        name.starts_with(char::is_uppercase) || ["actor", "manual", "messages", "rates", "for_actors"].contains(&name)
     };
     for file in files(&source("actor")) {
         assert_eq!(names_from(&read(&file), "crate::").find(|name| !is_public(name)), None, "{}", file.display());

@@ -120,7 +120,7 @@ fn inits_wait_beyond_their_timeout_and_operators_see_why() {
 
         cluster.advance(secs(8)).await;
         assert_eq!((uses.count(), total(&cluster, "haulout_rate_permits_total").await), (29, 29.0));
-        assert_eq!(total(&cluster, "haulout_children_running").await, 29.0);
+        assert_eq!(total(&cluster, "haulout_scope_children_running").await, 29.0);
         assert_eq!(total(&cluster, "haulout_kind_failures_total").await, 0.0);
         assert!(uses.take_gaps().0 >= millis(180));
         Ok(())
@@ -146,7 +146,7 @@ fn deploys_crashes_and_drains_never_exceed_the_rate() {
             client.undrain(node.name()).await?;
         }
         let (shortest, longest) = uses.take_gaps();
-        assert!(shortest >= millis(180) && longest < millis(1_500), "{shortest:?} to {longest:?}");
+        assert!(shortest >= millis(180) && longest < millis(1_000), "{shortest:?} to {longest:?}");
 
         let rate = running(&cluster)[0].supervisor().node().shared_rate("provider")?;
         timeout(secs(3), cluster.leave_all()).await??;
@@ -163,7 +163,7 @@ fn the_lowest_rate_applies_while_releases_differ_and_a_hold_survives_a_deploy() 
         start_feeds(&cluster, 4, true).await?;
         cluster.start(1, service(&uses, 2)).await?;
         cluster.advance(secs(1)).await;
-        uses.take_gaps();
+        uses.0.lock().unwrap().clear();
         cluster.advance(secs(3)).await;
         assert!(uses.take_gaps().0 >= millis(480));
 

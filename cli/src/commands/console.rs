@@ -16,7 +16,16 @@ fn open(context: &Context, database: arguments::Database) -> Result<Store> {
     Ok(super::store::existing(context, database)?.connect_lazy()?)
 }
 
-pub(super) async fn serve(
+pub(super) async fn serve(context: &Context, arguments: arguments::Console) -> Result {
+    // As PID 1 of a container, it would otherwise ignore SIGTERM.
+    let shutdown = haulout::shutdown_signal()?;
+    tokio::select! {
+        () = shutdown => Ok(Exit::Fine),
+        result = listen_and_serve(context, arguments) => result,
+    }
+}
+
+async fn listen_and_serve(
     context: &Context,
     arguments::Console { listen, allow_changes, allow_host, trust_user_header, show_state, database }: arguments::Console,
 ) -> Result {

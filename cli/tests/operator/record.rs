@@ -28,7 +28,7 @@ async fn each_change_has_one_line_without_its_payload() {
     cluster.run(r#"haulout call job-1 count '{"by": 987654}'"#).await.expect(0, &[]);
     let call = until_recorded(&cluster, 1).await.remove(0);
     for field in
-        [r#"by="ana@"#, "from=127.0.0.1:", r#"scope="jobs" action="call count" subject="job-1" outcome="done""#]
+        [r#"by="ana@"#, r#"from="127.0.0.1:"#, r#"scope="jobs" action="call count" subject="job-1" outcome="done""#]
     {
         has(&call, field).unwrap();
     }
@@ -48,13 +48,12 @@ async fn each_change_has_one_line_without_its_payload() {
     has(&lines[21], r#"action="terminate" subject="job-3" outcome="failed: "#).unwrap();
     assert!(!cluster.log("node-a").contains("\nFORGED"));
 
-    // A change whose client goes away is on record too.
+    // A change that is cancelled is on record too.
     operator.start_child(haulout::ChildSpec::raw("stuck", "echo", "stuck").unwrap()).await.unwrap();
     let stuck = operator.child("stuck");
     tokio::time::timeout(Duration::from_millis(300), stuck.call_raw("hang", "", Duration::from_secs(60)))
         .await
         .unwrap_err();
-    drop((stuck, operator));
     has(&until_recorded(&cluster, 24).await[23], r#"action="call hang" subject="stuck" outcome="unknown"#).unwrap();
 }
 
@@ -68,6 +67,6 @@ async fn the_console_takes_the_user_from_a_header_only_if_it_is_told_to() {
     }
     let lines = until_recorded(&cluster, 2).await;
     assert!(lines[0].contains(r#"by="ana@"#) && !lines[0].contains("192.0.2.7"), "{lines:?}");
-    has(&lines[1], r#"by="carol" from=192.0.2.7,127.0.0.1:"#).unwrap();
+    has(&lines[1], r#"by="carol" from="192.0.2.7,127.0.0.1:"#).unwrap();
     has(&lines[1], r#"action="restart" subject="job-1" outcome="done""#).unwrap();
 }

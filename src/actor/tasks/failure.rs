@@ -14,7 +14,7 @@ use super::code::Input;
 use super::live_task::{LiveTask, Note};
 use crate::actor::panics::guarded;
 use crate::for_actors::Working;
-use crate::for_actors::task_rows::{self, FailureMark, Row};
+use crate::for_actors::task_rows::{self, Row};
 
 /// A failure that has waited this long for its handler is stored, because a handler may hang until the run is aborted.
 const STORE_AFTER: Duration = Duration::from_secs(1);
@@ -42,17 +42,12 @@ pub(in crate::actor) struct FailedAttempt {
 }
 
 impl LiveTask {
-    /// Marks the failure of the attempt that has just ended. The head must have its backoff.
-    pub(super) fn mark_failure(&self, error: &TaskError, delay: Option<Duration>) {
-        // Without `prepare_attempt`, the attempt has got the input as it is stored.
+    /// Keeps a copy of the input for the handler, if the attempt has got it as it is stored. Otherwise one was prepared with the attempt's.
+    pub(super) fn keep_unprepared_copy(&self) {
         if self.task_type.has_preparation() == Some(false) {
             let copy = self.decode_input();
             self.progress().prepared_copy = copy;
         }
-        let progress = &mut *self.progress();
-        let error = task_rows::encode(error).unwrap_or_default();
-        let retry_at = progress.head.not_before;
-        progress.head.unhandled = Some(Box::new(FailureMark { error, delay, retry_at }));
     }
 
     pub(super) fn decode_input(&self) -> Option<Input> {

@@ -37,6 +37,8 @@ struct State {
     usage: RateUsage,
     /// How often the turns have been revoked. A slot is revoked if this has changed since it was taken.
     revocations: u64,
+    /// Whether a turn was given back since the last record, which may count it.
+    is_record_outdated: bool,
 }
 
 /// What the limits allow at one time.
@@ -82,7 +84,13 @@ impl ActorLimits {
     /// Begins without any limit.
     pub(super) fn new(shared: &Arc<RunShared>, task_type: &Arc<TaskType>) -> Arc<Self> {
         let limits = Limits { running_max: usize::MAX, rate: None, pause_end: 0 };
-        let state = Mutex::new(State { limits, taken: 0, usage: RateUsage::default(), revocations: 0 });
+        let state = Mutex::new(State {
+            limits,
+            taken: 0,
+            usage: RateUsage::default(),
+            revocations: 0,
+            is_record_outdated: false,
+        });
         Arc::new(ActorLimits { shared: shared.clone(), task_type: task_type.clone(), state, gate: Default::default() })
     }
 
@@ -170,14 +178,22 @@ impl ActorLimits {
         lock(&self.state).limits.rate.and_then(Rate::durable_period).is_some()
     }
 
-    /// Returns the record for a commit that opens an attempt, if the usage is kept in the store.
-    pub(super) fn record(&self, now: u64) -> Option<RateRecord> {
-        let state = self.at(now);
+    /// Whether the last record may count an attempt that has not begun and never will. That holds for all turns once the run stops.
+    pub(super) fn is_record_outdated(&self, is_stopping: bool) -> bool {
+        let state = lock(&self.state);
+        state.is_record_outdated || is_stopping && state.usage.has_reservation()
+    }
+
+    /// Returns the record to commit, if the usage is kept in the store.
+    pub(super) fn record(&self, now: u64, is_stopping: bool) -> Option<RateRecord> {
+        let mut state = self.at(now);
         let period = state.limits.rate?.durable_period()?;
+        state.is_record_outdated = false;
+        let turns = if is_stopping { 0 } else { state.usage.reserved() };
         // The attempts that have a turn begin only after this commit.
         let begun_by = now + LEAD_MAX;
         let mut usage = state.usage.summary();
-        usage.push((begun_by, state.usage.reserved().try_into().unwrap_or(u32::MAX)));
+        usage.push((begun_by, turns.try_into().unwrap_or(u32::MAX)));
         Some(RateRecord { task_type: self.task_type.name.into(), usage, written: now, expires: begun_by + period })
     }
 
@@ -247,6 +263,7 @@ impl Drop for Slot {
         // An attempt that has never begun still has its reservation in the rate.
         if !*self.has_begun.get_mut() {
             state.usage.release();
+            state.is_record_outdated = true;
         }
         drop(state);
         self.limits.shared.send(Note::Changed);

@@ -488,10 +488,7 @@ impl TaskTable {
         worker: oneshot::Sender<()>,
     ) -> Option<Effects> {
         let mut effects = self.row_effects(task, rows)?;
-        let opens_attempt = task.progress().is_attempt_pending;
-        if opens_attempt {
-            self.add_rate_record(task, &mut effects);
-        }
+        self.add_rate_record(task, &mut effects);
         effects.after_commit.push(Box::new(|_, _| _ = worker.send(())));
         Some(effects)
     }

@@ -32,7 +32,7 @@ use super::turn::{BeginOrder, Turn};
 use super::{TaskError, TaskOptions};
 use crate::actor::panics::{catch, guarded};
 use crate::actor::trace;
-use crate::for_actors::task_rows::{Row, Value};
+use crate::for_actors::task_rows::{self, FailureMark, Row, Value};
 use crate::for_actors::{Awake, BoxCall, SuspectTurn, Working, abridged, shapes, to_system_time, with_sources};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -283,27 +283,20 @@ impl LiveTask {
         // `attempt_failed` is called only for real failures, and only if the type implements it.
         let is_counted = !matches!(choice, Choice::Postpone(_));
         let is_handled = is_counted && (self.task_type.code.has_attempt_failed)();
-        let Some(wait) = self.note_failure(&error, choice) else {
-            self.progress().outcome = Some(Err(error.clone()));
-            if !is_handled {
-                return End::Done(Some(working));
-            }
-            self.mark_failure(&error, None);
-            return End::Done(self.handle_failure(Some(working)).await);
-        };
-        {
-            let progress = &mut *self.progress();
-            progress.close();
-            progress.head.not_before = self.time_after(wait);
-        }
-        self.show_wait();
         if is_handled {
-            self.mark_failure(&error, Some(wait));
-            self.handle_failure(Some(working)).await;
-        } else {
+            self.keep_unprepared_copy();
+        }
+        let is_last = self.note_failure(&error, choice, is_handled);
+        if !is_last {
+            self.show_wait();
+        }
+        let mut working = Some(working);
+        if is_handled {
+            working = self.handle_failure(working).await;
+        } else if !is_last {
             self.commit_head().await;
         }
-        End::Again
+        if is_last { End::Done(working) } else { End::Again }
     }
 
     /// Whether an attempt has failed because it can't read the checkpoint. The task may have wrapped that error, or turned it into text.
@@ -321,23 +314,38 @@ impl LiveTask {
         delay(backoff, earlier_failures).mul_f64(1.0 + jitter).min(longest)
     }
 
-    /// Counts a failure, unless the attempt has only postponed the task. Returns the wait until the next, or `None` if it was the last.
-    fn note_failure(&self, error: &TaskError, choice: Choice) -> Option<Duration> {
+    /// Counts a failure, unless the attempt has only postponed the task, and sets the backoff or the outcome. Returns whether it was the last.
+    fn note_failure(&self, error: &TaskError, choice: Choice, is_handled: bool) -> bool {
         let earlier = self.progress().head.failures;
         let has_more = earlier.saturating_add(1) < self.task_type.options.attempts_max;
-        let wait = match choice {
-            Choice::Postpone(wait) => return Some(wait),
+        let delay = match choice {
+            Choice::Postpone(wait) => Some(wait),
             Choice::After(wait) if has_more => Some(wait),
             Choice::Backoff if has_more => Some(self.backoff(earlier)),
             Choice::After(_) | Choice::Backoff | Choice::Never => None,
         };
-
+        let is_counted = !matches!(choice, Choice::Postpone(_));
         let text = error.to_string();
-        self.monitor.fail(&text.as_str().into(), wait.is_none());
-        let head = &mut self.progress().head;
-        head.error = Some(text.chars().take(ERROR_CHARS_MAX).collect::<String>().into());
-        head.failures = earlier.saturating_add(1);
-        wait
+        if is_counted {
+            self.monitor.fail(&text.as_str().into(), delay.is_none());
+        }
+
+        // All under one lock, because a stop may store the head at any moment.
+        let retry_at = delay.map(|delay| self.time_after(delay));
+        let progress = &mut *self.progress();
+        match retry_at {
+            Some(retry_at) => progress.head.close_for_retry(retry_at),
+            None => progress.outcome = Some(Err(error.clone())),
+        }
+        if is_counted {
+            progress.head.error = Some(text.chars().take(ERROR_CHARS_MAX).collect::<String>().into());
+            progress.head.failures = earlier.saturating_add(1);
+        }
+        if is_handled {
+            let error = task_rows::encode(error).unwrap_or_default();
+            progress.head.unhandled = Some(Box::new(FailureMark { error, delay, retry_at: retry_at.unwrap_or(0) }));
+        }
+        delay.is_none()
     }
 
     /// Commits a checkpoint. With `reset_on_checkpoint`, one that differs from the last also resets the timeout and the counts of failures

@@ -11,6 +11,8 @@ const BEGIN: f64 = 1.2;
 const END: f64 = 1.08;
 /// The moves of one step must together lower the busiest node's load by this part of its share. Otherwise noise would move children.
 const GAIN_MIN: f64 = 0.03;
+/// A child with less than this part of its node's share is as good as idle, and not worth a restart.
+const LOAD_MIN: f64 = 1e-5;
 /// How long a node must be too busy before it begins.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// The most children that one step moves.
@@ -136,7 +138,7 @@ fn fitting_moves(
     let mut own = standing.own;
     let mut moves = Vec::new();
     for (child, &load) in children.iter().enumerate() {
-        if own.load <= standing.ends_at() || moves.len() == MOVES_MAX {
+        if own.load <= standing.ends_at() || moves.len() == MOVES_MAX || load < LOAD_MIN * standing.share() {
             break;
         }
         let Some(partner) = idlest(&partners, load, |partner| may_go(child, partner)) else { continue };

@@ -122,9 +122,10 @@ impl BalanceState {
     fn expire(&mut self, now: Time) {
         self.heard.retain(|_, heard| now.since(heard.at) < HEARD_FOR);
         self.incoming.retain(|_, (at, _)| now.since(*at) < MOVE_SHOWS_AFTER);
-        // The caller reports only while some run has a load.
-        if now.since(self.reported) > 4 * SAMPLE_INTERVAL {
-            self.own = LoadReport::default();
+        // The loads are sampled on the children's runtime. If they stop coming, that is blocked, and this node is anything but idle.
+        if self.own.total > 0.0 && now.since(self.reported) > 4 * SAMPLE_INTERVAL {
+            self.own.heaviest.clear();
+            self.accepts_from = now + DISTRUST;
         }
     }
 
@@ -210,7 +211,11 @@ impl<'a> Balancer<'a> {
             || spec.node_wait().is_some()
             || preferences.get(Mover::Operator, key).is_some();
         let is_resting = preferences.age(cx.now(), key).is_some_and(|age| age < REST);
+        // A child that can't leave has to count towards the floor, or others would expect this node to make room.
+        let has_other_host = self.roster.others().any(|(_, member)| member.is_candidate() && member.is_eligible(spec));
         run.phase() == Phase::Running
+            && has_other_host
+            && preferences.has_room(Mover::Balancer, key)
             && self.table.is_owner(key)
             && self.placement.trial(key).is_none()
             && (!is_bound || cx.lacks(Rule::BoundChildrenAreNotBalanced))
@@ -247,6 +252,9 @@ impl<'a> Balancer<'a> {
         };
         let own = Scale { load: self.state.own.total, floor, weight: f64::from(me.record.weight) };
         let mut partners = self.partners();
+        // An idle node that can run none of these children would lower the mean, so that no other seems to have room.
+        partners
+            .retain(|partner| movable.is_empty() || movable.iter().any(|child| self.may_run_on(&child.key, partner)));
         let all = || partners.iter().map(|partner| partner.scale).chain([own]);
         let mean = all().map(|scale| scale.load).sum::<f64>() / all().map(|scale| scale.weight).sum::<f64>();
         let standing = Standing { own, mean, load_min: self.state.load_min };

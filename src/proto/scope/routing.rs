@@ -144,7 +144,11 @@ impl Scope {
                 }
             }
             ScopeMessage::PreferencesHeld(token) => self.delivery().acknowledge_announcement(cx, sender, token),
-            ScopeMessage::PreferenceSums { sums, is_reply } => self.syncer().handle_sums(cx, from, &sums, is_reply),
+            ScopeMessage::PreferenceSums { sums, is_reply } => {
+                // The sender has just done the same. Each entry that only it has dropped would cost the exchange of a whole bucket.
+                self.placement.expire_preferences(cx.now(), &self.table, &self.roster);
+                self.syncer().handle_sums(cx, from, &sums, is_reply);
+            }
             ScopeMessage::Load(load) => {
                 if let Some(balance) = &mut self.balance {
                     balance.handle_load(cx.now(), &self.roster, sender, &load);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::node::Node;
 use super::scope_builder::ScopeBuilder;
-use crate::error::{JoinScopeError, RateError};
+use crate::error::{JoinScopeError, RateError, Unavailable};
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::rates::{Pool, RateLimit, SharedRate, keeper};
 
@@ -35,19 +35,20 @@ impl Node {
             None => {}
         }
 
+        // On a task of its own, so that a `join` which is cancelled does not leave the rate half declared.
+        let joining = self.dispatcher().user.spawn(self.downgrade().join_rate(pool));
+        joining.await.map_err(|_| Unavailable::NodeGone)?
+    }
+
+    async fn join_rate(self, pool: Arc<Pool>) -> Result<(), JoinScopeError> {
         let for_keeper = pool.clone();
         let mut scope = ScopeBuilder::new(self.clone(), pool.scope_name()).quarantine(false);
         scope = scope.kind_fn(keeper::KIND, move |ctx, _| keeper::run(ctx, for_keeper.clone()));
-        for (key, value) in limit.labels() {
+        for (key, value) in pool.limit.labels() {
             scope = scope.label(key, value);
         }
-        match scope.join_alone().await {
-            Ok(supervisor) => pool.note_joined(supervisor.members()),
-            Err(error) => {
-                self.rates().remove(&name);
-                return Err(error);
-            }
-        }
+        let supervisor = scope.join_alone().await.inspect_err(|_| self.rates().remove(&pool.name))?;
+        pool.note_joined(supervisor.members());
         Ok(())
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::context::ChildContext;
-use crate::runtime::observe::loads::{self, Meter};
+use super::load_sampler;
+use crate::runtime::observe::loads::Meter;
 
 /// # Load
 impl ChildContext {
@@ -42,7 +43,7 @@ impl ChildContext {
     fn meter(&self) -> Arc<Meter> {
         let (meter, is_new) = self.signal().meter();
         if is_new {
-            loads::register(self.dispatcher(), self.scope_id(), self.id().clone(), &meter);
+            load_sampler::register(self.dispatcher(), self.scope_id(), self.id().clone(), &meter);
         }
         meter
     }

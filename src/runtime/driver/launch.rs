@@ -265,7 +265,7 @@ fn assemble(
     let calls = Calls::new(instance, rules);
     let bytes_max = options.call_bytes_max;
     let dispatcher = Arc::new(Dispatcher::new(calls, clock.clone(), user, node.view(), to_loop.downgrade(), bytes_max));
-    dispatcher.operator_log.get_or_init(|| OperatorLog::new(&workers, span.clone()));
+    dispatcher.operator_log.get_or_init(|| OperatorLog::new(log_writer.clone()));
     let services = NodeServices {
         clock: clock.clone(),
         node: span,

@@ -93,7 +93,7 @@ macro_rules! event_lines {
         }
 
         fn write($scope: &str, event: &Event) {
-            match event { $($event => tracing::$level!(target: logging::target::SCOPE, $($line)*),)* }
+            match event { $($event => line!(@fields SCOPE $level [] $($line)*),)* }
         }
     };
 }

@@ -113,13 +113,22 @@ impl LogWriter {
     }
 
     fn take(&self, line: Line) {
-        if self.submitted() - self.written() < WAITING_MAX {
-            self.submitted.fetch_add(1, Ordering::Relaxed);
-            self.queue.push(line);
+        if self.has_room() {
+            self.take_regardless(line);
         } else {
             self.left_out.fetch_add(1, Ordering::Relaxed);
             self.unreported.fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    fn has_room(&self) -> bool {
+        self.submitted().saturating_sub(self.written()) < WAITING_MAX
+    }
+
+    /// Queues a line from any thread, even if the queue is full. The caller must bound the number of such lines.
+    pub(super) fn take_regardless(&self, line: Line) {
+        self.submitted.fetch_add(1, Ordering::Relaxed);
+        self.queue.push(line);
     }
 
     /// Returns the number of lines queued so far, excluding dropped ones.
@@ -171,8 +180,7 @@ impl LogWriter {
     /// Logs the number of dropped lines, if the queue has room.
     pub(crate) fn report_dropped(&self, now: Time) {
         let left_out = self.unreported.load(Ordering::Relaxed);
-        let has_room = self.submitted() - self.written() < WAITING_MAX;
-        if left_out > 0 && has_room && now.since(*lock(&self.last_report)) >= REPORT_INTERVAL {
+        if left_out > 0 && self.has_room() && now.since(*lock(&self.last_report)) >= REPORT_INTERVAL {
             self.unreported.store(0, Ordering::Relaxed);
             *lock(&self.last_report) = now;
             line!(

@@ -1,6 +1,7 @@
 //! Writes one line for each change that an operator makes.
 //!
-//! These lines are a record, so they are never folded, and have a queue of their own that other lines can't fill.
+//! These lines are a record, so they are never folded, and have a capacity of their own that other lines can't use. They share
+//! the worker of the other lines, because a blocked log would otherwise take both workers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,9 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
-use super::log_writer::NodeSpan;
-use super::workers::{DeliveryQueue, Workers};
-use crate::logging::{Escaped, target};
+use super::log_writer::LogWriter;
+use crate::logging::target;
 
 /// The capacity of the queue. A line takes about 300 bytes.
 const WAITING_MAX: u64 = 16_384;
@@ -45,7 +45,7 @@ impl OperatorChange {
 }
 
 pub(crate) struct OperatorLog {
-    queue: DeliveryQueue<OperatorChange>,
+    writer: Arc<LogWriter>,
     counts: Arc<Counts>,
 }
 
@@ -53,35 +53,33 @@ pub(crate) struct OperatorLog {
 struct Counts {
     waiting: AtomicU64,
     left_out: AtomicU64,
+    /// Those of them that no warning has mentioned yet.
+    unreported: AtomicU64,
 }
 
 impl OperatorLog {
-    pub(crate) fn new(workers: &Workers, span: NodeSpan) -> Self {
-        let counts = Arc::<Counts>::default();
-        let for_worker = counts.clone();
-        let mut reported = 0;
-        let queue = workers.queue(move |change: OperatorChange| {
-            for_worker.waiting.fetch_sub(1, Ordering::Relaxed);
-            let _entered = span.get().enter();
-            write(change);
-            let total = for_worker.left_out.load(Ordering::Relaxed);
-            let left_out = total - std::mem::replace(&mut reported, total);
-            if left_out > 0 {
-                warn!(target: target::OPERATOR, left_out, "changes by operators were left out because the log is blocked or too slow; check its reader");
-            }
-        });
-        OperatorLog { queue, counts }
+    pub(crate) fn new(writer: Arc<LogWriter>) -> Self {
+        OperatorLog { writer, counts: Arc::default() }
     }
 
     /// Queues the line of a change. It never waits for the log.
     pub(crate) fn add(&self, mut change: OperatorChange) {
-        if self.counts.waiting.fetch_add(1, Ordering::Relaxed) >= WAITING_MAX {
-            self.counts.waiting.fetch_sub(1, Ordering::Relaxed);
-            self.counts.left_out.fetch_add(1, Ordering::Relaxed);
+        let counts = self.counts.clone();
+        if counts.waiting.fetch_add(1, Ordering::Relaxed) >= WAITING_MAX {
+            counts.waiting.fetch_sub(1, Ordering::Relaxed);
+            counts.left_out.fetch_add(1, Ordering::Relaxed);
+            counts.unreported.fetch_add(1, Ordering::Relaxed);
             return;
         }
         change.shorten();
-        self.queue.push(change);
+        self.writer.take_regardless(Box::new(move || {
+            counts.waiting.fetch_sub(1, Ordering::Relaxed);
+            write(change);
+            let left_out = counts.unreported.swap(0, Ordering::Relaxed);
+            if left_out > 0 {
+                warn!(target: target::OPERATOR, left_out, "changes by operators were left out because the log is blocked or too slow; check its reader");
+            }
+        }));
     }
 
     pub(crate) fn left_out(&self) -> u64 {
@@ -90,9 +88,9 @@ impl OperatorLog {
 }
 
 fn write(OperatorChange { by, from, scope, action, subject, outcome }: OperatorChange) {
-    let outcome = outcome.as_deref().unwrap_or("unknown, because the operator has stopped waiting");
+    let outcome = outcome.as_deref().unwrap_or("unknown, because the connection has ended");
     // The fields are quoted, so that a name can't pass for another field.
-    info!(target: target::OPERATOR, ?by, from = %Escaped(from), ?scope, ?action, ?subject, outcome, "an operator has asked for a change");
+    info!(target: target::OPERATOR, ?by, ?from, ?scope, ?action, ?subject, outcome, "an operator has asked for a change");
 }
 
 #[cfg(test)]
@@ -101,25 +99,18 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::runtime::observe::log_writer::NodeSpan;
+    use crate::runtime::observe::workers::Workers;
 
-    /// Goal: a blocked log uses bounded memory, and what it loses is counted. Method: both workers are blocked.
+    /// Goal: a blocked log uses bounded memory, and what it loses is counted. Method: an earlier line blocks.
     #[test]
     fn what_a_blocked_log_does_not_take_is_counted() {
         let workers = Workers::start(0).unwrap();
-        let (has_begun, begins) = mpsc::channel();
-        let blockers = [(); 2].map(|()| {
-            let (release, released) = mpsc::channel::<()>();
-            let has_begun = has_begun.clone();
-            let queue = workers.queue(move |()| {
-                has_begun.send(()).unwrap();
-                _ = released.recv();
-            });
-            queue.push(());
-            begins.recv().unwrap();
-            (queue, release)
-        });
+        let writer = LogWriter::new(&workers, NodeSpan::new("seal".into()));
+        let (release, released) = mpsc::channel::<()>();
+        writer.take_regardless(Box::new(move || _ = released.recv()));
 
-        let log = OperatorLog::new(&workers, NodeSpan::new("seal".into()));
+        let log = OperatorLog::new(writer);
         let text = String::new;
         let change =
             OperatorChange { by: text(), from: text(), scope: text(), action: text(), subject: text(), outcome: None };
@@ -127,7 +118,7 @@ mod tests {
             log.add(change.clone());
         }
         assert_eq!(log.left_out(), 3);
-        drop(blockers);
+        drop(release);
         workers.finish(Duration::from_secs(10));
         assert_eq!(log.counts.waiting.load(Ordering::Relaxed), 0);
     }

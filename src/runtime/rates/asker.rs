@@ -16,8 +16,6 @@ use crate::runtime::rpc::{Access, Dispatcher};
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The wait after a call has failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// The longest round trip that can become the usual one.
-const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 
 /// The task that refills a pool, until no permit is lacking.
 pub(super) struct Asker {
@@ -65,7 +63,7 @@ impl Asker {
             let usual = state.round_trip;
             let excess = round_trip.saturating_sub(usual);
             // It falls at once and grows slowly, so one stall does not excuse the next. A keeper that has moved far away is accepted soon.
-            state.round_trip = round_trip.min(usual + excess / 2).min(ROUND_TRIP_MAX);
+            state.round_trip = round_trip.min(usual + excess / 2).min(CALL_TIMEOUT);
             if excess > self.pool.limit.lateness_max() {
                 return;
             }
@@ -94,10 +92,13 @@ impl Drop for Asker {
 }
 
 async fn ask(pool: &Pool, dispatcher: &Arc<Dispatcher>, count: usize, waited: Duration) -> Result<Grant, CallError> {
-    let keeper = Access::of_node(dispatcher, pool.scope()).on_demand(keeper::spec());
-    let hold = pool.state.read(|state| state.held_until).since(dispatcher.clock.now());
+    let child = Access::of_node(dispatcher, pool.scope()).on_demand(keeper::spec());
+    let (held_until, keeper) = pool.state.read(|state| (state.held_until, state.keeper));
+    let ask = Ask { count: count as u32, waited, hold: held_until.since(dispatcher.clock.now()), keeper };
     let kept_max = if count == 0 { Duration::ZERO } else { KEPT_MAX };
-    keeper.call(Ask { count: count as u32, waited, hold }).within(kept_max + CALL_TIMEOUT).await
+    let grant = child.call(ask).within(kept_max + CALL_TIMEOUT).await?;
+    pool.state.update_quietly(|state| state.keeper = grant.keeper);
+    Ok(grant)
 }
 
 /// Starts the keeper, unless it runs. If that fails, the first claim does it.

@@ -20,6 +20,7 @@ use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::inbox::Received;
 use crate::runtime::child::reply_to::ReplyTo;
 use crate::runtime::rpc::Request;
+use crate::runtime::system::random::random;
 use crate::spec::ChildSpec;
 
 /// The kind and the id of the keeper.
@@ -41,6 +42,8 @@ pub(super) struct Ask {
     pub(super) waited: Duration,
     /// For how much longer the rate is held, as far as the node knows.
     pub(super) hold: Duration,
+    /// The run of the keeper that has last answered the node.
+    pub(super) keeper: u64,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -49,6 +52,8 @@ pub(super) struct Grant {
     pub(super) delays: Vec<u32>,
     /// For how long the keeper has had the request. The rest of the call was the round trip.
     pub(super) kept: Duration,
+    /// Tells the runs of the keeper apart.
+    pub(super) keeper: u64,
 }
 
 impl Request for Ask {
@@ -119,12 +124,13 @@ impl Waiting {
         self.waited.saturating_add(now.since(self.received))
     }
 
-    fn answer(self, now: Time, delays: Vec<u32>) {
-        self.reply.send(Grant { delays, kept: now.since(self.received) });
+    fn answer(self, keeper: u64, now: Time, delays: Vec<u32>) {
+        self.reply.send(Grant { delays, kept: now.since(self.received), keeper });
     }
 }
 
 struct Keeper {
+    id: u64,
     schedule: Schedule,
     /// The longest wait first.
     queue: VecDeque<Waiting>,
@@ -132,11 +138,12 @@ struct Keeper {
 
 impl Keeper {
     fn receive(&mut self, now: Time, mut received: Received) {
-        let Some((Ask { count, waited, hold }, reply)) = received.read() else { return };
+        let Some((Ask { count, waited, hold, keeper }, reply)) = received.read() else { return };
         self.schedule.hold(now, hold);
         let new = Waiting { count: (count as usize).min(PERMITS_MAX), received: now, waited, reply };
-        if count == 0 {
-            return new.answer(now, Vec::new());
+        // A request for another run has waited for this one to start. Its node would take that for a late grant, and drop the permits.
+        if count == 0 || keeper != self.id {
+            return new.answer(self.id, now, Vec::new());
         }
         let position = self.queue.partition_point(|other| other.total_wait(now) >= waited);
         self.queue.insert(position, new);
@@ -152,12 +159,12 @@ impl Keeper {
         {
             if !first.reply.is_closed() {
                 let delays = self.schedule.take(now, AHEAD_MAX, first.count.min(share));
-                first.answer(now, delays);
+                first.answer(self.id, now, delays);
             }
         }
         while let Some(position) = self.queue.iter().position(|waiting| now.since(waiting.received) >= KEPT_MAX) {
             if let Some(overdue) = self.queue.remove(position) {
-                overdue.answer(now, Vec::new());
+                overdue.answer(self.id, now, Vec::new());
             }
         }
     }
@@ -175,7 +182,7 @@ pub(crate) async fn run(ctx: ChildContext, pool: Arc<Pool>) -> Result<(), BoxErr
     let dispatcher = ctx.dispatcher();
     let wait = ctx.inherited().unwrap_or(None);
     let schedule = Schedule::new(pool.lowest_limit(), dispatcher.clock.now(), wait);
-    let mut keeper = Keeper { schedule, queue: VecDeque::new() };
+    let mut keeper = Keeper { id: u64::from_be_bytes(random()?), schedule, queue: VecDeque::new() };
     let mut inbox = ctx.inbox();
     loop {
         let pause = keeper.time_to_answer(dispatcher.clock.now());
@@ -193,7 +200,7 @@ pub(crate) async fn run(ctx: ChildContext, pool: Arc<Pool>) -> Result<(), BoxErr
 
     let now = dispatcher.clock.now();
     for waiting in keeper.queue {
-        waiting.answer(now, Vec::new());
+        waiting.answer(keeper.id, now, Vec::new());
     }
     Ok(ctx.hand_over(&keeper.schedule.next(now).since(now))?)
 }

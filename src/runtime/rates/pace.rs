@@ -42,6 +42,9 @@ struct State {
     /// Whether an attempt has waited in vain since the last permit.
     is_stalled: bool,
     is_probing: bool,
+    /// When an attempt has last got a turn, or has waited for its permit.
+    last_progress: Time,
+    has_timer: bool,
     /// When the permit of the last probe expires, until an attempt has asked for it.
     spare: Option<Time>,
 }
@@ -109,6 +112,39 @@ impl Pacing for Pace {
     fn has_room(self: Arc<Self>, lined_up: usize, limits: &Arc<NodeLimits>) -> bool {
         let Some(pool) = self.pool.get() else { return false };
         let state = &mut *lock(&self.state);
+        // Attempts that don't get as far as their wait, because their actors are slow to start or to commit, must not hold up all others.
+        let are_stuck = pool.now().since(state.last_progress) >= LEAD_MAX;
+        let has_room = self.has_room_beside(if are_stuck { 0 } else { lined_up }, state, pool, limits);
+        if has_room {
+            state.last_progress = pool.now();
+        } else if lined_up > 0
+            && !state.has_timer
+            && let Ok(dispatcher) = pool.dispatcher()
+        {
+            state.has_timer = true;
+            let timer = dispatcher.timers.sleep(LEAD_MAX);
+            dispatcher.user.spawn(erased(self.clone().look_again(timer, Arc::downgrade(limits))));
+        }
+        has_room
+    }
+}
+
+impl Pace {
+    async fn look_again(self: Arc<Self>, timer: tokio::time::Sleep, limits: Weak<NodeLimits>) {
+        timer.await;
+        lock(&self.state).has_timer = false;
+        if let Some(limits) = limits.upgrade() {
+            limits.grant_again();
+        }
+    }
+
+    fn has_room_beside(
+        self: &Arc<Self>,
+        lined_up: usize,
+        state: &mut State,
+        pool: &Arc<Pool>,
+        limits: &Arc<NodeLimits>,
+    ) -> bool {
         let gap = state.gap.max(pool.limit.interval);
         if gap <= GAP_MAX && !state.is_stalled {
             // An attempt may have to wait for the commit that is under way, and then for its own.
@@ -121,7 +157,7 @@ impl Pacing for Pace {
 
         // A probe would only waste a permit if that expires during a commit.
         let is_store_slow = state.commit_delay > pool.limit.lateness_max();
-        let has_spare = state.spare.is_some_and(|expiry| expiry >= pool.now());
+        let has_spare = state.spare.is_some_and(|expiry| pool.is_valid(expiry));
         if has_spare || is_store_slow && !state.is_stalled {
             return true;
         }
@@ -133,6 +169,26 @@ impl Pacing for Pace {
         }
         false
     }
+
+    async fn until_given_up(&self, pool: &Pool, since: Time, may_begin: &(dyn Fn() -> bool + Sync)) {
+        while let Ok(dispatcher) = pool.dispatcher()
+            && may_begin()
+        {
+            if self.has_stalled(pool, since) {
+                return;
+            }
+            dispatcher.timers.sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Whether an attempt that has waited since this time should give up. All that have lined up behind it then do so too.
+    fn has_stalled(&self, pool: &Pool, since: Time) -> bool {
+        let state = &mut *lock(&self.state);
+        state.last_progress = pool.now();
+        let patience = (state.gap.max(pool.limit.interval) * 3).max(PATIENCE_MIN);
+        state.is_stalled |= pool.now().since(since.max(state.last_permit)) > patience;
+        state.is_stalled
+    }
 }
 
 impl PacedAttempt<'_> {
@@ -140,7 +196,7 @@ impl PacedAttempt<'_> {
     pub(crate) async fn permit(self, may_begin: &(dyn Fn() -> bool + Sync)) -> bool {
         let PacedAttempt { pace, pool, claim, spare } = self;
         let since = pool.now();
-        if spare.is_some_and(|expiry| expiry >= since) {
+        if spare.is_some_and(|expiry| pool.is_valid(expiry)) {
             return true;
         }
         let Some(claim) = claim.or_else(|| pace.pool.get().map(Pool::claim)) else { return false };
@@ -156,26 +212,5 @@ impl PacedAttempt<'_> {
             state.is_stalled = true;
         }
         has_permit
-    }
-}
-
-impl Pace {
-    async fn until_given_up(&self, pool: &Pool, since: Time, may_begin: &(dyn Fn() -> bool + Sync)) {
-        while let Ok(dispatcher) = pool.dispatcher()
-            && may_begin()
-        {
-            if self.has_stalled(pool, since) {
-                return;
-            }
-            dispatcher.timers.sleep(CHECK_INTERVAL).await;
-        }
-    }
-
-    /// Whether an attempt that has waited since this time should give up. All that have lined up behind it then do so too.
-    fn has_stalled(&self, pool: &Pool, since: Time) -> bool {
-        let state = &mut *lock(&self.state);
-        let patience = (state.gap.max(pool.limit.interval) * 3).max(PATIENCE_MIN);
-        state.is_stalled |= pool.now().since(since.max(state.last_permit)) > patience;
-        state.is_stalled
     }
 }

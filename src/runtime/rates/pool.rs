@@ -43,6 +43,8 @@ pub(super) struct State {
     permits: VecDeque<Time>,
     pub(super) held_until: Time,
     pub(super) has_asker: bool,
+    /// The run of the keeper that has last answered.
+    pub(super) keeper: u64,
     /// How long a call to the keeper usually takes on its way.
     pub(super) round_trip: Duration,
     /// Why no permit will come any more.
@@ -123,6 +125,12 @@ impl Pool {
     pub(super) fn is_deserted(&self) -> bool {
         let is_leaving = |member: &MemberInfo| member.left || member.draining && !member.drained;
         self.members.get().is_some_and(|members| members.borrow().iter().all(is_leaving))
+    }
+
+    /// Whether a permit that expires at this time may be used now.
+    pub(super) fn is_valid(&self, expiry: Time) -> bool {
+        let now = self.now();
+        expiry >= now && self.state.read(|state| state.held_until <= now)
     }
 
     /// Holds the rate on this node, and drops the permits that are due meanwhile.

@@ -27,7 +27,7 @@ use crate::status::{ChildState, ChildStatus, Which};
 
 /// The most requests that one client may have in progress. Most are watches, which take about a kilobyte each.
 const REQUESTS_MAX: usize = 16_384;
-/// The most changes whose lines wait for an outcome. Further ones are logged at once without it, and again with it.
+/// The most changes whose lines wait for an outcome. Further ones are logged only if that arrives.
 const OPEN_CHANGES_MAX: usize = 1_024;
 /// How much is logged of the addresses that a console reports for its browser.
 const CLAIMED_ADDRESS_CHARS_MAX: usize = 128;
@@ -140,8 +140,10 @@ impl ClientServer {
         change.shorten();
 
         self.open_changes.remove(&number);
-        if change.outcome.is_none() && self.open_changes.len() < OPEN_CHANGES_MAX {
-            self.open_changes.insert(number, change);
+        if change.outcome.is_none() {
+            if self.open_changes.len() < OPEN_CHANGES_MAX {
+                self.open_changes.insert(number, change);
+            }
         } else if let Some(log) = self.dispatcher.operator_log.get() {
             log.add(change);
         }

@@ -61,7 +61,6 @@ impl PreparedCall {
         }
     }
 
-    /// Attaches a name and a value to the request. If they are invalid, the call fails.
     /// Returns the recording of this call, if an operator makes it to a child. haulout's own requests change nothing by themselves.
     pub(super) fn recording(&self) -> Option<Box<Recording>> {
         let ChildHandle { access, to, .. } = &**self.handle.as_ref().ok()?;
@@ -75,9 +74,11 @@ impl PreparedCall {
         if name.starts_with("haulout:") {
             return None;
         }
-        access.recording(format_args!("call {name}"), to.id())
+        let verb = if request.wants_reply { "call" } else { "send" };
+        access.recording(format_args!("{verb} {name}"), to.id())
     }
 
+    /// Attaches a name and a value to the request. If they are invalid, the call fails.
     pub(super) fn add_metadata(&mut self, name: &str, value: &str) {
         if let Ok(request) = &mut self.request
             && let Err(why) = request.options.metadata.push(name, value)

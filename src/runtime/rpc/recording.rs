@@ -7,15 +7,20 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tracing::warn;
+
 use super::Access;
 use super::client_requests::ReportChange;
 use super::gateway::Gateway;
-use crate::error::{CallError, Undelivered};
+use crate::error::{CallError, ClientError, Undelivered};
+use crate::logging::target;
 use crate::runtime::observe::operator_log::OperatorChange;
 use crate::runtime::sync::erased;
 
 /// How long a change waits for each report. A node that is away must not make it take much longer.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the outcome is then offered in the background.
+const LATE_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 tokio::task_local! {
     /// Is set within a change that is on record, so that its steps get no lines of their own.
@@ -26,6 +31,8 @@ tokio::task_local! {
 pub(in crate::runtime) struct Recording {
     access: Access,
     change: OperatorChange,
+    /// In a client, the number of the change while its node has yet to get the outcome.
+    unreported: Option<u64>,
 }
 
 impl Access {
@@ -65,6 +72,9 @@ pub(super) fn describe_call_error(error: &CallError) -> String {
     match error {
         CallError::Undelivered(Undelivered::Refused(_)) => "the child has refused it".into(),
         CallError::Undelivered(Undelivered::Unreadable(_) | Undelivered::Unwritable(_)) => "it can't be decoded".into(),
+        CallError::Undelivered(Undelivered::NotRunning(_) | Undelivered::NotStarted { .. }) => {
+            "the child is not running".into()
+        }
         CallError::Undelivered(_) => error.to_string(),
         CallError::InDoubt(_) => "the request may have been processed".into(),
     }
@@ -73,7 +83,7 @@ pub(super) fn describe_call_error(error: &CallError) -> String {
 impl Recording {
     pub(in crate::runtime) fn new(access: Access, mut change: OperatorChange) -> Self {
         change.shorten();
-        Recording { access, change }
+        Recording { access, change, unreported: None }
     }
 
     /// Makes the change.
@@ -94,31 +104,45 @@ impl Recording {
         };
 
         let number = gateway.next_number();
-        let ((), result) = tokio::join!(self.report(&gateway, number), change);
+        self.unreported = Some(number);
+        let first = ReportChange { number, change: self.change.clone() };
+        let (_, result) = tokio::join!(report(&gateway, first, REPORT_TIMEOUT), change);
         self.change.outcome = Some(outcome_of(&result));
-        self.report(&gateway, number).await;
+        if report(&gateway, ReportChange { number, change: self.change.clone() }, REPORT_TIMEOUT).await {
+            self.unreported = None;
+        }
         result
     }
 
     /// Records a request whose outcome nobody waits for.
     pub(super) fn note_sent(mut self) {
-        let Some(gateway) = self.access.gateway.clone() else { return };
         self.change.outcome = Some("sent".into());
-        let runtime = self.access.dispatcher.user.clone();
-        runtime.spawn(erased(async move { self.report(&gateway, gateway.next_number()).await }));
-    }
-
-    /// A node of 0.1.6 refuses it, and the change is made all the same.
-    async fn report(&self, gateway: &Arc<Gateway>, number: u64) {
-        _ = gateway.ask(ReportChange { number, change: self.change.clone() }, REPORT_TIMEOUT).await;
+        self.unreported = self.access.gateway.as_ref().map(|gateway| gateway.next_number());
     }
 }
 
 impl Drop for Recording {
-    /// A node writes the line of its own console here, so that a change which is cancelled has one too. A client has no such log.
+    /// The line is completed here, so that a change which is cancelled has one too.
     fn drop(&mut self) {
-        if let Some(log) = self.access.dispatcher.operator_log.get() {
-            log.add(self.change.clone());
+        let mut change = self.change.clone();
+        change.outcome.get_or_insert_with(|| "unknown, because the operator has stopped waiting".into());
+        let dispatcher = &self.access.dispatcher;
+        if let Some(log) = dispatcher.operator_log.get() {
+            log.add(change);
+        } else if let Some((gateway, number)) = self.access.gateway.clone().zip(self.unreported) {
+            dispatcher.user.spawn(erased(report_late(gateway, ReportChange { number, change })));
         }
+    }
+}
+
+/// Returns whether the node has answered. One of 0.1.6 refuses the report, and the change is made all the same.
+async fn report(gateway: &Arc<Gateway>, report: ReportChange, within: Duration) -> bool {
+    matches!(gateway.ask(report, within).await, Ok(()) | Err(ClientError::Refused(_)))
+}
+
+async fn report_late(gateway: Arc<Gateway>, late: ReportChange) {
+    let OperatorChange { by, action, subject, outcome, .. } = late.change.clone();
+    if !report(&gateway, late, LATE_REPORT_TIMEOUT).await {
+        warn!(target: target::OPERATOR, ?by, ?action, ?subject, outcome, "no node has confirmed the record of a change; keep this line");
     }
 }

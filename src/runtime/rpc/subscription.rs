@@ -12,6 +12,7 @@ use tokio::task::coop::consume_budget;
 
 use super::child_ref::ChildRef;
 use super::in_flight::{InFlight, PreparedCall};
+use super::recording::describe_call_error;
 use super::request::{self, Request};
 use crate::error::{CallError, StreamError};
 use crate::runtime::sync::BoxCall;
@@ -78,10 +79,10 @@ impl<R: Request> IntoFuture for Subscribe<R> {
             consume_budget().await;
             let recording = self.call.recording();
             let mut call = self.call.start()?;
-            if let Some(recording) = recording {
-                recording.note_sent();
-            }
-            call.finish().await?;
+            match recording {
+                Some(recording) => Box::pin(recording.around(call.finish(), describe_call_error)).await?,
+                None => call.finish().await?,
+            };
             Ok(Subscription { call: Some(call.into_stream()), item: PhantomData })
         })
     }

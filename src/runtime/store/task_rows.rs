@@ -448,7 +448,7 @@ mod tests {
         let (part, name) = Part::of(due.unwrap(), &content).unwrap();
         assert_eq!(
             (part, name.len(), name.trim_start_matches(['r', 'a', 't', 'e', ':', '0'])),
-            (Part::Progress, 205, "HASH")
+            (Part::Progress, 205, "76033e85f0acf92d")
         );
     }
 

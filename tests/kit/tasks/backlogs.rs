@@ -137,7 +137,8 @@ fn a_paused_head_is_written_once_a_day_and_a_change_of_the_limits_writes_one() {
         let held = row_ids(&cluster).await;
         t.call(Settings { rate: Some((1, 3_600_000)), ..Settings::default() }).await?;
         cluster.advance(secs(4)).await;
-        assert_eq!((written_since(&cluster, &held).await, world.numbers()), (1, vec![0]));
+        // The other row is the record of the rate.
+        assert_eq!((written_since(&cluster, &held).await, world.numbers()), (2, vec![0]));
         assert_eq!(waits(&cluster).await, [Some(TaskWait::Rate); 39]);
         cluster.skip(secs(3_600)).await;
         assert_eq!(world.numbers(), [0, 1]);

@@ -94,6 +94,24 @@ fn a_long_wait_for_a_permit_costs_nothing() {
     });
 }
 
+/// Goal: an attempt that was committed and has not begun does not use up its actor's long rate. Method: a hold keeps it from beginning.
+#[test]
+fn a_turn_that_is_given_back_leaves_no_trace_in_the_record_of_a_rate() {
+    seeds(1, async |cluster| {
+        let (client, world) = start(&cluster, 1, RateLimit::new(10, secs(1))).await?;
+        let tenant = client.actor::<Tenant>('t');
+        tenant.call(Settings { rate: Some((1, 86_400_000)), ..Settings::default() }).await?;
+        cluster.nodes()[0].supervisor().node().shared_rate("provider")?.hold(secs(60)).await?;
+        tenant.call(Add(0..1, takes(0))).await?;
+        cluster.advance(secs(5)).await;
+        cluster.crash_all();
+        cluster.restart_stopped().await?;
+        tenant.wait_for_task("0", secs(20)).await?;
+        assert_eq!(world.numbers(), [0]);
+        Ok(())
+    });
+}
+
 #[test]
 fn a_type_of_task_can_only_name_a_declared_rate() {
     seeds(1, async |cluster| {

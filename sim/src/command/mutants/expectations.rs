@@ -5,6 +5,7 @@ use haulout::proto::Rule;
 /// Rules whose absence violates no promise, with the reason.
 pub(super) const HARMLESS: &[(Rule, &str)] = &[
     (Rule::DormantActorsDoNotPileUp, "records stay while owners keep changing, and a run ends with a quiet time"),
+    (Rule::AdmissionsSeekRoom, "a queue for room pauses once more, for up to half a second"),
     (Rule::RemovedKindsAreForgotten, "records stay beyond 10 minutes, which is longer than a run"),
     (Rule::EndsAreAsked, "a watcher learns that a child is gone but not how it ended, as when its last node is lost"),
     (
@@ -250,7 +251,6 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::WorkOutlastsOutages, include_str!("../../../regressions/on-demand-job-outlasts-an-outage.toml")),
     (Rule::LeavesAwaitCommits, include_str!("../../../regressions/actor-leaves-in-an-outage.toml")),
     (Rule::SavedActorsLeave, include_str!("../../../regressions/actor-leaves-in-an-outage.toml")),
-    (Rule::AdmissionsSeekRoom, include_str!("../../../regressions/queue-for-room-after-a-stream.toml")),
     (Rule::CutOffWorkEnds, include_str!("../../../regressions/on-demand-job-is-cut-off-from-the-store.toml")),
     (Rule::IdleActorsStayDormant, include_str!("../../../regressions/actors-meet-a-crash.toml")),
     (Rule::DormantActorsExpire, include_str!("../../../regressions/actors-meet-a-crash.toml")),

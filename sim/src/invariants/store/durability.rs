@@ -162,7 +162,9 @@ impl<'a> Model<'a> {
     /// Checks what `holder` has of a child.
     fn check(&self, holder: &str, id: &ChildId, held: Option<&Spec>, at: Time) -> Result<(), Violation> {
         let allowed = self.allowed(id, at, at);
-        if self.relisted.contains(id) || allowed.contains(&held) {
+        // No command has a suspension in its spec. `suspended-stays-down` and `suspensions-end` judge that part.
+        let unsuspended = held.map(without_suspension);
+        if self.relisted.contains(id) || allowed.contains(&unsuspended.as_ref()) {
             return Ok(());
         }
 
@@ -189,6 +191,23 @@ impl<'a> Model<'a> {
         }
         Ok(())
     }
+}
+
+fn without_suspension(spec: &Spec) -> Spec {
+    let mut labels = Vec::new();
+    for (name, value) in &spec.node_selector {
+        if &**name != "haulout:options" {
+            labels.push((name.clone(), value.clone()));
+            continue;
+        }
+        let others = Vec::from_iter(value.split(',').filter(|option| !option.starts_with("suspended:")));
+        if !others.is_empty() {
+            labels.push((name.clone(), others.join(",").into()));
+        }
+    }
+    let mut spec = spec.clone();
+    spec.node_selector = labels.into();
+    spec
 }
 
 fn rows_of<'a>(view: &'a View<'_>, id: &ChildId) -> &'a [RowChange] {

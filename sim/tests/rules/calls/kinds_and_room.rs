@@ -180,5 +180,19 @@ fn a_delete_ends_a_run_that_has_loaded_meanwhile() {
 /// Goal: a queue for room empties quickly once a child can be stopped. Method: a stream keeps the only child busy for two seconds.
 #[test]
 fn a_queue_for_room_moves_on_after_a_long_wait() {
-    scenario_needs(Rule::AdmissionsSeekRoom, "queue-for-room-after-a-stream");
+    needs(Rule::AdmissionsSeekRoom, |rules| {
+        let mut cluster = with(rules, |cluster| cluster.set_on_demand_max(Some(1)));
+        let ids = of_b(4);
+        let plan = StreamPlan { items: 1, large_bytes: 0, is_finished: false, pause: millis(1), lifetime: secs(2) };
+        cluster.subscribe(A, spec(&ids[0], ""), secs(2), plan);
+        cluster.run_for(millis(100));
+        for id in &ids[1..] {
+            cluster.ask_on_demand(A, spec(id, ""), secs(20));
+        }
+        cluster.run_for(secs(10));
+        let mut starts = Vec::from_iter(ids[1..].iter().map(|id| runs(&cluster, id)[0].began));
+        starts.sort_unstable();
+        let spread = starts[2].since(starts[0]);
+        if spread < millis(100) { Ok(()) } else { Err(format!("the queue has taken {spread:?} to empty")) }
+    });
 }

@@ -112,31 +112,23 @@ fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
         let options = Options { sabotage: rules, fanout: Fanout::at_most(1), ..Options::default() };
         let mut cluster = with_options(options, millis(500), |_| {});
         cluster.run_for(NEW_FOR);
-        call(&mut cluster, A);
         let id = id();
-        let misses_all = Switch::on();
-        cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id, B));
+        let misses_all = Switch::default();
         let is_missed = misses_all.clone();
+        let watched = id.clone();
         cluster.drop_if(move |packet| {
-            let is_about_it = packet.bytes.windows(id.len()).any(|bytes| bytes == id.as_bytes());
+            let is_about_it = packet.bytes.windows(watched.len()).any(|bytes| bytes == watched.as_bytes());
             let is_exchange = has_message(packet, |it| matches!(it, ScopeMessage::Exchange(_)));
-            if is_about_it || !is_missed.is_on() {
-                has_message(packet, |it| {
-                    eprintln!(
-                        "DBG {:?}->{:?} {} {:.300}",
-                        packet.from,
-                        packet.to,
-                        is_missed.is_on(),
-                        format!("{it:?}")
-                    );
-                    false
-                });
-            }
-            packet.to == C && (is_about_it && is_missed.is_on() || is_exchange)
+            // With the claim, c would not wait for a run, but call the old one until the next exchange.
+            let is_claim = is_about_it && has_message(packet, |it| matches!(it, ScopeMessage::PutOwned(..)));
+            packet.to == C && (is_about_it && is_missed.is_on() || is_exchange || is_claim)
         });
+        call(&mut cluster, A);
+        cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id, B));
+        cluster.run_for(millis(300));
+        misses_all.set(true);
         cluster.run_for(secs(10));
         misses_all.set(false);
-        eprintln!("DBG {:?}", cluster.which(C, haulout::Which::Global));
         call(&mut cluster, C);
         cluster.run_for(secs(6));
         all_succeed(&cluster)

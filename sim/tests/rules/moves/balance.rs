@@ -115,18 +115,17 @@ fn a_deploy_keeps_the_balance_around_a_heavy_child() {
 
     let before = cluster.journal().runs().len();
     cluster.set_version("2");
-    let successors = [(A, "d"), (B, "e"), (C, "f")].map(|(old, name)| {
-        let new = add(&mut cluster, name);
-        cluster.run_for(secs(5));
+    // All join first, because the seeds are among the old nodes.
+    let successors = ["d", "e", "f"].map(|name| add(&mut cluster, name));
+    cluster.run_for(secs(5));
+    for old in [A, B, C] {
         let leave = cluster.leave(old);
         _ = cluster.wait(leave);
-        new
-    });
-    cluster.run_for(Duration::from_secs(200));
-    for n in successors {
-        eprintln!("DBG {:?}", cluster.members(n));
     }
-    assert_eq!((counts(&cluster, successors), cluster.journal().runs().len() - before), ([1, 3, 3], ids.len()));
+    cluster.run_for(Duration::from_secs(200));
+    let mut after = counts(&cluster, successors);
+    after.sort_unstable();
+    assert_eq!((after, cluster.journal().runs().len() - before), ([1, 3, 3], ids.len()));
 }
 
 /// Goal: when a deploy turns balancing off, children return to where their ids put them.

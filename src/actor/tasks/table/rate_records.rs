@@ -11,12 +11,27 @@ use crate::actor::tasks::live_task::LiveTask;
 use crate::for_actors::task_rows::{Part, RateRecord, Row};
 
 impl TaskTable {
-    /// Adds the record of a task's type to the effects that open its attempt, if the actor has a long rate for it.
+    /// Adds the record of a task's type to the effects that open its attempt, or that close one which has not begun.
     pub(super) fn add_rate_record(&mut self, task: &LiveTask, effects: &mut Effects) {
         let now = self.shared.now();
-        if let Some(record) = self.schedule.queue(&task.task_type).limits.record(now) {
+        let opens_attempt = task.progress().is_attempt_pending;
+        let limits = &self.schedule.queue(&task.task_type).limits;
+        if (opens_attempt || limits.is_record_outdated(false))
+            && let Some(record) = limits.record(now, false)
+        {
             effects.put_task_row(Row::rate(&record));
         }
+    }
+
+    /// Returns the effects that take the attempts out of the records which the stop of the run keeps from beginning.
+    pub(super) fn last_rate_records(&self) -> Option<Effects> {
+        let mut effects = Effects::default();
+        for queue in self.schedule.queues.iter().filter(|queue| queue.limits.is_record_outdated(true)) {
+            if let Some(record) = queue.limits.record(self.shared.now(), true) {
+                effects.put_task_row(Row::rate(&record));
+            }
+        }
+        effects.need_commit().then_some(effects)
     }
 
     /// Continues the periods in the records that a listing has found, and returns the effects that remove the expired ones.

@@ -67,6 +67,10 @@ impl TaskTable {
                 to_commit.push(effects);
             }
         }
+        // Without tasks, the actor may have been deleted, and a record would be left behind.
+        if !self.entries.is_empty() {
+            to_commit.extend(self.last_rate_records());
+        }
         self.leave_start(is_idle);
         if is_idle {
             // The actor keeps its position among those that wait for the node's limits, and is started when it gets a permit.

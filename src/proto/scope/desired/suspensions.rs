@@ -117,7 +117,11 @@ impl Writer<'_> {
             let is_listed = record.is_declared() && record.value.spec.is_same(&spec);
             let suspension = spec.suspension().map(|suspension| Suspension { is_listed, ..suspension });
             let Ok(spec) = spec.with_suspension(suspension) else { continue };
-            self.write(cx, &key, Arc::new(spec));
+            if is_listed && !spec.is_suspended() {
+                self.write_as_listed(cx, &key, Arc::new(spec));
+            } else {
+                self.write(cx, &key, Arc::new(spec));
+            }
             if is_toggle {
                 self.note_toggle(&key);
             }

@@ -18,7 +18,7 @@ use crate::proto::store::messages::MessageId;
 use crate::proto::store::messages::{Commit, Committed, Outgoing};
 use crate::proto::store::{Answer, Operation, Save, Saved, TOKEN_EPOCH};
 use crate::proto::{Rules, ScopeId};
-use crate::runtime::store::task_rows::{Part, StoredHead};
+use crate::runtime::store::task_rows::{self, Part, StoredHead};
 use crate::runtime::store::{Queued, Request, ScopeName, Store};
 use crate::runtime::sync::{BoxCall, lock};
 use crate::runtime::system::clock::SIMULATED_WALL_MS;
@@ -338,6 +338,7 @@ fn note_messages(process: &Process, commit: &Commit, result: &Committed) {
     for (id, Outgoing { to, due, content, .. }) in commit.sends() {
         match (Part::of(due.unwrap_or(0), content), &content.alarm) {
             (Some((Part::Head, task)), _) => note(format!("stored the task {task} ({})", content.name)),
+            (Some((_, task)), _) if task.len() > task_rows::NAME_BYTES_MAX => note("stored the usage of a rate".into()),
             (Some((_, task)), _) => note(format!("stored a value for the task {task}: {}", content.name)),
             (None, Some(name)) => note(format!("set the alarm {name} as message {id}")),
             (None, None) => note(format!("sent {} to {} as message {id}", content.name, to.id())),

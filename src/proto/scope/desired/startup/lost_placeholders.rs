@@ -50,7 +50,7 @@ impl Writer<'_> {
         let Some(entry) = list.entries.get(key) else { return };
         let has_rejected_one = list.lost_placeholders.rejected.remove(key);
         // No list removes a record that a user has written.
-        let is_from_user = old.birth > 0;
+        let is_from_user = !old.is_declared();
         let has_ended = old.ends(entry.name) || has_rejected_one || is_from_user;
         if !has_ended || self.table.record(key).is_some() || cx.lacks(Rule::LostPlaceholdersReturn) {
             return;
