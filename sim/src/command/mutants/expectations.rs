@@ -273,10 +273,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::StoppedTrialsBeginAgain, include_str!("../../../regressions/quarantined-child-is-stopped-on-trial.toml")),
     (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
     (Rule::IdleEndsKeepLastSaves, include_str!("../../../regressions/actor-is-removed-during-its-last-save.toml")),
-    (
-        Rule::EndedRunsAreNoDuplicates,
-        include_str!("../../../regressions/actor-returns-before-its-release-arrives.toml"),
-    ),
+    (Rule::EndedRunsAreNoDuplicates, include_str!("../../../regressions/late-claim-meets-a-temporary-start.toml")),
     (
         Rule::OutrankedReportsAreAnswered,
         include_str!("../../../regressions/owner-misses-that-a-suspect-is-exempt.toml"),

@@ -305,9 +305,3 @@ fn a_child_that_no_member_can_run_is_replaced() {
 fn a_removal_as_dormant_does_not_end_a_last_save() {
     scenario_needs(Rule::IdleEndsKeepLastSaves, "actor-is-removed-during-its-last-save");
 }
-
-/// Goal: a run that moves back is not stopped as a duplicate. Method: it returns before gossip has brought the release of its first claim.
-#[test]
-fn a_claim_that_outlasts_its_run_is_no_duplicate() {
-    scenario_needs(Rule::EndedRunsAreNoDuplicates, "actor-returns-before-its-release-arrives");
-}
