@@ -9,8 +9,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The pages whose names of files and items are checked.
-const CHECKED: [&str; 8] = [
+const CHECKED: [&str; 10] = [
     "ARCHITECTURE.md",
+    "docs/internals/protocol.md",
+    "docs/internals/rates.md",
     PROTOCOL,
     PROTOCOL_OF_CALLS,
     PROTOCOL_OF_STORE,
@@ -20,7 +22,7 @@ const CHECKED: [&str; 8] = [
     "docs/internals/changing.md",
 ];
 /// The pages that together explain every rule.
-const PROTOCOL: &str = "docs/internals/protocol.md";
+const PROTOCOL: &str = "docs/internals/rules.md";
 const PROTOCOL_OF_CALLS: &str = "docs/internals/protocol-of-calls.md";
 const PROTOCOL_OF_STORE: &str = "docs/internals/store.md";
 const PROTOCOL_OF_MESSAGES: &str = "docs/internals/messages.md";
