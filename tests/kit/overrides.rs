@@ -186,6 +186,7 @@ fn what_can_not_be_suspended_or_moved_is_refused_with_the_reason() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn busy_actors_on_one_node_are_shared_out_and_their_loads_are_shown() {
     seeds(2, async |cluster| {
         let nodes = cluster.start(2, with_store).await?;

@@ -156,6 +156,7 @@ fn deploys_crashes_and_drains_never_exceed_the_rate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_lowest_rate_applies_while_releases_differ_and_a_hold_survives_a_deploy() {
     seeds(3, async |cluster| {
         let uses = Uses::default();

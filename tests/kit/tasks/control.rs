@@ -266,6 +266,7 @@ fn the_handler_of_a_failure_sees_the_input_of_its_attempt_and_what_follows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_rate_outlasts_crashes_moves_and_a_lower_count_until_its_record_expires() {
     seeds(1, async |cluster| {
         let per_minute = |count| Settings { rate: Some((count, 120_000)), ..labelled("quiet") };

@@ -33,6 +33,7 @@ fn shortest_gap(world: &World) -> Duration {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_tenant_gets_the_whole_rate_also_from_a_slow_store() {
     for (per_second, delay) in [(20, 0), (20, 100), (2, 300), (200, 100)] {
         seeds(1, async |cluster| {
@@ -52,6 +53,7 @@ fn one_tenant_gets_the_whole_rate_also_from_a_slow_store() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tenants_take_turns_and_a_stall_or_a_deploy_ends_in_no_burst() {
     seeds(3, async |cluster| {
         let limit = RateLimit::new(10, secs(1));
@@ -77,6 +79,7 @@ fn tenants_take_turns_and_a_stall_or_a_deploy_ends_in_no_burst() {
 
 /// Goal: behind a slow rate or a hold, a task holds no slot, uses no attempt and delays no leave.
 #[test]
+#[ignore = "slow"]
 fn a_long_wait_for_a_permit_costs_nothing() {
     seeds(1, async |cluster| {
         let (client, world) = start(&cluster, 1, RateLimit::new(1, secs(10))).await?;

@@ -115,13 +115,15 @@ fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
         let id = id();
         let misses_all = Switch::default();
         let is_missed = misses_all.clone();
+        let misses_claims = Switch::on();
+        let are_claims_missed = misses_claims.clone();
         let watched = id.clone();
         cluster.drop_if(move |packet| {
             let is_about_it = packet.bytes.windows(watched.len()).any(|bytes| bytes == watched.as_bytes());
             let is_exchange = has_message(packet, |it| matches!(it, ScopeMessage::Exchange(_)));
             // With the claim, c would not wait for a run, but call the old one until the next exchange.
             let is_claim = is_about_it && has_message(packet, |it| matches!(it, ScopeMessage::PutOwned(..)));
-            packet.to == C && (is_about_it && is_missed.is_on() || is_exchange || is_claim)
+            packet.to == C && (is_about_it && is_missed.is_on() || is_exchange || is_claim && are_claims_missed.is_on())
         });
         call(&mut cluster, A);
         cluster.expect(secs(1), "it runs", |cluster| runs_on(cluster, &id, B));
@@ -129,6 +131,7 @@ fn a_caller_learns_of_an_idle_end_that_it_has_missed() {
         misses_all.set(true);
         cluster.run_for(secs(10));
         misses_all.set(false);
+        misses_claims.set(false);
         call(&mut cluster, C);
         cluster.run_for(secs(6));
         all_succeed(&cluster)
