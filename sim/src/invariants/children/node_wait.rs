@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use haulout::proto::placement::{Candidate, beats, hash_key};
-use haulout::proto::{Command, InstanceId, Time};
+use haulout::proto::{Command, InstanceId, Override, Time};
 use haulout::{ChildId, Event, MemberInfo};
 
 use super::placement::{has_home, is_able};
@@ -70,6 +70,12 @@ fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
     let is_same = before.instance != run.instance && before.spec == run.spec && before.epoch.birth == run.epoch.birth;
     let ended = before.ended?;
     if !is_same || ended > run.began {
+        return None;
+    }
+    // An operator who moves a waiting child wants it to start there.
+    let is_move =
+        |command: &Command| matches!(command, Command::Override { id, change: Override::Move(_), .. } if *id == run.id);
+    if facts.history.calls.iter().any(|call| is_move(&call.command) && call.called <= run.began) {
         return None;
     }
     let gone = facts.life(before.instance)?.to?;

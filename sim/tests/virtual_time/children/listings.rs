@@ -115,8 +115,12 @@ fn time_to_agree(seed: u64) -> Duration {
     };
     cluster.expect(RECOVERY, "all run, and all nodes know", |cluster| all_run(cluster) && all_equal(cluster));
     let dropped = cluster.total_stats().gossip_dropped;
-    for node in 0..4 {
-        cluster.crash(NodeIdx(node));
+    // In two steps, because a node that dies together with all three of its watchers is only noticed by its silence, seconds later.
+    for pair in [[0, 1], [2, 3]] {
+        for node in pair {
+            cluster.crash(NodeIdx(node));
+        }
+        cluster.run_for(Duration::from_millis(150));
     }
     cluster.expect(secs(3), "all run again", |cluster| all_run(cluster));
     let from = cluster.now();
