@@ -125,7 +125,7 @@ impl Operator {
                 0..=3 if may_suspend => continue,
                 7 if may_terminate => {
                     let start = self.start(id);
-                    self.events.push((at + Duration::from_millis(700), start));
+                    self.events.push((self.end.min(at + Duration::from_millis(700)), start));
                     is_suspended = false;
                     Act::terminate(id, &self.node())
                 }

@@ -65,7 +65,7 @@ fn a_batch_starts_although_members_are_busy() {
 #[test]
 #[ignore = "slow"]
 fn a_batch_starts_although_answers_arrive_too_late() {
-    needs(Rule::LateAnswersTeach, |rules| starts_a_batch(rules, 5.0, secs(80)));
+    needs(Rule::LateAnswersTeach, |rules| starts_a_batch(rules, 5.0, secs(60)));
 }
 
 /// Goal: a node that lags behind its input does not start a child without permission from members whose answers it has not read. Method:

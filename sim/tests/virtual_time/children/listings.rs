@@ -115,14 +115,11 @@ fn time_to_agree(seed: u64) -> Duration {
     };
     cluster.expect(RECOVERY, "all run, and all nodes know", |cluster| all_run(cluster) && all_equal(cluster));
     let dropped = cluster.total_stats().gossip_dropped;
-    // In two steps, because a node that dies together with all three of its watchers is only noticed by its silence, seconds later.
-    for pair in [[0, 1], [2, 3]] {
-        for node in pair {
-            cluster.crash(NodeIdx(node));
-        }
-        cluster.run_for(Duration::from_millis(150));
+    for node in 0..4 {
+        cluster.crash(NodeIdx(node));
     }
-    cluster.expect(secs(3), "all run again", |cluster| all_run(cluster));
+    // Witnesses die too, so one of the crashes is often noticed only by its silence. That takes 2 to 3.3 s, and is not measured here.
+    cluster.expect(secs(4), "all run again", |cluster| all_run(cluster));
     let from = cluster.now();
     cluster.expect(secs(8), "states are equal", |cluster| all_equal(cluster));
     assert!(cluster.total_stats().gossip_dropped > dropped, "gossip had room for everything");
