@@ -64,8 +64,10 @@ step_store() {
   .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored --skip erased_bytes::
 }
 
+# With the features of the step `test`, whose build it shares. The step `unprivileged` runs the command as the README has it.
 step_example() {
-  from_readme cargo run --example service_monitor
+  grep -qF 'cargo run --example service_monitor' README.md || fail "README.md does not run the example service_monitor"
+  (ulimit -Sn 256 && timeout 1200 cargo run --features sqlite,testing --example service_monitor)
 }
 
 # Runs a command, after checking that the README contains it verbatim. It may open as many files as a terminal on macOS may.

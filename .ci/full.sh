@@ -176,7 +176,7 @@ compare_with_native_build() {
 step_unprivileged() {
   if ((EUID != 0)); then
     step_test
-    step_example
+    from_readme cargo run --example service_monitor
     return
   fi
   local home=/tmp/haulout-unprivileged.$$

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::time::Duration;
 
-use haulout::{BoxError, ChildContext, ChildSpec, Config, Event, Node, Restart, Standing, Supervisor};
+use haulout::{BoxError, ChildContext, ChildSpec, Client, Config, Event, Node, Restart, Standing, Supervisor};
 use tokio::time::timeout;
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::fmt::format::FmtSpan;
@@ -296,7 +296,7 @@ fn note_target(metadata: &tracing::Metadata<'_>) -> bool {
 }
 
 /// Goal: every line and span has a target that the operator's guide documents, and every documented target is in use. Method: two
-/// nodes run at TRACE level, with the failures that are logged outside the protocol loop.
+/// nodes run at TRACE level, with the failures that are logged outside the protocol loop and a command of an operator.
 #[tokio::test]
 async fn every_line_has_a_documented_target() {
     #[derive(serde::Serialize, serde::Deserialize)]
@@ -321,7 +321,10 @@ async fn every_line_has_a_documented_target() {
     supervisor.wait_until_running("deaf", LONG).await.unwrap();
     caller.child("deaf").send(Ping).within(Duration::from_millis(100)).detach().unwrap();
     logged(&lines, &["haulout::calls:", "a detached send"]).await;
-    supervisor.terminate_child("deaf").await.unwrap();
+    let as_client = Config { seeds: vec![first.addr().to_string()], ..Config::default() };
+    let operator = Client::connect_as_operator(as_client, "targets", "ops").await.unwrap();
+    operator.terminate_child("deaf").await.unwrap();
+    logged(&lines, &["haulout::operator:", "deaf"]).await;
     logged(&lines, &["haulout::scope:", "no flush"]).await;
     logged(&lines, &["haulout::net:", "datagram sent"]).await;
     second.leave().await.unwrap();

@@ -100,7 +100,8 @@ impl Dialler {
                         self.dispatcher.unreachable(host);
                     }
                 }
-                LoopRequest::Command { command: Command::SetKeyring { keys }, reply, .. } => {
+                LoopRequest::Command { command, reply, .. } => {
+                    let Command::SetKeyring { keys } = *command else { continue };
                     // Fails only if the caller is gone.
                     let _ = reply.send(Reply::KeyringSet(self.set_keyring(keys)));
                 }

@@ -110,7 +110,7 @@ impl Driver {
     pub(super) fn on_request(&mut self, now: Time, request: LoopRequest) {
         match request {
             LoopRequest::Command { request, mut command, timeout, by, reply } => {
-                if let Command::SeekOrStart { scope, spec, .. } = &mut command
+                if let Command::SeekOrStart { scope, spec, .. } = &mut *command
                     && let Some(parts) = self.scopes.get(scope)
                 {
                     parts.add_actor_options(spec);
@@ -119,7 +119,7 @@ impl Driver {
                 let note = note.map(|(scope, note)| Box::new(PendingNote { at: now, scope, note }));
                 let deadline = timeout.map(|timeout| now + timeout);
                 self.pending.insert(request, Pending { reply, deadline, joining: None, note });
-                self.node.write().command(now, request, command);
+                self.node.write().command(now, request, *command);
             }
             LoopRequest::Cancel(request) => {
                 // A change is still carried out.

@@ -310,6 +310,7 @@ impl Dispatcher {
 
     /// Sends the protocol loop a command, without keeping the node from leaving.
     pub(in crate::runtime) fn command(&self, command: Command, timeout: Option<Duration>) -> PendingReply<'_> {
+        let command = Box::new(command);
         self.ask(|request, reply| LoopRequest::Command { request, command, timeout, by: None, reply })
     }
 
@@ -321,6 +322,7 @@ impl Dispatcher {
             Some((end, _)) => by[..end].into(),
             None => by,
         });
+        let command = Box::new(command);
         self.ask(|request, reply| LoopRequest::Command { request, command, timeout: None, by, reply })
     }
 

@@ -18,7 +18,7 @@ pub(crate) enum LoopRequest {
     /// A command and the channel for its reply. A command that is still waiting at its timeout is cancelled.
     Command {
         request: RequestId,
-        command: Command,
+        command: Box<Command>,
         timeout: Option<Duration>,
         by: Option<Arc<str>>,
         reply: oneshot::Sender<Reply>,

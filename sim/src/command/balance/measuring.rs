@@ -60,6 +60,7 @@ fn fraction(random: &mut Random) -> f64 {
 }
 
 impl Loads {
+    #[expect(clippy::disallowed_methods, reason = "these loads feed a report with two decimals, and no digest")]
     fn new(shape: Shape, nodes: usize, children: usize, seed: u64) -> Self {
         let mut random = Random::stream(seed, "loads");
         let mut log_normal = || {
