@@ -51,16 +51,15 @@ step_test() {
 }
 
 step_workspace() {
-  local tests=(--workspace --lib --bins --test chat --test consumers --test metrics --test operator --test tutorial)
+  local tests=(--workspace --bins --test chat --test consumers --test metrics --test operator --test tutorial)
   cargo test "${tests[@]}" --test virtual_time --no-run
   timeout 1200 cargo test "${tests[@]}"
   timeout 600 cargo test --workspace --test virtual_time golden::
 }
 
 step_store() {
-  cargo test --workspace --lib --test store_api --no-run
+  cargo test --workspace --test store_api --no-run
   cargo build --workspace --example billing
-  .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored --skip ::random::
   .ci/postgres timeout 600 cargo test --workspace --test store_api -- --ignored --skip erased_bytes::
 }
 

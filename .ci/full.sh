@@ -17,6 +17,13 @@ step_all_tests() {
   timeout 1200 cargo test --workspace
 }
 
+# A second build of the library's unit tests takes four minutes, which the default steps can't spare.
+step_units() {
+  cargo test --workspace --lib --no-run
+  timeout 600 cargo test --workspace --lib
+  .ci/postgres timeout 600 cargo test --workspace --lib runtime::store -- --ignored --skip ::random::
+}
+
 step_store_random() {
   cargo test --workspace --lib --no-run
   .ci/postgres timeout 600 cargo test --workspace --lib ::random:: -- --ignored

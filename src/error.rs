@@ -5,6 +5,7 @@
 mod admin;
 mod calls;
 mod client;
+#[cfg(feature = "runtime")]
 mod rates;
 mod rollout;
 mod store;
@@ -31,6 +32,7 @@ pub(crate) use calls::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNAUTHORISED};
 #[cfg(feature = "runtime")]
 pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};
+#[cfg(feature = "runtime")]
 pub use rates::RateError;
 pub use rollout::RolloutError;
 pub use store::{DurabilityError, LoadError, MessageError, SaveError, SendError, StoreError};

@@ -1,4 +1,4 @@
-# Runs the steps of .ci/run as parallel jobs: the default ones and `simulator` for every change, all of them every night.
+# Runs the steps of .ci/run as parallel jobs: the default ones, `simulator` and `units` for every change, all of them every night.
 # A further job runs the two commands of the README on macOS.
 name: checks
 
@@ -28,7 +28,7 @@ jobs:
         env:
           FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
         run: |
-          steps=$(.ci/run list | jq -Rnc '[inputs | [splits(" +")] | {name: .[0], level: .[1]} | select(.level == "default" or .name == "simulator" or env.FULL == "true")]')
+          steps=$(.ci/run list | jq -Rnc '[inputs | [splits(" +")] | {name: .[0], level: .[1]} | select(.level == "default" or .name == "simulator" or .name == "units" or env.FULL == "true")]')
           echo "steps=$steps" >>"$GITHUB_OUTPUT"
 
   check:
@@ -66,7 +66,7 @@ jobs:
         if: >-
           contains(
             fromJSON('["aarch64", "consumers", "containers", "faults", "installed", "instructions", "kubernetes", "musl", "operator",
-              "slowest-tests", "store", "store-faults", "windows"]'),
+              "slowest-tests", "store", "store-faults", "units", "windows"]'),
             matrix.name
           )
         run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo" .ci/run "$STEP"

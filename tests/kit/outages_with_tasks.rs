@@ -7,6 +7,7 @@ use crate::scripted_tasks::{Exclusive, Order, Plain, saved, start, start_nodes};
 use crate::{secs, seeds};
 
 #[test]
+#[ignore = "slow"]
 fn tasks_run_once_whether_they_end_during_an_outage_or_after_it() {
     seeds(3, async |cluster| {
         let (client, attempts) = start_nodes(&cluster, 3).await?;

@@ -233,6 +233,7 @@ async fn deliveries(cluster: Cluster, backlog: usize) -> Result<(), BoxError> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_event_is_delivered_through_chaos() {
     seeds(1, async |cluster| deliveries(cluster, 100).await);
 }

@@ -1,4 +1,4 @@
-//! The tests that every back end must pass. Those for PostgreSQL are ignored by default, and run with `.ci/run store`.
+//! The tests that every back end must pass. Those for PostgreSQL are ignored by default, and run with `.ci/run units`.
 
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod additions;

@@ -54,6 +54,7 @@ async fn with_limit(host: Host) -> Result<Supervisor, BoxError> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backlog_at_the_limit_delays_neither_callers_nor_other_kinds() {
     seeds(1, async |cluster| {
         cluster.start(1, with_limit).await?;

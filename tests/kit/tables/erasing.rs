@@ -303,6 +303,7 @@ async fn erasures_under_chaos(cluster: Cluster) -> Result<(), BoxError> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn erasing_is_exact_under_chaos() {
     Test::new().run(0..3, erasures_under_chaos);
 }

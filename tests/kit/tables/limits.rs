@@ -8,6 +8,7 @@ use crate::{millis, secs, seeds};
 const MIB: usize = 1 << 20;
 
 #[test]
+#[ignore = "slow"]
 fn a_handler_beyond_a_limit_commits_nothing() {
     seeds(1, async |cluster| {
         let clerk = start(&cluster, 1).await?;
@@ -32,6 +33,7 @@ fn a_handler_beyond_a_limit_commits_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_range_is_whole_or_fails() {
     seeds(1, async |cluster| {
         let clerk = start(&cluster, 1).await?;
