@@ -56,9 +56,10 @@ step_slowest_tests() {
   timeout 1200 cargo test --workspace --test virtual_time in_debug_and_release
 }
 
+# Optimised: 63 unoptimised processes need more than two cores, and would take each other for silent.
 step_fifty() {
-  cargo test --workspace --test deploys --no-run
-  timeout 600 cargo test --workspace --test deploys fifty:: -- --ignored --nocapture
+  cargo test --release --test deploys --no-run
+  timeout 600 cargo test --release --test deploys fifty:: -- --ignored --nocapture
 }
 
 # The default steps check all features together.

@@ -45,10 +45,10 @@ function loads(answer) {
   const members = answer?.busiest?.members ?? [];
   const member = (it) => el("tr", el("td", nodeLink(it.node)), el("td.tight", compact(it.load)));
   return [
-    members.length > 0 && section("Loads", table(["Node", "Load"], members.map(member), "table.amounts")),
-    list("Heaviest children", answer?.busiest?.by_load, "Load", (it) => compact(it.load)),
     list("Largest inboxes", answer?.busiest?.by_inbox, "Waiting", (it) => [number(it.inbox), el("span.soft", ` · ${span(it.inbox_wait_seconds)}`)]),
     list("Busiest children", answer?.busiest?.by_rate, "Requests/min", (it) => number(it.requests_per_minute)),
+    members.length > 0 && section("Loads", table(["Node", "Load"], members.map(member), "table.amounts")),
+    list("Heaviest children", answer?.busiest?.by_load, "Load", (it) => compact(it.load)),
   ];
 }
 

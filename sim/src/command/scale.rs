@@ -65,8 +65,7 @@ fn median(mut times: Vec<Duration>) -> Duration {
 
 fn with_children(nodes: usize) -> Cluster {
     let config = Config { profile: Profile::Lan, ..Config::default() };
-    // Every node is a seed, as with an orchestrator's name service.
-    let mut cluster = Cluster::new(Options { config, seed_nodes: 3 * nodes, ..Options::seeded(1) });
+    let mut cluster = Cluster::new(Options { config, ..Options::seeded(1) });
     cluster.let_children_reply();
     cluster.set_reply_bytes(0);
     for number in 0..nodes {
@@ -147,7 +146,11 @@ fn deploy(cluster: &mut Cluster, version: &str, unavailable: usize) -> Deployed 
 
         let created = (size + size.div_ceil(4) - old.len() - ready).min(size - ready);
         for number in ready..ready + created {
-            cluster.add_node(&format!("{version}-{number}"));
+            let mut options = cluster.node_options();
+            // An orchestrator's name service names nodes that are running.
+            let running = cluster.up().into_iter().rev().take(3);
+            options.config.seeds = running.map(|node| cluster.addr(node).to_string()).collect();
+            cluster.add_node_with(&format!("{version}-{number}"), options);
         }
         ready += created;
         cluster.converge(REST);

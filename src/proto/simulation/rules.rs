@@ -336,6 +336,8 @@ pub enum Rule {
     PlacesAreTaken,
     /// A leaving node gives its place only to a node of another version, and not while it is waiting for a place itself.
     SuccessorsAreOfAnotherVersion,
+    /// In a large cluster, a node that takes the place of a leaving node tells every member directly.
+    PlacesAreAnnounced,
 
     // Plans and drains
 

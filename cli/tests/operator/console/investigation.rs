@@ -49,6 +49,9 @@ async fn children_are_found_and_shown_exactly() {
 
     let inboxes = "loads({ busiest: { by_inbox: [{ id: 'a', node: 'b', inbox: 100, inbox_wait_seconds: 7 }], missing: [] } })[0].textContent";
     has(browser.evaluate(inboxes).await.as_str().unwrap(), "ab100 · 7 s").unwrap();
+    let loads = "loads({ busiest: { members: [{ node: 'b', load: 12 }], by_load: [{ id: 'a', node: 'b', load: 5 }], missing: [] } })";
+    let shown = browser.evaluate(&format!("{loads}.filter(Boolean).map((part) => part.textContent).join()")).await;
+    has(shown.as_str().unwrap(), "b12,Heaviest childrenIdNodeLoadab5").unwrap();
 
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (_console, urls) =

@@ -106,6 +106,7 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
     ),
     (Rule::RetriesYield, "a new child waits longer for a start slot"),
     (Rule::SuccessorsAreOfAnotherVersion, "children move more often in a rollback"),
+    (Rule::PlacesAreAnnounced, "children move more often if several nodes of a large cluster leave at once"),
     (Rule::OneLateMemberIsNoOverload, "a second pause is detected later, but within the healing bound"),
     (Rule::HeartbeatsAreExpectedSoon, "as without OneLateMemberIsNoOverload"),
     (Rule::RestartsRaiseNoAlarm, "a new process logs a false warning"),

@@ -150,6 +150,7 @@ const SWARM: &[Rule] = &[
     Rule::DependenciesGoFirst,
     Rule::RetriesYield,
     Rule::SuccessorsAreOfAnotherVersion,
+    Rule::PlacesAreAnnounced,
     Rule::OneLateMemberIsNoOverload,
     Rule::HeartbeatsAreExpectedSoon,
     Rule::UnusableSeedsAreAwaited,

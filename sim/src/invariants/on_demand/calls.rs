@@ -11,7 +11,7 @@ use haulout::proto::{Command, Reply, Time};
 use haulout::{CallError, InDoubt, Undelivered};
 
 use super::jobs::is_lingering;
-use super::room::{lacked_room, settled_at};
+use super::room::{had_lacked_room, lacked_room, settled_at};
 use super::{Demands, answered, check, of_call};
 use crate::checker::history::{Life, LifeEnd};
 use crate::checker::store_log::AccessResult;
@@ -30,6 +30,9 @@ pub(in crate::invariants) fn ends_go_unnoticed(evidence: &Evidence<'_>) -> Check
                 _ if may_fail(all, ask, *ended) => true,
                 Err(CallError::InDoubt(InDoubt::Lost | InDoubt::Superseded)) => has_stalled(all, ask, *ended),
                 Err(CallError::Undelivered(Undelivered::NotReached)) if awaits_departed_seed(all, ask, *ended) => true,
+                Err(CallError::Undelivered(Undelivered::Overloaded)) if had_lacked_room(all, ask, demand, *ended) => {
+                    true
+                }
                 Err(CallError::InDoubt(InDoubt::TimeUp) | CallError::Undelivered(_)) => lacked_room(all, ask, demand),
                 _ => false,
             };

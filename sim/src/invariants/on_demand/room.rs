@@ -84,6 +84,18 @@ pub(super) fn lacked_room(all: &Demands<'_>, ask: &Ask, demand: &Demand) -> bool
     blocked.count() as u32 * 2 >= SAMPLES
 }
 
+/// Whether the node of a call's child had lacked room for at least half of such a wait, when it refused the call at `refused`. A refusal is
+/// a forecast from the recent past, so room that comes free afterwards does not make it wrong.
+pub(super) fn had_lacked_room(all: &Demands<'_>, ask: &Ask, demand: &Demand, refused: Time) -> bool {
+    let step = ask.until.since(ask.asked) / SAMPLES;
+    let mut hosts = all.cluster.history().lives.iter().filter(|life| may_own(all, life, ask, refused));
+    hosts.any(|host| {
+        let moments = (0..SAMPLES).map(|number| refused - step * number);
+        let full = moments.filter(|at| is_full_of_busy_runs(all, host.instance, demand, *at));
+        full.count() as u32 * 2 >= SAMPLES
+    })
+}
+
 /// Returns when an instance settled, or [`END`] if it never did.
 pub(super) fn settled_at(all: &Demands<'_>, instance: InstanceId) -> Time {
     let Some(life) = all.cluster.history().lives.iter().find(|life| life.instance == instance) else { return END };

@@ -120,3 +120,27 @@ fn a_successor_keeps_its_place_until_the_old_node_drains() {
         assert!(cluster.members(A).iter().any(|member| &*member.place == "c"), "after {after}0 ms");
     }
 }
+
+/// Goal: a deploy with a surge moves each child once in a large cluster too. Method: 6 of 24 nodes are replaced at the same moment.
+#[test]
+#[ignore = "slow"]
+fn nodes_that_leave_a_large_cluster_together_all_find_successors() {
+    needs(Rule::PlacesAreAnnounced, |rules| {
+        let names = Vec::from_iter((0..24).map(|number| format!("old-{number}")));
+        let mut cluster = cluster(rules, &Vec::from_iter(names.iter().map(String::as_str)));
+        for number in 0..100 {
+            run_child(&mut cluster, A, spec(&format!("child-{number}"), ""));
+        }
+        let new = Vec::from_iter((0..6).map(|number| add(&mut cluster, &format!("new-{number}"), "2")));
+        let before = cluster.journal().runs().len();
+        let leaves = Vec::from_iter((18..24).map(|node| cluster.leave(NodeIdx(node))));
+        for leave in leaves {
+            let _ = cluster.wait(leave);
+        }
+        cluster.run_for(secs(5));
+        match cluster.journal().runs()[before..].iter().find(|run| !new.contains(&run.node)) {
+            Some(run) => Err(format!("{} has moved to an old node", run.id)),
+            None => no_overlap(&cluster),
+        }
+    });
+}

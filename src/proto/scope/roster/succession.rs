@@ -257,6 +257,20 @@ impl Roster {
         {
             line!(SCOPE, [place], info!(%place, "taking the place of a node that leaves"));
             self.take_place(cx, table, Some(place));
+            self.announce_place(cx, table);
+        }
+    }
+
+    /// Tells every member at once that this node has a place. Gossip would take longer than the search of other leaving members lasts,
+    /// which would go on asking this node and leave without a successor.
+    fn announce_place(&self, cx: &mut Context, table: &Table) {
+        if cx.is_small() || cx.lacks(Rule::PlacesAreAnnounced) {
+            return;
+        }
+        for instance in self.members.keys().filter(|instance| **instance != self.me) {
+            if let Some(member) = cx.membership().identity_of(*instance) {
+                self.send_me(cx, table, member);
+            }
         }
     }
 
@@ -265,12 +279,12 @@ impl Roster {
         self.of_other_versions().any(Member::is_settling)
     }
 
-    /// Returns the waiting member that should take this node's place.
+    /// Returns the waiting members that may take this node's place, beginning with the one that has waited longest.
     ///
     /// Members of this node's version come last, because they are probably removed next. Of several other versions, the one that was
     /// deployed last is meant to stay.
-    fn next_successor(&self, cx: &Context) -> Option<InstanceId> {
-        let mine = &self.get(self.me)?.record.version;
+    fn successors(&self, cx: &Context) -> Vec<InstanceId> {
+        let Some(mine) = self.get(self.me).map(|me| &me.record.version) else { return Vec::new() };
         let waiting = self.succession.takers("").filter(|instance| *instance != self.me).filter_map(|instance| {
             let member = self.get(instance)?;
             Some((member.holds_since()?, instance, &member.record.version))
@@ -281,7 +295,23 @@ impl Roster {
             Some(newest) => version == newest,
             None => !self.expects_successor(),
         };
-        waiting.filter(|(.., version)| is_suited(*version)).min().map(|(_, instance, _)| instance)
+        let suited = waiting.filter(|(.., version)| is_suited(*version));
+        let ranked: OrdSet<_> = suited.map(|(since, instance, _)| (since, instance)).collect();
+        ranked.into_iter().map(|(_, instance)| instance).collect()
+    }
+
+    /// Returns the waiting member to ask next.
+    fn next_successor(&self, cx: &mut Context) -> Option<InstanceId> {
+        let successors = self.successors(cx);
+        let asked = self.succession.last_asked.map(|(instance, _)| instance);
+        match asked {
+            _ if cx.is_small() || successors.is_empty() => successors.first().copied(),
+            None => successors.first().copied(),
+            // Two members would take this node's place if it asked another before the first has answered.
+            Some(asked) if successors.contains(&asked) => Some(asked),
+            // Another leaving member was quicker. If dozens of them all asked the next in line, only one would succeed in each round.
+            Some(_) => Some(successors[(cx.random() % successors.len() as u64) as usize]),
+        }
     }
 
     /// Asks a waiting member to take the place of this node, which is about to leave. Returns whether the node should wait for that.
