@@ -71,7 +71,8 @@ async fn fifty_processes_go_through_a_deploy_and_lose_a_third() {
     let gateway = node.expect("a node starts").scope(SCOPE).join().await.expect("the scope is joined");
     let mut old = add(&gateway, &config, 1, 0..NODES).await;
     for number in 0..ROOMS {
-        let spec = ChildSpec::new(room::id(number), &Room { attachment_bytes: 500 }).expect("a spec");
+        let spec =
+            ChildSpec::new(room::id(number), &Room { attachment_bytes: 500, expects_crashes: true }).expect("a spec");
         gateway.start_child(spec).running(DEADLINE).await.expect("the room starts");
         let post = Post { message: number as u64 };
         gateway.child(room::id(number)).call(post).within(DEADLINE).await.expect("the room replies");
@@ -94,10 +95,10 @@ async fn fifty_processes_go_through_a_deploy_and_lose_a_third() {
     assert_eq!(gateway.status().await.expect("a status").problems(), []);
 
     let began = Instant::now();
-    new.truncate(NODES - NODES / 3);
+    new.drain(..NODES / 3);
     all_run_on(&gateway, &new).await;
     println!("after the loss of a third, all rooms were listed as running within {:.1?}", began.elapsed());
     // The rooms of the processes that are left have not been interrupted.
     let kept = read_all(&gateway).await.into_iter().zip(histories).filter(|(now, before)| now == before).count();
-    assert!(kept > ROOMS / 2, "{kept} rooms have kept their runs");
+    assert!(ROOMS / 2 < kept && kept < ROOMS, "{kept} rooms have kept their runs");
 }

@@ -46,6 +46,8 @@ struct State {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Room {
     pub(crate) attachment_bytes: usize,
+    /// Whether the test kills processes, which loses the states of their rooms.
+    pub(crate) expects_crashes: bool,
 }
 
 impl Child for Room {
@@ -54,11 +56,8 @@ impl Child for Room {
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
         let new = || State { history: History::default(), attachments: "x".repeat(self.attachment_bytes) };
         let mut state = ctx.inherited()?.unwrap_or_else(new);
-        assert!(
-            matches!(ctx.state_status(), StateStatus::Inherited | StateStatus::NoState),
-            "{:?}",
-            ctx.state_status()
-        );
+        let has_lost_nothing = matches!(ctx.state_status(), StateStatus::Inherited | StateStatus::NoState);
+        assert!(has_lost_nothing || self.expects_crashes, "{:?}", ctx.state_status());
         assert_eq!(state.attachments.len(), self.attachment_bytes);
         state.history.runs += 1;
         let mut inbox = ctx.inbox();

@@ -42,7 +42,7 @@ impl Service {
             // Most states fit into a datagram, some take several chunks, and a few several windows.
             let attachment_bytes =
                 [(300, 400_000), (10, 20_000), (1, 500)].iter().find(|(every, _)| number % every == 0);
-            let room = Room { attachment_bytes: attachment_bytes.expect("one fits").1 };
+            let room = Room { attachment_bytes: attachment_bytes.expect("one fits").1, expects_crashes: false };
             let spec = ChildSpec::new(room::id(number), &room).expect("a spec");
             starts.spawn(service.gateway.start_child(spec).into_future());
         }
