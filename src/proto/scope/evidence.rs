@@ -33,6 +33,7 @@ mod flapping;
 mod reports;
 mod suspects;
 mod trials;
+mod verdict;
 
 use asks::RecentAsks;
 use downs::Downs;

@@ -6,11 +6,13 @@
 //!
 //! A deploy does not kill the processes that it has started. So it is ruled out when a process that has started since the first crash ends
 //! under a suspect. From then on, each crash that no other suspect explains as well *convicts* it, unless that may be chance (`acquittal`).
+//! `verdict` has these decisions.
 
 use std::time::Duration;
 
 use super::downs::{NotedDown, hash};
 use super::suspects::{HASHES_MAX, Suspect, TRIAL_MAX, TRIAL_MIN};
+use super::verdict::{CrashFacts, SuspectFacts, SuspectVerdict};
 use super::{CrashCauses, Evidence, RELATED_WITHIN};
 use crate::logging::line;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -140,45 +142,52 @@ impl Evidence<'_> {
     /// Updates the suspects after a crash, and adds what they explain to `causes`.
     fn accuse(&mut self, cx: &mut Context, crash: &mut Crash, survivors: usize, causes: &mut CrashCauses) {
         let Accused { known, mut new, has_exempt, is_reported, is_confirmed } = self.find_accused(cx, crash);
-        let has_known_suspect = !known.is_empty() || has_exempt || is_reported || is_confirmed;
-        if !has_known_suspect && self.has_seen_last_starts(cx) {
+        let leader = self.find_leader(&known).cloned();
+        let is_same_host =
+            |key: &ChildKey| self.state.suspects.all[key].suspicion.names.first() == Some(&crash.down.name);
+        let facts = CrashFacts {
+            has_known: !known.is_empty(),
+            has_new: !new.is_empty(),
+            has_exempt,
+            is_reported,
+            was_confirmed: is_confirmed,
+            rules_out_deploy: known.iter().any(|key| self.rules_out_deploy(cx, crash, key)),
+            has_leader: leader.is_some(),
+            is_leaders_host_same: leader.as_ref().is_some_and(is_same_host),
+        };
+        let verdict = facts.verdict();
+
+        if !verdict.has_old_suspect && self.has_seen_last_starts(cx) {
             self.doubt_suspects(crash.down.clock);
         }
-        if has_known_suspect || !new.is_empty() {
+        if verdict.has_old_suspect || facts.has_new {
             causes.with_suspects.insert(crash.down.instance);
         }
-        let is_tested = is_confirmed || has_exempt || known.iter().any(|key| self.rules_out_deploy(cx, crash, key));
-        if is_tested {
-            // The crash is explained. New suspects at every trial would keep the culprit from ever being alone.
+        if verdict.spares_others {
             new.clear();
             crash.down.children = Vec::new();
         }
-        let culprit = self.find_culprit(&known, new.len()).filter(|_| !has_exempt && !is_reported).cloned();
-        // The host may be at fault if a child ends processes of one name only.
-        let is_same_host =
-            |key: &ChildKey| self.state.suspects.all[key].suspicion.names.first() == Some(&crash.down.name);
-        let is_explained = match &culprit {
-            Some(key) => !is_same_host(key),
-            None => !known.is_empty() || !new.is_empty() || has_exempt || is_reported,
-        };
-
         let blamed = &mut causes.blamed_on_children;
-        if is_explained {
+        if verdict.blames_children {
             blamed.push(crash.down.instance);
         }
+
         // The time since an earlier crash includes the waits of the culprit, so what is known about it is the better estimate.
         let known_trial = known.iter().map(|key| self.state.suspects.all[key].suspicion.trial).min();
         let mut accused = Vec::with_capacity(known.len() + new.len());
         for key in known {
             let mut suspicion = self.state.suspects.all[&key].suspicion.clone();
-            let has_other_cause = has_exempt || self.may_be_replaced(cx, crash, &key);
-            if has_other_cause {
-                suspicion.is_confirmed = suspicion.convictions > 0;
-            } else {
-                suspicion.is_confirmed |= crash.joined > suspicion.first_clock;
-            }
-            let is_only_cause = culprit.as_ref() == Some(&key) && is_explained && !has_other_cause;
-            if is_only_cause && suspicion.is_confirmed && !self.may_be_chance(cx, &suspicion, crash.down.service) {
+            let facts = SuspectFacts {
+                was_confirmed: suspicion.is_confirmed,
+                was_convicted: suspicion.convictions > 0,
+                is_process_newer: crash.joined > suspicion.first_clock,
+                has_other_cause: has_exempt || self.may_be_replaced(cx, crash, &key),
+                is_blamed_alone: verdict.blames_leader && leader.as_ref() == Some(&key),
+                may_be_chance: self.may_be_chance(cx, &suspicion, crash.down.service),
+            };
+            let verdict = facts.verdict();
+            suspicion.is_confirmed = verdict != SuspectVerdict::Unconfirmed;
+            if verdict == SuspectVerdict::Convicted {
                 suspicion.convictions = suspicion.convictions.saturating_add(1);
                 self.doubt_bystanders(crash.down.clock);
             }
@@ -197,11 +206,11 @@ impl Evidence<'_> {
     }
 
     /// Returns the suspect of a crash that is the only one, or has been in clearly more crashes than the others.
-    fn find_culprit<'k>(&self, known: &'k [ChildKey], new: usize) -> Option<&'k ChildKey> {
+    fn find_leader<'k>(&self, known: &'k [ChildKey]) -> Option<&'k ChildKey> {
         let crashes = |key: &ChildKey| self.state.suspects.all[key].suspicion.crashes;
         let first = known.iter().max_by_key(|key| crashes(key))?;
         let is_close = |other: &ChildKey| other != first && crashes(other).saturating_add(LEAD_MIN) > crashes(first);
-        (new == 0 && !known.iter().any(is_close)).then_some(first)
+        (!known.iter().any(is_close)).then_some(first)
     }
 
     /// Returns the children of a crashed process that are suspects, or have been on another that has crashed.
@@ -235,7 +244,7 @@ impl Evidence<'_> {
             // The process has only asked for a child that another still has. A temporary child does not start again.
             let runs_elsewhere = entry.claims().any(|(_, claim)| claim.is_live());
             let suspect = self.state.suspects.all.get(key);
-            // If this node notices the crash late, some suspects have started again. It must not take one of the rest for the only one.
+            // If this node notices the crash late, some suspects have started again.
             accused.is_reported |= runs_elsewhere && suspect.is_some();
             if runs_elsewhere || record.value.spec.restart == Restart::Temporary {
                 continue;
