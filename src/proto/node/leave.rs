@@ -77,13 +77,47 @@ struct Leaving {
     progress: Progress,
     reasons: Reasons,
     new_owners: NewOwners,
-    /// When the remaining children were told to stop, and the longest time that any of them may take.
-    stopped: Option<(Time, Duration)>,
-    /// Whether stops no longer wait for the store.
-    is_forced: bool,
-    /// Since when nothing runs here, and the members that have confirmed the last writes.
-    done: Option<(Time, OrdSet<InstanceId>)>,
+    phase: Phase,
+    /// Present while nothing runs here. A run that starts after all ends it, and the leave continues in its phase.
+    last_writes: Option<LastWrites>,
     next_check: Option<Time>,
+}
+
+/// How a leave treats the runs that are still here. It goes through these phases in order, and may skip or finish in any.
+#[derive(Clone, Copy, Debug, Default)]
+enum Phase {
+    /// Children move stage by stage, as their new owners ask for them.
+    #[default]
+    Draining,
+    /// No more can move, so all were told to stop. Their stops still wait for work and for the store.
+    Stopping(LastStops),
+    /// The timeout has expired, and stops wait for nothing.
+    Overdue(LastStops),
+}
+
+/// The stops of all remaining children.
+#[derive(Clone, Copy, Debug)]
+struct LastStops {
+    /// Since when none of them has had to wait.
+    since: Time,
+    /// The longest time that any of them may take from then on.
+    longest: Duration,
+}
+
+impl Phase {
+    fn last_stops(&mut self) -> Option<&mut LastStops> {
+        match self {
+            Phase::Draining => None,
+            Phase::Stopping(stops) | Phase::Overdue(stops) => Some(stops),
+        }
+    }
+}
+
+/// The wait of a drained node until the others have its last writes.
+#[derive(Debug)]
+struct LastWrites {
+    since: Time,
+    confirmed: OrdSet<InstanceId>,
 }
 
 /// The run of a child that was here when the drain began.
@@ -172,7 +206,7 @@ impl Leave {
     /// Notes the roots of a member. Once they equal those of this node, the member has all of its writes.
     pub(super) fn note_roots(&mut self, scopes: &Scopes, from: Identity, roots: &Roots) {
         let Some(leaving) = &mut self.current else { return };
-        let Some((_, confirmed)) = &mut leaving.done else { return };
+        let Some(LastWrites { confirmed, .. }) = &mut leaving.last_writes else { return };
 
         // Piggybacked roots may cover only a few scopes, but every shared scope must be equal.
         let shared = scopes.values().filter(|scope| scope.roster().get(from.instance).is_some());
@@ -212,7 +246,8 @@ impl Leave {
 
         let is_late = cx.now() >= leaving.deadline;
         let has_all_moved = leaving.draining.is_empty() && !holds_states;
-        let awaits_newcomer = !is_late && leaving.stopped.is_none() && leaving.awaits_newcomer(cx, scopes);
+        let is_draining = matches!(leaving.phase, Phase::Draining);
+        let awaits_newcomer = !is_late && is_draining && leaving.awaits_newcomer(cx, scopes);
         let is_drained = (is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes);
         if is_drained || cx.lacks(Rule::LeaveWaitsForChildren) {
             return self.finish(cx, scopes, is_late);
@@ -221,21 +256,16 @@ impl Leave {
         if !is_late {
             leaving.advance_stages(cx, scopes, awaits_newcomer);
         }
-        leaving.done = None;
+        leaving.last_writes = None;
         let has_nothing_to_move = |scope: &Scope| scope.table().runs_len() == 0 || !scope.roster().has_staying_other();
         let expects_more = awaits_newcomer || cx.is_lingering() || leaving.stages.has_more();
-        let cannot_drain_more = is_late || (!expects_more && scopes.values().all(has_nothing_to_move));
-        leaving.pace_stops(cx, scopes, is_late);
-        match leaving.stopped {
-            None if cannot_drain_more => leaving.stop_all(cx, scopes),
-            Some((since, longest))
-                if runs_anything(scopes) && cx.now().since(since) >= longest.saturating_add(STUCK_AFTER) =>
-            {
-                report_stuck(cx, scopes, &leaving.requests);
-                self.current = None;
-                return None;
-            }
-            _ => {}
+        let can_drain_more = expects_more || !scopes.values().all(has_nothing_to_move);
+        leaving.phase = leaving.next_phase(cx, scopes, is_late, can_drain_more);
+        let is_stuck = |stops: &mut LastStops| cx.now().since(stops.since) >= stops.longest.saturating_add(STUCK_AFTER);
+        if leaving.phase.last_stops().is_some_and(is_stuck) && runs_anything(scopes) {
+            report_stuck(cx, scopes, &leaving.requests);
+            self.current = None;
+            return None;
         }
 
         leaving.notify_new_owners(cx, scopes);
@@ -339,49 +369,51 @@ impl Leaving {
     }
 
     /// Stops the children that are still here, whatever their stage.
-    fn stop_all(&mut self, cx: &mut Context, scopes: &mut Scopes) {
+    fn stop_all(&mut self, cx: &mut Context, scopes: &mut Scopes) -> LastStops {
         let mut longest = Duration::ZERO;
         for scope in scopes.values_mut() {
             let timeout = scope.stop_all(cx);
             longest = longest.max(timeout);
         }
-        self.stopped = Some((cx.now(), longest));
         self.draining.clear();
         if self.stages.has_more() {
             self.stages.skip_rest();
             self.begin_next_stage(cx, scopes);
         }
+        LastStops { since: cx.now(), longest }
     }
 
-    /// Lets stops wait for the store until the deadline. The time in which children count as stuck begins when none waits any more.
-    fn pace_stops(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool) {
-        if self.is_forced {
-            let has_queued_actors = scopes.values().any(|scope| scope.stops_state().has_queued_actors());
-            if has_queued_actors && let Some((since, _)) = &mut self.stopped {
-                *since = cx.now();
+    /// Takes the transition that is due, and returns the phase after it. The time after which children count as stuck begins when no stop
+    /// waits any more.
+    fn next_phase(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool, can_drain_more: bool) -> Phase {
+        let has_waiting_stops = |scope: &Scope| scope.stops_state().has_waiting_stops();
+        let has_queued_actors = |scope: &Scope| scope.stops_state().has_queued_actors();
+        match self.phase {
+            Phase::Draining if is_late => {
+                end_waits(cx, scopes);
+                Phase::Overdue(self.stop_all(cx, scopes))
             }
-            return;
-        }
-
-        let was_waiting =
-            self.stopped.is_some() && scopes.values().any(|scope| scope.stops_state().has_waiting_stops());
-        if is_late {
-            self.is_forced = true;
-            for scope in scopes.values_mut() {
-                scope.stops().expire_leave(cx);
+            Phase::Draining if !can_drain_more => Phase::Stopping(self.stop_all(cx, scopes)),
+            Phase::Stopping(stops) if is_late => {
+                // Stops that have waited have not had their signals.
+                let was_waiting = scopes.values().any(has_waiting_stops);
+                end_waits(cx, scopes);
+                Phase::Overdue(if was_waiting { self.stop_all(cx, scopes) } else { stops })
             }
-        }
-        match &mut self.stopped {
-            Some(_) if was_waiting && is_late => self.stop_all(cx, scopes),
-            Some((since, _)) if was_waiting => *since = cx.now(),
-            _ => {}
+            Phase::Stopping(stops) if scopes.values().any(has_waiting_stops) => {
+                Phase::Stopping(LastStops { since: cx.now(), ..stops })
+            }
+            Phase::Overdue(stops) if scopes.values().any(has_queued_actors) => {
+                Phase::Overdue(LastStops { since: cx.now(), ..stops })
+            }
+            unchanged => unchanged,
         }
     }
 
     /// Gives stopping children back the time by which this check is late. If the process was paused, they could not end meanwhile.
     fn discount_pause(&mut self, cx: &Context) {
         let Some(due) = self.next_check.take_if(|due| *due <= cx.now()) else { return };
-        if let Some((since, _)) = &mut self.stopped
+        if let Some(LastStops { since, .. }) = self.phase.last_stops()
             && !cx.lacks(Rule::PausedChildrenAreNotStuck)
         {
             *since = *since + cx.now().since(due);
@@ -441,7 +473,8 @@ impl Leaving {
     /// Returns whether the others have the last writes and the last handed-over states, or [`SYNC_TIMEOUT`] has passed. If not, asks
     /// them again.
     fn has_synced(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        let (since, confirmed) = self.done.get_or_insert_with(|| (cx.now(), OrdSet::new()));
+        let begin = || LastWrites { since: cx.now(), confirmed: OrdSet::new() };
+        let LastWrites { since, confirmed } = self.last_writes.get_or_insert_with(begin);
         let waited = cx.now().since(*since);
         let missing: Vec<Identity> =
             cx.membership().active().values().filter(|member| !confirmed.contains(&member.instance)).copied().collect();
@@ -549,6 +582,13 @@ fn in_any_scope(cx: &mut Context, scopes: &mut Scopes, step: impl Fn(&mut Scope,
         is_any |= step(scope, cx);
     }
     is_any
+}
+
+/// Tells the stops of every scope that the leave is overdue.
+fn end_waits(cx: &mut Context, scopes: &mut Scopes) {
+    for scope in scopes.values_mut() {
+        scope.stops().expire_leave(cx);
+    }
 }
 
 fn runs_anything(scopes: &Scopes) -> bool {

@@ -70,11 +70,9 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
-    /// Takes a later purpose of the same stop. That of a leave stays, because the node asks for such a stop only once.
-    fn renew(&mut self, later: Purpose) {
-        if *self != Purpose::Leave {
-            *self = later;
-        }
+    /// Returns the purpose of a stop that is wanted again. That of a leave stays, because the node asks for such a stop only once.
+    fn renewed(self, later: Purpose) -> Purpose {
+        if self == Purpose::Leave { self } else { later }
     }
 }
 

@@ -61,9 +61,7 @@ impl StopsState {
     pub(crate) fn forget_work(&mut self, run: RunId) {
         self.work.periods.remove(&run);
         self.set_workload(run, Workload::None);
-        if self.stops.get(&run).is_some_and(|stop| stop.signal().is_none()) {
-            self.stops.remove(&run);
-        }
+        self.apply(run, Input::GraceCancelled);
     }
 
     /// Whether a run has work, and is not stopping.
@@ -113,20 +111,14 @@ impl Stops<'_> {
         let Some(run) = self.table.run(key) else { return };
         let Some(period) = self.waits().grace_period(cx, run) else { return };
         let run = run.id();
-        match self.state.stops.get_mut(&run) {
-            Some(Stop::Finishing { purpose: earlier, .. } | Stop::Finished { purpose: earlier }) => {
-                earlier.renew(purpose);
-            }
-            Some(Stop::Stopping(_) | Stop::Saving(_) | Stop::Expiring { .. }) => {}
-            None => {
-                // If each period began with its own stage, those of the stages would add up, and outlast the leave.
-                let began = match self.state.leave.began {
-                    Some(began) if !cx.lacks(Rule::LeavesShareDeadline) => began,
-                    _ => cx.now(),
-                };
-                self.state.stops.insert(run, Stop::Finishing { purpose, began, period });
-                cx.output(Output::BeginGrace { run });
-            }
+        // If each period began with its own stage, those of the stages would add up, and outlast the leave.
+        let began = match self.state.leave.began {
+            Some(began) if !cx.lacks(Rule::LeavesShareDeadline) => began,
+            _ => cx.now(),
+        };
+        let before = self.state.apply(run, Input::GraceBegan { purpose, began, period });
+        if before.is_none() {
+            cx.output(Output::BeginGrace { run });
         }
         self.set_grace_timer(cx);
     }
@@ -143,7 +135,7 @@ impl Stops<'_> {
         let purpose = self.state.stops.get(&run)?.purpose()?;
         // A run begins no attempts during its grace period, so its tasks would be stuck if the move never came.
         if self.is_called_off(cx, run, purpose) && !cx.lacks(Rule::UnwantedGracesEnd) {
-            self.state.stops.remove(&run);
+            self.state.apply(run, Input::GraceCancelled);
             cx.output(Output::CancelGrace { run });
             return None;
         }

@@ -49,9 +49,8 @@ impl StopsState {
 impl Stops<'_> {
     /// Moves the stop of a run to its next state, and keeps the runtime's timer for its abort in step.
     pub(super) fn advance(&mut self, cx: &mut Context, run: RunId, input: Input) {
-        let Some(stop) = self.state.stops.get_mut(&run) else { return };
-        let before = *stop;
-        *stop = before.after(input, cx.now());
+        let Some(before) = self.state.apply(run, input) else { return };
+        let Some(stop) = self.state.stops.get(&run) else { return };
 
         let has_timeout = stop.signal().is_some_and(|signal| signal.left().is_some());
         if has_timeout && (matches!(before, Stop::Saving(_)) || matches!(stop, Stop::Saving(_))) {
@@ -72,8 +71,7 @@ impl Stops<'_> {
         let run = run.id();
         let signal = Signal::new(cx.now(), timeout);
         let awaits_saves = !self.state.leave.is_overdue && !cx.lacks(Rule::StopsAwaitSaves);
-        let stop = if awaits_saves { Stop::Stopping(signal) } else { Stop::Expiring { signal, is_saving: false } };
-        self.state.stops.insert(run, stop);
+        self.state.apply(run, Input::Signalled { signal, awaits_saves });
         store.saves.set_patient(run, awaits_saves);
 
         match store.saves.state_bytes(run) {
@@ -109,7 +107,7 @@ impl Stops<'_> {
     }
 
     fn begin_save(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
-        self.advance(cx, run, Input::SaveBegan);
+        self.advance(cx, run, Input::SaveBegan(cx.now()));
         // After the timeout of a leave, the window only paces unused actors. They must not wait for saves that may never end.
         if !self.state.leave.is_overdue {
             self.state.turns.window.insert(run, bytes, None);
@@ -123,7 +121,7 @@ impl Stops<'_> {
         if let Some(is_committed) = is_committed {
             signal.is_unsaved = !is_committed;
         }
-        self.advance(cx, run, Input::SaveEnded);
+        self.advance(cx, run, Input::SaveEnded(cx.now()));
         self.state.turns.window.remove(run);
     }
 
@@ -132,7 +130,7 @@ impl Stops<'_> {
         if !self.state.stops.get(&run).is_some_and(Stop::awaits_saves) {
             return;
         }
-        self.advance(cx, run, Input::Demanded);
+        self.advance(cx, run, Input::Demanded(cx.now()));
         if let Some(store) = &mut self.store {
             store.saves.set_patient(run, false);
         }
@@ -163,7 +161,7 @@ impl Stops<'_> {
         self.state.turns.queued.remove(&run);
         self.state.turns.window.remove(run);
         let mut is_unsaved = self.loses_commit_in_leave(run, key, is_aborted);
-        if let Some(stop) = self.state.stops.remove(&run)
+        if let Some(stop) = self.state.apply(run, Input::Ended)
             && let Some(signal) = stop.signal()
         {
             if let Some(ended) = self.table.run(key) {

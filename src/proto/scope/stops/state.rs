@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use super::Purpose;
-use crate::proto::Time;
+use super::{Purpose, StopsState};
+use crate::proto::{RunId, Time};
 
 /// A save uses up at most this part of the shutdown timeout. If it used up none, a child that keeps saving would never be aborted.
 const SAVES_MIN: u32 = 10;
@@ -26,17 +26,25 @@ pub(super) enum Stop {
     Expiring { signal: Signal, is_saving: bool },
 }
 
-/// What changes the state of a stop that has begun.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What changes the state of a stop. The numbers are those of the diagram.
+#[derive(Clone, Copy, Debug)]
 pub(super) enum Input {
-    /// The run has reported the end of its work, or its grace period is over.
+    /// 1: a move or a leave is due, and the run has a grace period. If that has begun already, only the purpose is renewed.
+    GraceBegan { purpose: Purpose, began: Time, period: Duration },
+    /// 2: the run has reported the end of its work, or its grace period is over.
     GraceEnded,
-    /// The run has sent a save to the store, or a fetch of messages, behind which a save may have to wait.
-    SaveBegan,
-    /// That request has succeeded or failed.
-    SaveEnded,
-    /// The stop is now demanded, or the leave has run out of time.
-    Demanded,
+    /// 3: the move is called off, or the run is stopped without waiting for its work.
+    GraceCancelled,
+    /// 4: the run has had the signal of a planned stop.
+    Signalled { signal: Signal, awaits_saves: bool },
+    /// 5: the run has sent a save to the store, or a fetch of messages, behind which a save may have to wait.
+    SaveBegan(Time),
+    /// 6: that request has succeeded or failed.
+    SaveEnded(Time),
+    /// 7: the stop is now demanded, or the leave has run out of time.
+    Demanded(Time),
+    /// 8: the run has ended.
+    Ended,
 }
 
 /// What is known about a run since its stop signal.
@@ -81,22 +89,34 @@ impl Signal {
 }
 
 impl Stop {
-    /// Returns the state that follows an input.
-    pub(super) fn after(self, input: Input, now: Time) -> Stop {
-        match (self, input) {
-            (Stop::Finishing { purpose, .. }, Input::GraceEnded) => Stop::Finished { purpose },
-            (Stop::Stopping(signal) | Stop::Saving(signal), Input::SaveBegan) => {
-                Stop::Saving(signal.after_running(now))
+    /// Returns the state that follows an input. `None` is the state of a run that has been told nothing, or has ended.
+    pub(super) fn after(before: Option<Stop>, input: Input) -> Option<Stop> {
+        use Stop::{Expiring, Finished, Finishing, Saving, Stopping};
+
+        let after = match (before, input) {
+            (None, Input::GraceBegan { purpose, began, period }) => Finishing { purpose, began, period },
+            (Some(Finishing { purpose, began, period }), Input::GraceBegan { purpose: later, .. }) => {
+                Finishing { purpose: purpose.renewed(later), began, period }
             }
-            (Stop::Stopping(signal), Input::Demanded) => Stop::Expiring { signal, is_saving: false },
-            (Stop::Saving(signal), Input::SaveEnded) => Stop::Stopping(signal.after_saving(now)),
-            (Stop::Saving(signal), Input::Demanded) => {
-                Stop::Expiring { signal: signal.after_saving(now), is_saving: true }
+            (Some(Finished { purpose }), Input::GraceBegan { purpose: later, .. }) => {
+                Finished { purpose: purpose.renewed(later) }
             }
-            (Stop::Expiring { signal, .. }, Input::SaveBegan) => Stop::Expiring { signal, is_saving: true },
-            (Stop::Expiring { signal, .. }, Input::SaveEnded) => Stop::Expiring { signal, is_saving: false },
-            _ => self,
-        }
+            (Some(Finishing { purpose, .. }), Input::GraceEnded) => Finished { purpose },
+            (Some(Finishing { .. } | Finished { .. }), Input::GraceCancelled) => return None,
+            (_, Input::Signalled { signal, awaits_saves: true }) => Stopping(signal),
+            (_, Input::Signalled { signal, awaits_saves: false }) => Expiring { signal, is_saving: false },
+            (Some(Stopping(signal) | Saving(signal)), Input::SaveBegan(now)) => Saving(signal.after_running(now)),
+            (Some(Expiring { signal, .. }), Input::SaveBegan(_)) => Expiring { signal, is_saving: true },
+            (Some(Saving(signal)), Input::SaveEnded(now)) => Stopping(signal.after_saving(now)),
+            (Some(Expiring { signal, .. }), Input::SaveEnded(_)) => Expiring { signal, is_saving: false },
+            (Some(Stopping(signal)), Input::Demanded(_)) => Expiring { signal, is_saving: false },
+            (Some(Saving(signal)), Input::Demanded(now)) => {
+                Expiring { signal: signal.after_saving(now), is_saving: true }
+            }
+            (_, Input::Ended) => return None,
+            _ => return before,
+        };
+        Some(after)
     }
 
     /// Returns the purpose of a stop that has not had its signal.
@@ -132,6 +152,17 @@ impl Stop {
     }
 }
 
+impl StopsState {
+    /// Takes the transition of a run's stop for an input, and returns the state that it has left.
+    pub(super) fn apply(&mut self, run: RunId, input: Input) -> Option<Stop> {
+        let before = self.stops.get(&run).copied();
+        match Stop::after(before, input) {
+            Some(after) => self.stops.insert(run, after),
+            None => self.stops.remove(&run),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -141,15 +172,31 @@ mod tests {
     fn saves_hold_the_shutdown_timeout_up_until_the_stop_is_demanded() {
         let secs = Duration::from_secs;
         let left = |stop: Stop| stop.signal().and_then(Signal::left);
+        let after = |stop, input| Stop::after(Some(stop), input).unwrap();
         let stop = Stop::Stopping(Signal::new(Time::ZERO, Some(secs(10))));
-        let stop = stop.after(Input::SaveBegan, Time::ZERO + secs(2));
+        let stop = after(stop, Input::SaveBegan(Time::ZERO + secs(2)));
         assert!(matches!(stop, Stop::Saving(_)));
-        let stop = stop.after(Input::SaveEnded, Time::ZERO + secs(60));
+        let stop = after(stop, Input::SaveEnded(Time::ZERO + secs(60)));
         assert_eq!(left(stop), Some(secs(7)));
 
-        let stop = stop.after(Input::Demanded, Time::ZERO + secs(61));
-        let stop = stop.after(Input::SaveBegan, Time::ZERO + secs(62));
+        let stop = after(stop, Input::Demanded(Time::ZERO + secs(61)));
+        let stop = after(stop, Input::SaveBegan(Time::ZERO + secs(62)));
         assert!(stop.is_saving() && !stop.awaits_saves());
         assert_eq!(left(stop), Some(secs(7)));
+    }
+
+    /// Goal: a leave outlasts the asks of a move, and a stop can be called off only before its signal.
+    #[test]
+    fn a_stop_is_called_off_only_before_its_signal() {
+        let grace = |purpose| Input::GraceBegan { purpose, began: Time::ZERO, period: Duration::from_secs(5) };
+        let finishing = Stop::after(None, grace(Purpose::Leave));
+        let renewed = Stop::after(finishing, grace(Purpose::Move(Time::ZERO)));
+        assert_eq!(renewed.and_then(|stop| stop.purpose()), Some(Purpose::Leave));
+        assert!(Stop::after(renewed, Input::GraceCancelled).is_none());
+
+        let signal = Signal::new(Time::ZERO, None);
+        let stopping = Stop::after(renewed, Input::Signalled { signal, awaits_saves: true });
+        assert!(matches!(Stop::after(stopping, Input::GraceCancelled), Some(Stop::Stopping(_))));
+        assert!(Stop::after(stopping, Input::Ended).is_none());
     }
 }

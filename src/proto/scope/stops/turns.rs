@@ -108,7 +108,7 @@ impl Stops<'_> {
         let Some(run) = self.table.run(key).map(Run::id) else { return };
         let turns = &mut self.state.turns;
         match turns.queued.get_mut(&run) {
-            Some(earlier) => earlier.renew(purpose),
+            Some(earlier) => *earlier = earlier.renewed(purpose),
             None => {
                 turns.order.push_back(run);
                 turns.queued.insert(run, purpose);
