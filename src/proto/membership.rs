@@ -103,7 +103,7 @@ pub(crate) enum Presence {
 
 /// A member that is suspected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Suspect {
+pub(crate) struct SuspectedMember {
     pub(crate) member: Identity,
     pub(crate) incarnation: u16,
     /// Whether it has just failed a probe of this node.
@@ -136,7 +136,7 @@ pub(crate) struct Membership {
     sets: SetHashes,
     recent: VecDeque<(Time, Identity)>,
     changes: VecDeque<Change>,
-    suspects: VecDeque<Suspect>,
+    suspects: VecDeque<SuspectedMember>,
     /// Active members that others have reported as down.
     death_reports: OrdSet<Identity>,
     /// A buffer for a SWIM packet without those reports.
@@ -290,7 +290,7 @@ impl Membership {
     }
 
     /// Returns the next suspect. Each is repeated periodically.
-    pub(crate) fn poll_suspect(&mut self) -> Option<Suspect> {
+    pub(crate) fn poll_suspect(&mut self) -> Option<SuspectedMember> {
         self.suspects.pop_front()
     }
 
@@ -650,7 +650,12 @@ impl Membership {
                     self.stretched(after).max(after * self.health.factor())
                 }
                 &Timer::ChangeSuspectToDown { member_id: member, incarnation, .. } => {
-                    self.suspects.push_back(Suspect { member, incarnation, is_mine: true, should_notify: true });
+                    self.suspects.push_back(SuspectedMember {
+                        member,
+                        incarnation,
+                        is_mine: true,
+                        should_notify: true,
+                    });
                     self.stretched(after)
                 }
                 Timer::PeriodicGossip(_) => self.stretched(after),
@@ -763,7 +768,7 @@ impl Membership {
             let member = *suspect.id();
             let incarnation = suspect.incarnation();
             let should_notify = self.rng.next_u64() % members < 16;
-            self.suspects.push_back(Suspect { member, incarnation, is_mine: false, should_notify });
+            self.suspects.push_back(SuspectedMember { member, incarnation, is_mine: false, should_notify });
         }
         if any || self.foca.updates_backlog() > 0 {
             self.buddy_tick_set = true;

@@ -156,7 +156,9 @@ fn rules() -> BTreeSet<String> {
     let code = read(RULES);
     let (_, members) = code.split_once("pub enum Rule {").expect("the enum is there");
     let (members, _) = members.split_once("\n}").expect("it has an end");
-    let names = members.lines().filter_map(|line| line.trim().strip_suffix(','));
+    let variants = members.lines().filter_map(|line| line.trim().strip_suffix(','));
+    // A former name follows after `=`.
+    let names = variants.filter_map(|variant| variant.split(" = ").next());
     names.filter(|name| name.chars().all(char::is_alphanumeric)).map(|name| format!("Rule::{name}")).collect()
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Many things can keep a task waiting: its own time, a pause, an earlier task if they run in order, a move of the actor, the actor's
 //! limits and the node's. [`Queue::poll`] checks them in that order, and gives a [`Turn`] to each task that passes them all. It records
-//! what has stopped it as a [`Wait`], from which the schedule decides whether to set a timer and whether the actor may become idle (K11).
+//! what has stopped it as a [`NoTurn`], from which the schedule decides whether to set a timer and whether the actor may become idle (K11).
 //!
 //! Tasks whose time has not come are kept apart from those that are due, so that none of them can stand in front of a due one, whatever the
 //! store's clock does. If the tasks run in order, one that has had an attempt counts as due during its backoffs, and so holds up the rest.
@@ -56,7 +56,7 @@ struct Rank {
 
 /// Why a queue gives no further turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wait {
+pub(super) enum NoTurn {
     /// No task is due before this time, or there is none.
     NotDue(Option<u64>),
     /// A limit holds the tasks back for long enough that the actor may stop.
@@ -101,10 +101,10 @@ pub(super) struct Queue {
     grace: Option<(Urgency, BoxCall<()>)>,
     /// The actor's position among those that wait for the node's limits.
     pub(super) ticket: Option<Ticket>,
-    /// The time of [`Wait::Finish`]. It is `None` until the attempt with the last turn has ended.
+    /// The time of [`NoTurn::Finish`]. It is `None` until the attempt with the last turn has ended.
     slot_kept_until: Option<u64>,
     /// The result of the last poll.
-    pub(super) wait: Wait,
+    pub(super) wait: NoTurn,
     /// Resolves when the attempt with the last turn has begun or given up. The next turn waits for it, which keeps attempts in order.
     last_begun: Option<oneshot::Receiver<()>>,
     /// The reason that operators see for the tasks that wait here. They share it, so a change need not touch each of them.
@@ -146,7 +146,7 @@ impl Queue {
             grace: None,
             ticket: None,
             slot_kept_until: None,
-            wait: Wait::NotDue(None),
+            wait: NoTurn::NotDue(None),
             last_begun: None,
             shown: Arc::default(),
         };
@@ -315,7 +315,7 @@ impl Queue {
         };
         // The node grants permits to a ticket whether or not they are taken. A queue that waits for something else would keep them from
         // other actors.
-        if !matches!(self.wait, Wait::Node | Wait::Slots | Wait::Finish(_)) {
+        if !matches!(self.wait, NoTurn::Node | NoTurn::Slots | NoTurn::Finish(_)) {
             self.ticket = None;
         }
         self.show_panic();
@@ -338,13 +338,13 @@ impl Queue {
     }
 
     /// Takes the next task out of the queue and gives it a turn, or returns why it has to wait.
-    fn next_turn(&mut self, cx: &mut Context<'_>, now: u64) -> Result<(Arc<LiveTask>, Turn), Wait> {
-        let first = self.first().ok_or(Wait::NotDue(None))?.clone();
+    fn next_turn(&mut self, cx: &mut Context<'_>, now: u64) -> Result<(Arc<LiveTask>, Turn), NoTurn> {
+        let first = self.first().ok_or(NoTurn::NotDue(None))?.clone();
         if let Some(pause) = self.pause(now) {
             return Err(self.wait_for(pause, now));
         }
         if self.due.is_empty() {
-            return Err(Wait::NotDue(Some(first.not_before())));
+            return Err(NoTurn::NotDue(Some(first.not_before())));
         }
         if let Some(hold) = self.hold_of_order(now) {
             // Called in either case, because it also shows the reason to operators.
@@ -353,14 +353,14 @@ impl Queue {
         }
         // One task is already finding out whether `prepare_attempt` still panics.
         if matches!(self.preparations, Preparations::InDoubt) && self.limits.has_turn_pending() {
-            return Err(Wait::Awake(None));
+            return Err(NoTurn::Awake(None));
         }
 
         let (task, urgency) = self.next_task(cx, now, first)?;
         // A crash could still undo the handler that has started the task, so it must have no effects yet (K1).
         if !task.progress().is_committed {
             self.shown.set(None);
-            return Err(Wait::Awake(None));
+            return Err(NoTurn::Awake(None));
         }
         let permit = self.check_limits(cx, now)?;
 
@@ -385,31 +385,31 @@ impl Queue {
     /// Tasks in order run one at a time, so the actor gives its slot up after each. Without this, another actor's slow attempt would take
     /// the slot every time. The request lapses soon after the attempt, so that a failing `finish` or an unreadable task does not block the
     /// slot.
-    fn keep_slot(&mut self, cx: &mut Context<'_>, now: u64) -> Wait {
+    fn keep_slot(&mut self, cx: &mut Context<'_>, now: u64) -> NoTurn {
         if self.task_type.options.running_max.is_none() {
-            return Wait::Behind;
+            return NoTurn::Behind;
         }
-        let Some(ticket) = &self.ticket else { return Wait::Behind };
-        let mut wait = Wait::Slots;
+        let Some(ticket) = &self.ticket else { return NoTurn::Behind };
+        let mut wait = NoTurn::Slots;
         if !self.limits.has_slot_taken() {
             let until = *self.slot_kept_until.get_or_insert(now + SLOT_KEPT_MAX);
             if until <= now {
-                return Wait::Behind;
+                return NoTurn::Behind;
             }
-            wait = Wait::Finish(until);
+            wait = NoTurn::Finish(until);
         }
         ticket.want(Demand { count: 1, running_max: 1 }, Some(now), cx.waker());
         wait
     }
 
     /// Shows a hold to operators. Returns `Held` if it lasts long enough for the actor to stop meanwhile, and otherwise `Awake`.
-    fn wait_for(&self, hold: Hold, now: u64) -> Wait {
+    fn wait_for(&self, hold: Hold, now: u64) -> NoTurn {
         // With an order, the time is only the end of the first task's backoff, and says nothing about when the others begin.
         let is_own_time = hold.until < u64::MAX && hold.reason != TaskWait::Order;
         self.shown.set(Some((hold.reason, is_own_time.then(|| to_system_time(hold.until)))));
         let seconds_left = hold.until.saturating_sub(now) / 1_000_000;
         let is_far = seconds_left * HELD_PER_SECOND_MAX >= self.len() as u64;
-        if is_far { Wait::Held(hold) } else { Wait::Awake(Some(hold.until)) }
+        if is_far { NoTurn::Held(hold) } else { NoTurn::Awake(Some(hold.until)) }
     }
 
     /// Chooses the task for the next turn, which is normally the first.
@@ -421,7 +421,7 @@ impl Queue {
         cx: &mut Context<'_>,
         now: u64,
         first: Arc<LiveTask>,
-    ) -> Result<(Arc<LiveTask>, Urgency), Wait> {
+    ) -> Result<(Arc<LiveTask>, Urgency), NoTurn> {
         if self.shared.child.may_begin_work(Urgency::Ordinary) {
             self.grace = None;
             let urgency = if first.is_awaited() { Urgency::Awaited } else { Urgency::Ordinary };
@@ -442,7 +442,7 @@ impl Queue {
         }
         self.await_end_of_grace(cx, urgency);
         self.shown.set(Some((TaskWait::Move, None)));
-        Err(Wait::Awake(until))
+        Err(NoTurn::Awake(until))
     }
 
     /// Returns the first task that is awaited by an attempt for which a move or a leave is waiting.
@@ -473,7 +473,7 @@ impl Queue {
     }
 
     /// Checks the limits of the actor, and then takes a permit for those of the node if it has any.
-    fn check_limits(&mut self, cx: &mut Context<'_>, now: u64) -> Result<Option<Permit>, Wait> {
+    fn check_limits(&mut self, cx: &mut Context<'_>, now: u64) -> Result<Option<Permit>, NoTurn> {
         let room = self.limits.room(now);
         if let Some(until) = room.next_turn_at {
             return Err(self.wait_for(Hold { reason: TaskWait::Rate, until }, now));
@@ -481,7 +481,7 @@ impl Queue {
         // The rate is used up by turns whose attempts have not begun. The time of the next turn is known only when they do.
         if room.turns == 0 {
             self.shown.set(Some((TaskWait::Rate, None)));
-            return Err(Wait::Awake(None));
+            return Err(NoTurn::Awake(None));
         }
 
         // The ticket asks before the actor's own slots are checked. If it did not wait while the actor is at its own limit, each slot of
@@ -493,7 +493,7 @@ impl Queue {
         }
         if room.slots == 0 {
             self.shown.set(Some((TaskWait::ActorLimit, None)));
-            return Err(Wait::Slots);
+            return Err(NoTurn::Slots);
         }
         let Some(ticket) = &self.ticket else { return Ok(None) };
         let reason = match ticket.take() {
@@ -503,7 +503,7 @@ impl Queue {
             Err(Shortage::Rate) => TaskWait::NodeRate,
         };
         self.shown.set(Some((reason, None)));
-        Err(Wait::Node)
+        Err(NoTurn::Node)
     }
 }
 

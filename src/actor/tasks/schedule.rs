@@ -10,7 +10,7 @@ use std::task::Context;
 
 use super::TaskLimits;
 use super::live_task::{LiveTask, Note, RunShared, TaskType};
-use super::queue::{ChosenLimits, Queue, Wait};
+use super::queue::{ChosenLimits, NoTurn, Queue};
 use super::turn::Turn;
 use crate::actor::kind::KindState;
 use crate::actor::panics::catch;
@@ -131,19 +131,19 @@ impl Schedule {
         turns
     }
 
-    pub(super) fn waits(&self) -> impl Iterator<Item = Wait> {
+    pub(super) fn waits(&self) -> impl Iterator<Item = NoTurn> {
         self.queues.iter().map(|queue| queue.wait)
     }
 
     /// Keeps the run in memory if a queue waits for something that would not start it again.
     fn stay_as_needed(&mut self) {
-        let is_awake = self.waits().any(|wait| matches!(wait, Wait::Awake(_) | Wait::Slots | Wait::Finish(_)));
+        let is_awake = self.waits().any(|wait| matches!(wait, NoTurn::Awake(_) | NoTurn::Slots | NoTurn::Finish(_)));
         if is_awake != self.awake.is_some() {
             self.awake = if is_awake { Some(self.shared.child.keep_awake()) } else { None };
         }
         // An actor that waits for the node's limits may be stopped to make room, because its ticket then starts it again. It does not stop
         // as idle, because its tasks are due and the next scan would only start it again.
-        let postpones_idle = self.waits().any(|wait| wait == Wait::Node);
+        let postpones_idle = self.waits().any(|wait| wait == NoTurn::Node);
         if postpones_idle != self.postpones_idle {
             self.postpones_idle = postpones_idle;
             self.shared.child.postpone_idle_timeout(postpones_idle);
@@ -153,10 +153,10 @@ impl Schedule {
     /// Sets the timer to the earliest time that a queue waits for.
     fn set_timer(&mut self) {
         let time_of = |wait| match wait {
-            Wait::NotDue(time) | Wait::Awake(time) => time,
-            Wait::Held(hold) => (hold.until < u64::MAX).then_some(hold.until),
-            Wait::Finish(time) => Some(time),
-            Wait::Behind | Wait::Node | Wait::Slots => None,
+            NoTurn::NotDue(time) | NoTurn::Awake(time) => time,
+            NoTurn::Held(hold) => (hold.until < u64::MAX).then_some(hold.until),
+            NoTurn::Finish(time) => Some(time),
+            NoTurn::Behind | NoTurn::Node | NoTurn::Slots => None,
         };
         let time = self.waits().filter_map(time_of).min();
         if self.timer.as_ref().map(Timer::time) == time {

@@ -174,7 +174,7 @@ impl CrashDetector {
         cx.send_datagram(from.addr, &Message::Echo(number));
         // If both ends of a closed connection check each other, the probe proves that its sender outlived the connection.
         let own = self.number_of(from)?;
-        if cx.lacks(Rule::WhoLooksLives) {
+        if cx.lacks(Rule::ProbersAreAlive) {
             return None;
         }
         self.checks.get_mut(&own)?.answered();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::watchers::{WATCHERS, first_by_rendezvous};
 use crate::proto::context::{Context, Timer};
-use crate::proto::membership::Suspect;
+use crate::proto::membership::SuspectedMember;
 use crate::proto::wire::Message;
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};
 
@@ -151,8 +151,8 @@ impl SilenceDetector {
     }
 
     /// Handles a suspicion that SWIM has raised or learned of.
-    pub(crate) fn handle_swim_suspect(&mut self, cx: &mut Context, suspect: Suspect) {
-        let Suspect { member, incarnation, is_mine, should_notify } = suspect;
+    pub(crate) fn handle_swim_suspect(&mut self, cx: &mut Context, suspect: SuspectedMember) {
+        let SuspectedMember { member, incarnation, is_mine, should_notify } = suspect;
         let known = self.suspicions.get(member.instance).and_then(|suspicion| suspicion.suspected_at);
         if known == Some(incarnation) || cx.membership().incarnation_of(member) != Some((incarnation, true)) {
             return;

@@ -298,7 +298,7 @@ impl Roster {
 
         let member = Member::new(new, record.dot.n, identity.addr, self.candidate_of(new), old);
         // A 0.1.0 node can't read deltas, and would reject most of a batch.
-        let reads_deltas = member.capabilities.reads_deltas() || cx.lacks(Rule::SequelsOnlyToReaders);
+        let reads_deltas = member.capabilities.reads_deltas() || cx.lacks(Rule::DeltasOnlyToReaders);
         if reads_deltas && cx.supports_deltas() {
             cx.outbox().readers.insert(instance);
         }

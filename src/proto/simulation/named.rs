@@ -1,8 +1,10 @@
 //! A macro for enums whose variants have a command-line name and a description, taken from their identifiers and doc comments.
 
 /// Defines a field-less enum with `ALL`, `statement`, `Display` (in kebab case) and `FromStr` (in any usual spelling).
+///
+/// `New = Old` keeps the released name of a variant working, in code and in scenario files.
 macro_rules! named {
-    ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[doc = $doc:literal])+ $variant:ident,)* }) => {
+    ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[doc = $doc:literal])+ $variant:ident $(= $former:ident)?,)* }) => {
         $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         $vis enum $name {
@@ -12,6 +14,12 @@ macro_rules! named {
         impl $name {
             /// All variants, in order.
             pub const ALL: [$name; [$(stringify!($variant)),*].len()] = [$($name::$variant),*];
+
+            $($(
+                #[doc(hidden)]
+                #[allow(non_upper_case_globals, reason = "it stands for a variant")]
+                pub const $former: $name = $name::$variant;
+            )?)*
 
             /// Returns the description of the variant.
             pub const fn statement(self) -> &'static str {
@@ -34,6 +42,9 @@ macro_rules! named {
 
             fn from_str(text: &str) -> Result<Self, String> {
                 let plain = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
+                $($(if plain(stringify!($former)) == plain(text) {
+                    return Ok($name::$variant);
+                })?)*
                 $name::ALL.into_iter().find(|one| plain(&format!("{one:?}")) == plain(text)).ok_or_else(|| {
                     let all: Vec<String> = $name::ALL.iter().map(ToString::to_string).collect();
                     format!("{text:?} is none of {}", all.join(", "))

@@ -76,7 +76,7 @@ pub enum Rule {
     /// The starts of an unacknowledged batch are sent again one by one.
     ParcelsAreRepeated,
     /// Deltas are sent only to members that have announced that they read them.
-    SequelsOnlyToReaders,
+    DeltasOnlyToReaders = SequelsOnlyToReaders,
 
     // Claims and member records
 
@@ -394,7 +394,7 @@ pub enum Rule {
     /// A crash check waits for a witness that is alive and has not reported yet.
     WitnessIsHeard,
     /// A member that probes this node for a crash counts as alive, even if its answers are lost.
-    WhoLooksLives,
+    ProbersAreAlive = WhoLooksLives,
     /// A member that was heard from since the last probe of a crash check is probed again before it is declared crashed.
     WhoSpeaksIsProbed,
     /// A refused connection counts as a sign of a crash only for as long as the shortest suspicion.
@@ -823,5 +823,17 @@ impl Rules {
 impl std::fmt::Debug for Rules {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_set().entries(Rule::ALL.iter().filter(|rule| self.lacks(**rule))).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: scenario files and programs that were written for a release still name the same rules.
+    #[test]
+    fn former_names_still_work() {
+        assert_eq!("who-looks-lives".parse(), Ok(Rule::ProbersAreAlive));
+        assert_eq!(Rule::SequelsOnlyToReaders, Rule::DeltasOnlyToReaders);
     }
 }

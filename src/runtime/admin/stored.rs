@@ -29,7 +29,7 @@ const CHECKED_MAX: usize = 5;
 const ERROR_CHARS_MAX: usize = 1_000;
 
 /// An actor that has failed on a node, perhaps because of its state.
-struct Suspect<'a> {
+struct FailedActor<'a> {
     /// Its position in the report of that node.
     rank: usize,
     node: InstanceId,
@@ -107,7 +107,7 @@ impl Admin {
         for (member, report) in status.reports().filter(|(_, report)| !report.has_store_problem) {
             let Some(observations) = &report.observations else { continue };
             for (rank, (id, since)) in observations.suspects.iter().enumerate() {
-                suspects.push(Suspect { rank, node: member.instance, id, since: *since });
+                suspects.push(FailedActor { rank, node: member.instance, id, since: *since });
             }
         }
         sort_by(&mut suspects, |a, b| a.rank.cmp(&b.rank));
@@ -115,7 +115,7 @@ impl Admin {
         let answering = |member: &&MemberStatus| matches!(member.report, Report::Answered(_));
         let members = Vec::from_iter(status.members.iter().filter(answering).map(|member| &member.info));
         let mut checks = JoinSet::new();
-        for Suspect { node, id, since, .. } in suspects.into_iter().take(CHECKED_MAX) {
+        for FailedActor { node, id, since, .. } in suspects.into_iter().take(CHECKED_MAX) {
             let mut nodes = checkers(&members, id);
             // The node itself is asked too, so that it forgets a state that is repaired.
             if !nodes.contains(&node) {

@@ -49,14 +49,14 @@ pub(crate) enum Topic {
 }
 
 /// Why a task waits, and until when if that is known.
-pub(crate) type Wait = (TaskWait, Option<SystemTime>);
+pub(crate) type WaitUntil = (TaskWait, Option<SystemTime>);
 
 /// Why the due tasks of one actor and type do not begin. They share it, because there may be thousands.
 #[derive(Default)]
-pub(crate) struct QueueWait(Mutex<Option<Wait>>);
+pub(crate) struct QueueWait(Mutex<Option<WaitUntil>>);
 
 impl QueueWait {
-    pub(crate) fn set(&self, wait: Option<Wait>) {
+    pub(crate) fn set(&self, wait: Option<WaitUntil>) {
         *lock(&self.0) = wait;
     }
 }

@@ -46,7 +46,7 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
     (Rule::LateAnswersTeach, "a batch of starts takes longer under CPU contention"),
     (Rule::LatenessThinsAsks, "a batch of moves takes longer under CPU contention"),
     (Rule::ParcelsAreRepeated, "children of a set whose records were lost start after the next exchange"),
-    (Rule::SequelsOnlyToReaders, "a 0.1.0 node rejects deltas, which is equivalent to losing them"),
+    (Rule::DeltasOnlyToReaders, "a 0.1.0 node rejects deltas, which is equivalent to losing them"),
     (Rule::StopOnlyWhenAsked, "a child that moves stops before its successor may start, so it is down for longer"),
     (Rule::ClaimsAreHints, "a lost release blocks the start until the next exchange, so the child is down for longer"),
     (

@@ -142,7 +142,7 @@ fn the_only_witness_that_reaches_a_member_is_awaited() {
 #[test]
 #[ignore = "slow"]
 fn a_member_that_sends_probes_has_not_crashed() {
-    needs(Rule::WhoLooksLives, |rules| {
+    needs(Rule::ProbersAreAlive, |rules| {
         let crashed = (0..100).filter(|&seed| {
             let mut cluster = cluster_with(Options { sabotage: rules, ..Options::seeded(seed) }, &["a", "b"]);
             cluster.run_for(SOON);

@@ -76,7 +76,7 @@ fn a_lost_batch_of_starts_is_resent() {
 /// the messages that each node rejects.
 #[test]
 fn deltas_go_only_to_nodes_that_support_them() {
-    needs(Rule::SequelsOnlyToReaders, |rules| {
+    needs(Rule::DeltasOnlyToReaders, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         cluster.deploy(rules.and(Rule::ListsAreFollowed));
         cluster.add_node("c");

@@ -13,7 +13,7 @@ use super::{Entry, TaskTable};
 use crate::StopReason;
 use crate::actor::effects::Effects;
 use crate::actor::tasks::live_task::{Hold, LiveTask};
-use crate::actor::tasks::queue::Wait;
+use crate::actor::tasks::queue::NoTurn;
 use crate::for_actors::task_rows::Row;
 use crate::for_actors::{LOOKAHEAD, Start, micros};
 
@@ -120,7 +120,7 @@ impl TaskTable {
         let mut next = u64::MAX;
         for task in self.entries.values().filter_map(|entry| entry.task.as_ref()) {
             // A ticket starts the actor when the node has room. For a task that this node can't read, a start would be useless.
-            let has_ticket = is_idle && self.schedule.queue(&task.task_type).wait == Wait::Node;
+            let has_ticket = is_idle && self.schedule.queue(&task.task_type).wait == NoTurn::Node;
             let progress = task.progress();
             if has_ticket || progress.is_unreadable {
                 continue;

@@ -12,7 +12,7 @@ use super::{Spawned, TaskTable};
 use crate::ReplyTo;
 use crate::actor::effects::Effects;
 use crate::actor::tasks::live_task::{Hold, LiveTask, Note};
-use crate::actor::tasks::queue::Wait;
+use crate::actor::tasks::queue::NoTurn;
 use crate::for_actors::{Awake, ChangeProgress, ChangeTasks, TaskChange, Urgency, Working};
 
 /// How many tasks share a commit. That takes PostgreSQL about 50 ms.
@@ -209,7 +209,7 @@ impl TaskTable {
         let is_waiting = self.entry_of(task)?.worker.is_none() && !task.progress().head.is_open;
         let queue = self.schedule.queue(&task.task_type);
         let is_first = queue.first().is_some_and(|first| Arc::ptr_eq(first, task));
-        if !is_waiting || is_first || !matches!(queue.wait, Wait::Held(_)) {
+        if !is_waiting || is_first || !matches!(queue.wait, NoTurn::Held(_)) {
             return None;
         }
         self.row_effects(task, vec![task.held_head_row(Some(hold), Vec::new())])
@@ -220,7 +220,8 @@ impl TaskTable {
     /// An idle actor has to hold all those heads. If its stop did that in one go, calls would wait until it is over. So a sweep does it
     /// before.
     pub(super) fn time_holds(&mut self) {
-        let is_held = self.entries.len() > SLICE_LEN && self.schedule.waits().any(|wait| matches!(wait, Wait::Held(_)));
+        let is_held =
+            self.entries.len() > SLICE_LEN && self.schedule.waits().any(|wait| matches!(wait, NoTurn::Held(_)));
         if !is_held {
             if let Some(sweeps) = &mut self.sweeps {
                 sweeps.hold_timer = None;
@@ -246,7 +247,7 @@ impl TaskTable {
         }
         let now = self.shared.now();
         let mut holds = VecDeque::new();
-        for queue in self.schedule.queues.iter().filter(|queue| matches!(queue.wait, Wait::Held(_))) {
+        for queue in self.schedule.queues.iter().filter(|queue| matches!(queue.wait, NoTurn::Held(_))) {
             let Some(plan) = HoldPlan::of(queue, now) else { continue };
             for task in queue.tasks().skip(1) {
                 if let Some(hold) = plan.missing_hold(task) {

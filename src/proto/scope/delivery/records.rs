@@ -24,12 +24,12 @@ pub(super) struct Put {
     acks: Acks,
     /// Whether every settled member has to get it.
     is_for_all: bool,
-    waits: Vec<Wait>,
+    waits: Vec<AwaitedCopies>,
 }
 
 /// A command that is answered when other members have a record.
 #[derive(Debug)]
-struct Wait {
+struct AwaitedCopies {
     request: RequestId,
     /// How many members must have it in any case.
     count: usize,
@@ -67,7 +67,7 @@ impl Delivery<'_> {
             return;
         }
         self.waiters.add(request, key);
-        self.begin_put(cx, key, members, Some(Wait { request, count, needs_all: false, reply }));
+        self.begin_put(cx, key, members, Some(AwaitedCopies { request, count, needs_all: false, reply }));
     }
 
     /// Adds random members until there are `count`.
@@ -103,7 +103,7 @@ impl Delivery<'_> {
             return;
         }
         self.waiters.add(request, key);
-        self.send_to_all(cx, key, Some(Wait { request, count, needs_all: true, reply }));
+        self.send_to_all(cx, key, Some(AwaitedCopies { request, count, needs_all: true, reply }));
     }
 
     /// Whether this node has made sure that every settled member has the record of a child.
@@ -118,7 +118,7 @@ impl Delivery<'_> {
         }
     }
 
-    fn send_to_all(&mut self, cx: &mut Context, key: &ChildKey, wait: Option<Wait>) {
+    fn send_to_all(&mut self, cx: &mut Context, key: &ChildKey, wait: Option<AwaitedCopies>) {
         let mut all = self.affected(key);
         all.extend(self.roster.settled_others());
         all.extend(self.needed_joiners(cx, wait.as_ref().map_or(0, |wait| wait.count)).iter());
@@ -167,7 +167,7 @@ impl Delivery<'_> {
         }
     }
 
-    fn begin_put(&mut self, cx: &mut Context, key: &ChildKey, pending: InstanceSet, wait: Option<Wait>) {
+    fn begin_put(&mut self, cx: &mut Context, key: &ChildKey, pending: InstanceSet, wait: Option<AwaitedCopies>) {
         let dot = match self.table.record(key) {
             Some(record) if !pending.is_empty() => record.dot,
             // The members may have gone since the command was given.
@@ -269,7 +269,8 @@ impl Delivery<'_> {
         }
 
         let acked = put.acks.received();
-        let answered: Vec<Wait> = put.waits.extract_if(.., |wait| !wait.needs_all && acked >= wait.count).collect();
+        let answered: Vec<AwaitedCopies> =
+            put.waits.extract_if(.., |wait| !wait.needs_all && acked >= wait.count).collect();
         self.answer_all(cx, answered);
     }
 
@@ -282,7 +283,7 @@ impl Delivery<'_> {
         self.answer_all(cx, put.waits);
     }
 
-    fn answer_all(&mut self, cx: &mut Context, waits: impl IntoIterator<Item = Wait>) {
+    fn answer_all(&mut self, cx: &mut Context, waits: impl IntoIterator<Item = AwaitedCopies>) {
         for wait in waits {
             self.waiters.answer(cx, wait.request, wait.reply);
         }
@@ -302,7 +303,7 @@ impl Delivery<'_> {
 
         if self.table.record(key).is_some() {
             for wait in put.waits {
-                self.send_to_all(cx, key, Some(Wait { needs_all: true, ..wait }));
+                self.send_to_all(cx, key, Some(AwaitedCopies { needs_all: true, ..wait }));
             }
         } else {
             let notices = put.waits.into_iter().map(|wait| Notice::Reply(wait.request, Box::new(wait.reply)));

@@ -11,7 +11,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::stops::Admission;
-use crate::proto::scope::table::{Phase, Run, Wait, WaitingFor};
+use crate::proto::scope::table::{Phase, Run, StartCondition, WaitingFor};
 use crate::proto::{Epoch, Loss, Rule};
 use crate::spec::Kind;
 use crate::status::reasons::{StartReason, StopReason};
@@ -87,7 +87,7 @@ impl Runner<'_> {
     ) -> bool {
         let admission = self.stops().admit(cx, key, is_woken);
         if admission == Admission::Queued {
-            self.claims().begin_wait(cx, key, reason, Wait::Room);
+            self.claims().begin_wait(cx, key, reason, StartCondition::Room);
             // Reconciliation finds the callers that already wait, and lets the child go ahead for them.
             if self.waiters.demand().follows(key) {
                 self.table.mark(key);

@@ -10,7 +10,7 @@ use super::fitness::Course;
 use super::{Decisions, Runner};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
-use crate::proto::scope::table::{Child, Local, Phase, Run, Wait};
+use crate::proto::scope::table::{Child, Local, Phase, Run, StartCondition};
 use crate::proto::{Dot, InstanceId, Rule};
 use crate::spec::Restart;
 use crate::status::reasons::{StartReason, StopReason};
@@ -185,7 +185,7 @@ impl Runner<'_> {
         let phase = run.phase();
         // Only the owner can have the other run stopped, and it may never ask: for example, if its own starts fail.
         let awaits_foreign_lock =
-            phase == Phase::Waiting(Wait::Store) && !is_owner && !cx.lacks(Rule::OnlyOwnersAwaitHeldLocks);
+            phase == Phase::Waiting(StartCondition::Store) && !is_owner && !cx.lacks(Rule::OnlyOwnersAwaitHeldLocks);
         let waits_in_vain = is_waiting_temporary || awaits_foreign_lock;
         let restart = run.spec().restart;
         let mine = (run.epoch(), self.table.me());

@@ -7,7 +7,7 @@
 use super::{Claims, Decisions, Permissions, Runner};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::table::{Phase, Run, StartWait, Wait, WaitingFor, has_run};
+use crate::proto::scope::table::{Phase, Run, StartCondition, StartWait, WaitingFor, has_run};
 use crate::proto::{Rule, Time};
 use crate::status::reasons::StartReason;
 
@@ -54,7 +54,7 @@ impl Runner<'_> {
     /// Continues a start that has waited.
     pub(crate) fn resume(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run(key) else { return };
-        if run.start_wait().is_none() || run.phase() == Phase::Waiting(Wait::Slot) {
+        if run.start_wait().is_none() || run.phase() == Phase::Waiting(StartCondition::Slot) {
             return;
         }
 
@@ -91,7 +91,7 @@ impl Decisions<'_> {
 
 impl Claims<'_> {
     /// Makes a start wait. One that has waited before keeps its start reason.
-    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: Wait) {
+    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: StartCondition) {
         self.table.set_phase(key, Phase::Waiting(wait), cx.budget_mut());
         let Some(run) = self.table.run_mut(key).filter(|run| run.start_wait().is_none()) else { return };
         let wait = StartWait { reason: reason.clone(), previous: None, published: None, permission: None };

@@ -13,7 +13,9 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::store_client::Action;
-use crate::proto::scope::table::{Confirmation, Permission, Phase, PreviousRun, Run, RunEnd, Wait, WaitingFor};
+use crate::proto::scope::table::{
+    Confirmation, Permission, Phase, PreviousRun, Run, RunEnd, StartCondition, WaitingFor,
+};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
@@ -89,7 +91,7 @@ impl Runner<'_> {
         let is_woken = permission.is_some() && self.decisions().wakes_from_dormancy(cx, key, &reason);
         let mut must_wait = self.waits_for_room(cx, key, &reason, is_woken);
         if !must_wait && self.store_requests().waits_for_store(cx, key) {
-            self.claims().begin_wait(cx, key, &reason, Wait::Store);
+            self.claims().begin_wait(cx, key, &reason, StartCondition::Store);
             must_wait = true;
         }
         if must_wait {

@@ -53,12 +53,12 @@ pub(crate) enum Phase {
     Running,
     Stopping,
     /// The child's code is not running. The run holds no start slot, and ends at once if it is stopped.
-    Waiting(Wait),
+    Waiting(StartCondition),
 }
 
 /// What the next start of a run waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wait {
+pub(crate) enum StartCondition {
     /// Nothing: it is launched, or begins another wait, within this input.
     Launch,
     /// The end of the delay after a failure.
@@ -213,7 +213,7 @@ impl Run {
     pub(crate) fn new(spec: Arc<Spec>, version: Dot, epoch: Epoch, now: Time) -> Self {
         Run {
             id: RunId(0),
-            phase: Phase::Waiting(Wait::Launch),
+            phase: Phase::Waiting(StartCondition::Launch),
             may_idle: spec.is_on_demand(),
             spec,
             version,
@@ -330,7 +330,7 @@ impl Run {
 
     /// Whether it waits for room, and has not been given any.
     pub(crate) fn lacks_room(&self) -> bool {
-        self.phase == Phase::Waiting(Wait::Room) && self.room.is_none()
+        self.phase == Phase::Waiting(StartCondition::Room) && self.room.is_none()
     }
 
     pub(crate) fn last_error(&self) -> Option<&Arc<str>> {

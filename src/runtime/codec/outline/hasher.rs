@@ -132,7 +132,7 @@ pub(super) fn children_of(fields: &[Field]) -> Vec<Vec<usize>> {
 pub(super) struct Hashed {
     /// Unlike the hashes of the fields, this shows which values belong to the same item of a set.
     pub(super) whole: u64,
-    /// The hash of the [details](Detail) of all values, which `whole` lacks too.
+    /// The hash of the [details](Detail) of all values. Neither `whole` nor the hashes of the fields cover those.
     pub(super) details: u64,
     /// The first is the value itself.
     pub(super) fields: Vec<Field>,

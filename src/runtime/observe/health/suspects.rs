@@ -9,7 +9,7 @@ use crate::spec::ChildId;
 
 const SUSPECTS_MAX: usize = 64;
 
-struct Suspect {
+struct FailedActor {
     id: ChildId,
     since: SystemTime,
     /// Whether a check has failed too.
@@ -18,7 +18,7 @@ struct Suspect {
 
 /// The oldest first.
 #[derive(Default)]
-pub(crate) struct Suspects(Vec<Suspect>);
+pub(crate) struct Suspects(Vec<FailedActor>);
 
 impl Suspects {
     pub(crate) fn note_failure(&mut self, now: SystemTime, id: &ChildId) {
@@ -29,7 +29,7 @@ impl Suspects {
             let unconfirmed = self.0.iter().position(|suspect| !suspect.is_confirmed);
             self.0.remove(unconfirmed.unwrap_or(0));
         }
-        self.0.push(Suspect { id: id.clone(), since: now, is_confirmed: false });
+        self.0.push(FailedActor { id: id.clone(), since: now, is_confirmed: false });
     }
 
     pub(crate) fn note_check(&mut self, id: &ChildId, has_failed: bool) {

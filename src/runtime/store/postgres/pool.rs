@@ -43,7 +43,7 @@ use crate::runtime::store::{Queued, thread_ended};
 use crate::runtime::sync::lock;
 use connections::{Connections, Purpose, close_soon};
 use execution::Executed;
-use inspection::{Checked, Suspect};
+use inspection::{Checked, DoubtedConnection};
 use logins::{Login, Logins, Reason};
 use queues::{Lane, Queues};
 use silence::Silence;
@@ -328,7 +328,7 @@ impl Pool {
     }
 
     /// Inspects the suspects over a connection, or pings it if there are none.
-    fn check(&mut self, connection: Arc<Connection>, suspects: Vec<Suspect>, now: Instant) {
+    fn check(&mut self, connection: Arc<Connection>, suspects: Vec<DoubtedConnection>, now: Instant) {
         let purpose = if suspects.is_empty() { Purpose::Ping } else { Purpose::Inspection };
         let own = connection.clone();
         let schema = self.schema.clone();

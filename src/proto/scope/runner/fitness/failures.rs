@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::record::{Blame, Cause, FAILURES_MAX, Verdict, WORKS_AFTER};
+use super::record::{Attribution, Blame, Cause, FAILURES_MAX, WORKS_AFTER};
 use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, HostBlame};
@@ -139,7 +139,7 @@ impl Runner<'_> {
             run.count_restart();
         }
         self.decline_for_now(cx, key, own_error);
-        self.state.fitness.of(&spec.kind).set_verdict(key, version, Verdict::Open(None));
+        self.state.fitness.of(&spec.kind).set_verdict(key, version, Attribution::Open(None));
         true
     }
 
@@ -153,7 +153,7 @@ impl Runner<'_> {
             tests.end_in_vain(cx.now());
         }
         self.decline_for_now(cx, key, error);
-        self.state.fitness.of(&kind).set_verdict(key, version, Verdict::Node);
+        self.state.fitness.of(&kind).set_verdict(key, version, Attribution::Node);
     }
 }
 
@@ -182,7 +182,7 @@ impl Kinds<'_> {
             return false;
         }
         let record = self.state.fitness.of(kind);
-        if let Some(Verdict::Child { other, .. }) = record.verdict(cx.now(), key, failure.version)
+        if let Some(Attribution::Child { other, .. }) = record.verdict(cx.now(), key, failure.version)
             && is_blameless(*other)
         {
             return true;
@@ -191,7 +191,7 @@ impl Kinds<'_> {
         // A decline without a try says more about that member than about the child.
         let mut tried = self.table.declines(key, failure.version).filter(|(_, claim)| claim.restarts > 0);
         let Some((other, _)) = tried.find(|(member, _)| is_blameless(*member)) else { return false };
-        record.set_verdict(key, failure.version, Verdict::Child { other, since: cx.now() });
+        record.set_verdict(key, failure.version, Attribution::Child { other, since: cx.now() });
         true
     }
 
@@ -221,7 +221,7 @@ impl Kinds<'_> {
         let mut children = record.passed_on().count();
         let mut failures = if children > 0 { FAILURES_MAX } else { 0 };
         for (key, run) in self.table.runs().filter(|(_, run)| run.spec().kind == *kind && run.failures() > 0) {
-            if !matches!(record.verdict(now, key, run.version()), Some(Verdict::Child { .. })) {
+            if !matches!(record.verdict(now, key, run.version()), Some(Attribution::Child { .. })) {
                 children += 1;
                 failures = failures.saturating_add(run.failures());
             }

@@ -3,9 +3,9 @@
 //! | a child has failed here, and | its failures count against | until |
 //! |---|---|---|
 //! | the kind works nowhere else | neither, and nothing is recorded | |
-//! | it is being tried on a second node | neither so far ([`Verdict::Open`]) | it has worked or failed there |
-//! | it has failed there too | the child ([`Verdict::Child`]) | it works, that node is found at fault, or an hour has passed |
-//! | it works there | this node ([`Verdict::Node`]) | a test succeeds |
+//! | it is being tried on a second node | neither so far ([`Attribution::Open`]) | it has worked or failed there |
+//! | it has failed there too | the child ([`Attribution::Child`]) | it works, that node is found at fault, or an hour has passed |
+//! | it works there | this node ([`Attribution::Node`]) | a test succeeds |
 //!
 //! If no child of the kind works here either, the node is blamed for the whole kind ([`Blame`]).
 
@@ -57,12 +57,12 @@ pub(super) struct Record {
 #[derive(Debug)]
 pub(super) struct Case {
     pub(super) version: Dot,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: Attribution,
 }
 
 /// What the failures of a child count against.
 #[derive(Debug)]
-pub(super) enum Verdict {
+pub(super) enum Attribution {
     /// It was passed on, and has this run on the second node, if any.
     Open(Option<Witness>),
     /// It has also failed on this other member, which was noted at this time.
@@ -141,12 +141,12 @@ impl Record {
     }
 
     /// Returns the verdict on this version of a child.
-    pub(super) fn verdict(&self, now: Time, key: &ChildKey, version: Dot) -> Option<&Verdict> {
+    pub(super) fn verdict(&self, now: Time, key: &ChildKey, version: Dot) -> Option<&Attribution> {
         let case = self.cases.get(key).filter(|case| case.version == version && !case.has_expired(now))?;
         Some(&case.verdict)
     }
 
-    pub(super) fn set_verdict(&mut self, key: &ChildKey, version: Dot, verdict: Verdict) {
+    pub(super) fn set_verdict(&mut self, key: &ChildKey, version: Dot, verdict: Attribution) {
         if self.cases.len() < CASES_MAX || self.cases.contains_key(key) {
             self.cases.insert(key.clone(), Case { version, verdict });
         }
@@ -154,7 +154,7 @@ impl Record {
 
     /// Returns the children whose failures count against this node, or may still.
     pub(super) fn passed_on(&self) -> impl Iterator<Item = (&ChildKey, &Case)> {
-        self.cases.iter().filter(|(_, case)| !matches!(case.verdict, Verdict::Child { .. }))
+        self.cases.iter().filter(|(_, case)| !matches!(case.verdict, Attribution::Child { .. }))
     }
 
     /// Whether this node leaves children to others because runs have failed here, so that it has to find out when that is over.
@@ -174,13 +174,13 @@ impl Record {
     pub(super) fn reset(&mut self, has_started: bool) -> OrdSet<ChildKey> {
         let before = std::mem::replace(self, Record { has_started, ..Record::default() });
         self.cases = before.cases;
-        self.cases.retain(|_, case| matches!(case.verdict, Verdict::Child { .. }));
+        self.cases.retain(|_, case| matches!(case.verdict, Attribution::Child { .. }));
         before.declined
     }
 }
 
 impl Case {
     pub(super) fn has_expired(&self, now: Time) -> bool {
-        matches!(self.verdict, Verdict::Child { since, .. } if now.since(since) >= FAULTY_FOR)
+        matches!(self.verdict, Attribution::Child { since, .. } if now.since(since) >= FAULTY_FOR)
     }
 }

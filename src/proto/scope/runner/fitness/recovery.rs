@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::failures::share_new_version;
-use super::record::{Blame, Cause, FAILURES_MAX, Record, Verdict, WORKS_AFTER};
+use super::record::{Attribution, Blame, Cause, FAILURES_MAX, Record, WORKS_AFTER};
 use super::witnesses::Witness;
 use crate::logging::line;
 use crate::proto::context::{Context, ScopeTimer};
@@ -41,16 +41,16 @@ fn keeps_failing(claim: &Claim) -> bool {
 }
 
 /// Returns the verdict on a child that was passed on, given the run that was seen last.
-fn follow(now: Time, table: &Table, roster: &Roster, key: &ChildKey, seen: Option<Witness>) -> Verdict {
+fn follow(now: Time, table: &Table, roster: &Roster, key: &ChildKey, seen: Option<Witness>) -> Attribution {
     if let Some(witness) = seen.filter(|witness| witness.is_up(table, key)) {
-        return if now.since(witness.since) >= WORKS_AFTER { Verdict::Node } else { Verdict::Open(seen) };
+        return if now.since(witness.since) >= WORKS_AFTER { Attribution::Node } else { Attribution::Open(seen) };
     }
     let is_independent = |other| {
         table.live(key).is_none_or(|record| !share_new_version(roster, [table.me(), other], &record.value.spec))
     };
     match table.foreign_claims(key).find(|(other, claim)| keeps_failing(claim) && is_independent(*other)) {
-        Some((other, _)) => Verdict::Child { other, since: now },
-        None => Verdict::Open(Witness::find(now, table, key)),
+        Some((other, _)) => Attribution::Child { other, since: now },
+        None => Attribution::Open(Witness::find(now, table, key)),
     }
 }
 
@@ -113,20 +113,20 @@ impl Kinds<'_> {
         let mut error = None;
         // A child that this node has taken back has been judged by that.
         record.cases.retain(|key, case| {
-            let is_back = self.table.run(key).is_some() && !matches!(case.verdict, Verdict::Child { .. });
+            let is_back = self.table.run(key).is_some() && !matches!(case.verdict, Attribution::Child { .. });
             self.table.holds(key, case.version) && !is_back
         });
         for (key, case) in record.cases.iter_mut() {
-            let Verdict::Open(seen) = case.verdict else { continue };
+            let Attribution::Open(seen) = case.verdict else { continue };
             case.verdict = follow(now, self.table, self.roster, key, seen);
             match case.verdict {
-                Verdict::Child { .. } => faulty.push(key.clone()),
-                Verdict::Node => {
+                Attribution::Child { .. } => faulty.push(key.clone()),
+                Attribution::Node => {
                     let decline = self.table.declines(key, case.version).find(|(member, _)| *member == me);
                     let text = decline.and_then(|(_, claim)| claim.last_error.as_ref());
                     error = Some(start_error(text.map(|text| Arc::from(text.as_str())).as_ref()));
                 }
-                Verdict::Open(_) => {}
+                Attribution::Open(_) => {}
             }
         }
 
@@ -201,10 +201,10 @@ impl Kinds<'_> {
                 continue;
             }
             match record.verdict(now, key, desired.dot) {
-                None | Some(Verdict::Node) => suited.push(key),
-                Some(Verdict::Child { since, .. }) if now.since(*since) >= WORKS_AFTER => once_faulty.push(key),
+                None | Some(Attribution::Node) => suited.push(key),
+                Some(Attribution::Child { since, .. }) if now.since(*since) >= WORKS_AFTER => once_faulty.push(key),
                 // A child that is new on its node, or has just failed there, would say nothing about this one.
-                Some(Verdict::Child { .. } | Verdict::Open(_)) => {}
+                Some(Attribution::Child { .. } | Attribution::Open(_)) => {}
             }
         }
         // A child that has failed on two nodes makes a poor test, but without any test a repaired host would stay blamed.
@@ -214,7 +214,7 @@ impl Kinds<'_> {
         // Each test takes another child, in case one of them fails here for a reason of its own.
         let Some(key) = suited.get(record.tests.failed as usize % suited.len().max(1)) else {
             let has_waited = record.tests.is_pause_longest();
-            let is_undecided = record.cases.values().any(|case| matches!(case.verdict, Verdict::Open(_)));
+            let is_undecided = record.cases.values().any(|case| matches!(case.verdict, Attribution::Open(_)));
             record.tests.end_in_vain(now);
             record.tests.lacks_subject = !is_undecided;
             // No child would move if the blame ended, so the next one that has to start may as well be tried like any other.
@@ -237,7 +237,7 @@ impl Kinds<'_> {
     fn end_untestable_blame(&mut self, kind: &Kind, away: &[ChildKey]) {
         for key in away {
             if let Some(desired) = self.table.live(key) {
-                self.state.fitness.of(kind).set_verdict(key, desired.dot, Verdict::Node);
+                self.state.fitness.of(kind).set_verdict(key, desired.dot, Attribution::Node);
             }
         }
         self.state.fitness.set_blame(kind, None);
@@ -250,13 +250,13 @@ impl Kinds<'_> {
         let mut untestable: Vec<(ChildKey, Dot)> = Vec::new();
         for key in &record.declined {
             let Some(desired) = self.table.live(key) else { continue };
-            let is_open = matches!(record.verdict(cx.now(), key, desired.dot), Some(Verdict::Open(_)));
+            let is_open = matches!(record.verdict(cx.now(), key, desired.dot), Some(Attribution::Open(_)));
             if !may_be_tested(&desired.value.spec) && !is_open && self.table.up_elsewhere(key).is_some() {
                 untestable.push((key.clone(), desired.dot));
             }
         }
         for (key, version) in untestable {
-            self.state.fitness.of(kind).set_verdict(&key, version, Verdict::Node);
+            self.state.fitness.of(kind).set_verdict(&key, version, Attribution::Node);
             self.withdraw_decline(cx, &key);
         }
     }

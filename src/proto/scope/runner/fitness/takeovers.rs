@@ -4,7 +4,7 @@
 //! started, and none while it is blamed, apart from its tests.
 
 use super::Course;
-use super::record::{Cause, Verdict};
+use super::record::{Attribution, Cause};
 use super::recovery::may_be_tested;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
@@ -39,7 +39,7 @@ impl Kinds<'_> {
         let doubts_store = self.doubts_store_for(cx, &spec.kind);
         let record = self.state.fitness.kinds.get(&spec.kind);
         let is_kept_away =
-            record.is_some_and(|record| matches!(record.verdict(cx.now(), key, version), Some(Verdict::Node)));
+            record.is_some_and(|record| matches!(record.verdict(cx.now(), key, version), Some(Attribution::Node)));
         if record.is_some_and(|record| record.has_started) && !doubts_store && !is_kept_away {
             return Course::Take;
         }
@@ -101,7 +101,7 @@ impl Kinds<'_> {
 
     /// A child that is backing off elsewhere loses nothing by a move. If it fails here too, that says nothing about this node.
     fn take_faulty(&mut self, cx: &Context, key: &ChildKey, spec: &Spec, version: Dot, other: InstanceId) -> Course {
-        self.state.fitness.of(&spec.kind).set_verdict(key, version, Verdict::Child { other, since: cx.now() });
+        self.state.fitness.of(&spec.kind).set_verdict(key, version, Attribution::Child { other, since: cx.now() });
         Course::Take
     }
 

@@ -12,7 +12,7 @@ use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Permissions, Runner, RunnerState};
-use crate::proto::scope::table::{Phase, Slot, Wait};
+use crate::proto::scope::table::{Phase, Slot, StartCondition};
 
 /// One queue for each kind of [`Attempt`], with the time since which each child has waited.
 #[derive(Debug, Default)]
@@ -52,7 +52,7 @@ impl Runner<'_> {
                 self.permissions().take_slot(cx, &key);
                 self.ask(cx, &key, number);
             }
-        } else if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Waiting(Wait::Slot)) {
+        } else if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Waiting(StartCondition::Slot)) {
             self.restart_held(cx, &key);
         }
         cx.budget_mut().granted();
@@ -75,7 +75,7 @@ impl Runner<'_> {
     /// Continues the restart of a run that has got its slot.
     fn restart_held(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(id) = self.table.run(key).map(|run| run.id()) else { return };
-        self.table.set_phase(key, Phase::Waiting(Wait::Launch), cx.budget_mut());
+        self.table.set_phase(key, Phase::Waiting(StartCondition::Launch), cx.budget_mut());
         self.end_backoff(cx, key, id);
     }
 }
@@ -119,9 +119,9 @@ impl Permissions<'_> {
             attempt = Attempt::First;
             round.slot = Slot::Awaited;
         } else if let Some(run) = self.table.run(key) {
-            was_queued = run.phase() == Phase::Waiting(Wait::Slot);
+            was_queued = run.phase() == Phase::Waiting(StartCondition::Slot);
             attempt = run.attempt();
-            self.table.set_phase(key, Phase::Waiting(Wait::Slot), cx.budget_mut());
+            self.table.set_phase(key, Phase::Waiting(StartCondition::Slot), cx.budget_mut());
         } else {
             return;
         }

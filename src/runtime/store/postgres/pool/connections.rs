@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, Id};
 use tokio::time::Instant;
 
-use super::inspection::{Finding, Suspect, Verdict};
+use super::inspection::{BackendState, DoubtedConnection, Finding};
 use super::queues::{CLASSES, Class, Group, Lane};
 use super::waiter::Waiter;
 use crate::error::StoreError;
@@ -433,8 +433,8 @@ impl Connections {
     }
 
     /// Returns the connections to ask the server about. A silent one may yet recover, so it is left alone until requests need its place.
-    pub(super) fn suspects(&self, is_starved: bool, now: Instant) -> Vec<Suspect> {
-        let suspect = |lost: &Lost| Suspect {
+    pub(super) fn suspects(&self, is_starved: bool, now: Instant) -> Vec<DoubtedConnection> {
+        let suspect = |lost: &Lost| DoubtedConnection {
             serial: lost.serial,
             backend: lost.backend,
             has_requests: lost.group.is_some(),
@@ -484,15 +484,15 @@ impl Connections {
     /// Acts on an inspection that began at `began`. Returns whether another one should follow soon, to see a backend end.
     pub(super) fn apply(&mut self, findings: &[Finding], began: Instant) -> bool {
         let mut is_ending = false;
-        for &Finding { serial, verdict } in findings.iter().filter(|finding| finding.verdict != Verdict::Waiting) {
+        for &Finding { serial, verdict } in findings.iter().filter(|finding| finding.verdict != BackendState::Waiting) {
             // A connection that has moved a byte since the inspection began has recovered, so the verdict is out of date.
             if let Some(at) = self.busy.iter().position(|busy| busy.serial == serial && busy.moved_at() < began) {
                 let busy = self.abort(at, STOPPED);
-                if verdict == Verdict::Unused {
+                if verdict == BackendState::Unused {
                     self.remember(busy.to_lost(true));
                     is_ending = true;
                 }
-            } else if verdict == Verdict::Gone {
+            } else if verdict == BackendState::Gone {
                 self.lost.retain(|lost| lost.serial != serial);
             } else if let Some(lost) = self.lost.iter_mut().find(|lost| lost.serial == serial) {
                 // One inspection finds the backend unused, and the next terminates it. If it is still there after that, inspections go back

@@ -22,7 +22,7 @@ const HIDDEN_SILENCE_MAX: Duration = Duration::from_secs(60);
 /// Allows for the time that an inspection takes to reach the server.
 const AGE_SLACK: Duration = Duration::from_secs(5);
 
-pub(super) struct Suspect {
+pub(super) struct DoubtedConnection {
     pub(super) serial: u64,
     pub(super) backend: Option<Backend>,
     pub(super) has_requests: bool,
@@ -35,11 +35,11 @@ pub(super) struct Suspect {
 
 pub(super) struct Finding {
     pub(super) serial: u64,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: BackendState,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum BackendState {
     /// The backend is working, or waits for a lock or a standby.
     Waiting,
     /// It waits for its client, so the request or the answer was lost.
@@ -67,7 +67,7 @@ pub(super) struct Checked {
 }
 
 /// Shows that the connection works, and inspects the suspects if there are any.
-pub(super) async fn check(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Checked> {
+pub(super) async fn check(client: &Client, schema: &str, suspects: &[DoubtedConnection]) -> Result<Checked> {
     // One after the other, because a pooler may drop the answer to a second transaction that is already under way.
     let lacks_standby = unless_refused(lacks_standby(client).await)?.unwrap_or(false);
     let findings = inspect(client, schema, suspects).await?;
@@ -83,7 +83,7 @@ async fn lacks_standby(client: &Client) -> Result<bool> {
     Ok(!rows.is_empty())
 }
 
-async fn inspect(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Vec<Finding>> {
+async fn inspect(client: &Client, schema: &str, suspects: &[DoubtedConnection]) -> Result<Vec<Finding>> {
     if suspects.is_empty() {
         return Ok(Vec::new());
     }
@@ -106,7 +106,7 @@ async fn inspect(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<
             (Some(activities), Some(backend)) => judge_direct(backend, activities),
             (Some(activities), None) => Some(judge_pooled(suspect, activities)),
         };
-        let unknown = if suspect.silence < HIDDEN_SILENCE_MAX { Verdict::Waiting } else { Verdict::Gone };
+        let unknown = if suspect.silence < HIDDEN_SILENCE_MAX { BackendState::Waiting } else { BackendState::Gone };
         findings.push(Finding { serial: suspect.serial, verdict: verdict.unwrap_or(unknown) });
     }
     Ok(findings)
@@ -121,26 +121,26 @@ fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
 }
 
 /// Returns `None` if the server hides when the backend has started.
-fn judge_direct(backend: Backend, activities: &[Activity]) -> Option<Verdict> {
+fn judge_direct(backend: Backend, activities: &[Activity]) -> Option<BackendState> {
     let is_same =
         |activity: &&Activity| activity.pid == backend.pid && activity.server_started_at == backend.server_started_at;
-    let Some(activity) = activities.iter().find(is_same) else { return Some(Verdict::Gone) };
+    let Some(activity) = activities.iter().find(is_same) else { return Some(BackendState::Gone) };
     // A backend that has started later has only reused the process id.
     if activity.started_at? > backend.seen_at {
-        Some(Verdict::Gone)
+        Some(BackendState::Gone)
     } else if activity.is_unused {
-        Some(Verdict::Unused)
+        Some(BackendState::Unused)
     } else {
-        Some(Verdict::Waiting)
+        Some(BackendState::Waiting)
     }
 }
 
 /// Behind a pooler the backend is not known. The request is over if no backend could be running it.
-fn judge_pooled(suspect: &Suspect, activities: &[Activity]) -> Verdict {
+fn judge_pooled(suspect: &DoubtedConnection, activities: &[Activity]) -> BackendState {
     let ages = suspect.silence / 2..=suspect.age + AGE_SLACK;
     let may_run_it =
         |activity: &Activity| activity.waits_for_standby || activity.running.is_some_and(|age| ages.contains(&age));
-    if suspect.has_requests && activities.iter().any(may_run_it) { Verdict::Waiting } else { Verdict::Gone }
+    if suspect.has_requests && activities.iter().any(may_run_it) { BackendState::Waiting } else { BackendState::Gone }
 }
 
 /// Pgpool recognises this call only with a literal process id in a simple query. It would otherwise take the backend's end for a crash.
@@ -154,7 +154,7 @@ async fn terminate(client: &Client, Backend { pid, server_started_at, seen_at }:
     client.batch_execute(&sql).await.map_err(classify)
 }
 
-async fn read_activities(client: &Client, schema: &str, suspects: &[Suspect]) -> Result<Vec<Activity>> {
+async fn read_activities(client: &Client, schema: &str, suspects: &[DoubtedConnection]) -> Result<Vec<Activity>> {
     // The answer of a backend that has only just become idle may still be on its way.
     let sql = format!(
         "{ON_PRIMARY} SELECT pid, {} AS server_started_at, {} AS started_at, \
