@@ -4,10 +4,12 @@
 //! feature each hook is a constant, and is compiled out.
 
 mod named;
+mod rule_set;
 mod rules;
 mod sites;
 
-pub use rules::{Rule, Rules};
+pub use rule_set::Rules;
+pub use rules::Rule;
 pub(crate) use sites::Sites;
 pub use sites::{FaultSites, Site};
 

@@ -1,5 +1,7 @@
 //! The documentation agrees with the code.
 
+mod catalogue;
+mod golden;
 mod layers;
 mod operations;
 mod packages;

@@ -5,8 +5,7 @@ use std::path::Path;
 
 use haulout::{Figure, FigureKind, ScopeStats, Stats};
 
-/// Set to 1 to regenerate the tables: `HAULOUT_UPDATE_GOLDEN=1 cargo test --workspace --test docs`.
-const UPDATE: &str = "HAULOUT_UPDATE_GOLDEN";
+use crate::golden::compare_or_update;
 
 fn table(title: &str, figures: impl Iterator<Item = Figure>) -> String {
     let mut text = format!("# {title}\n\n| metric | kind | what it says |\n|---|---|---|\n");
@@ -23,22 +22,12 @@ fn table(title: &str, figures: impl Iterator<Item = Figure>) -> String {
     text
 }
 
-fn compare_or_update(file: &str, expected: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/operations").join(file);
-    #[allow(clippy::disallowed_methods, reason = "a switch of this test, not of the library")]
-    if std::env::var(UPDATE).is_ok_and(|value| value == "1") {
-        std::fs::write(&path, expected).expect("the table is writable");
-    }
-    let found = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == expected, "{} is out of date: {UPDATE}=1 cargo test --workspace --test docs", path.display());
-}
-
 /// Goal: the guide lists every metric with its meaning. Method: the table is generated from the definitions of the metrics.
 #[test]
 fn every_metric_is_in_the_table() {
     let node = table("The metrics of a node", Stats::default().figures());
     let scope = table("The metrics of a scope", ScopeStats::default().figures());
-    compare_or_update("metrics.md", &format!("\n{node}\n{scope}"));
+    compare_or_update("src/operations/metrics.md", &format!("\n{node}\n{scope}"));
 }
 
 /// Every file below a folder.

@@ -8,28 +8,24 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::catalogue;
+
 /// The pages whose names of files and items are checked.
-const CHECKED: [&str; 10] = [
+const CHECKED: [&str; 11] = [
     "ARCHITECTURE.md",
     "docs/internals/protocol.md",
     "docs/internals/rates.md",
+    catalogue::PAGE,
     PROTOCOL,
-    PROTOCOL_OF_CALLS,
-    PROTOCOL_OF_STORE,
-    PROTOCOL_OF_MESSAGES,
-    PROTOCOL_OF_TASKS,
-    PROTOCOL_OF_TABLES,
+    "docs/internals/protocol-of-calls.md",
+    "docs/internals/store.md",
+    "docs/internals/messages.md",
+    "docs/internals/tasks.md",
+    "docs/internals/sql.md",
     "docs/internals/changing.md",
 ];
-/// The pages that together explain every rule.
+/// The page that defines R1 to R7.
 const PROTOCOL: &str = "docs/internals/rules.md";
-const PROTOCOL_OF_CALLS: &str = "docs/internals/protocol-of-calls.md";
-const PROTOCOL_OF_STORE: &str = "docs/internals/store.md";
-const PROTOCOL_OF_MESSAGES: &str = "docs/internals/messages.md";
-const PROTOCOL_OF_TABLES: &str = "docs/internals/sql.md";
-const PROTOCOL_OF_TASKS: &str = "docs/internals/tasks.md";
-/// Where the rules are declared.
-const RULES: &str = "src/proto/simulation/rules.rs";
 /// The prefixes by which a path in a page is recognised.
 const FOLDERS: [&str; 8] = [".ci/", "benches/", "docs/", "examples/", "fuzz/", "sim/", "src/", "tests/"];
 
@@ -97,7 +93,7 @@ pub(crate) fn spans(line: &str) -> Vec<(&str, &str)> {
 }
 
 /// Returns the files that a line names, each with the items that follow it.
-fn named(line: &str) -> Vec<(&str, Vec<&str>)> {
+pub(crate) fn named(line: &str) -> Vec<(&str, Vec<&str>)> {
     let mut named: Vec<(&str, Vec<&str>)> = Vec::new();
     let mut is_open = false;
     for (between, span) in spans(line) {
@@ -151,17 +147,6 @@ fn faults(path: &str, items: &[&str], sources: &BTreeMap<PathBuf, String>) -> Ve
     missing.map(fault).collect()
 }
 
-/// The members of `Rule`, as pages write them.
-fn rules() -> BTreeSet<String> {
-    let code = read(RULES);
-    let (_, members) = code.split_once("pub enum Rule {").expect("the enum is there");
-    let (members, _) = members.split_once("\n}").expect("it has an end");
-    let variants = members.lines().filter_map(|line| line.trim().strip_suffix(','));
-    // A former name follows after `=`.
-    let names = variants.filter_map(|variant| variant.split(" = ").next());
-    names.filter(|name| name.chars().all(char::is_alphanumeric)).map(|name| format!("Rule::{name}")).collect()
-}
-
 #[track_caller]
 pub(crate) fn assert_none(faults: &[String]) {
     let mut text = String::new();
@@ -194,39 +179,32 @@ fn what_pages_name_is_defined_there() {
     assert!(count > 100, "only {count} names were recognised: has the notation changed?");
 }
 
-/// Goal: every rule is explained, and shown by the test in its row. Method: the members of `Rule` and the numbers that the code
-/// cites are compared with the page; the test files in the row of a rule must mention it.
+/// Goal: the pages name only rules that exist. Method: each `Rule::Name` is looked up in the enum.
 #[test]
-fn every_rule_is_on_the_page_with_its_test() {
-    if !is_repository() {
-        return;
-    }
-    let page = read(PROTOCOL);
-    let rules = rules();
+fn every_rule_that_a_page_names_exists() {
+    let rules = catalogue::rule_names();
     let mut wrong = Vec::new();
-    let mut explained = BTreeSet::new();
-    let lines_of = |name| prose(&read(name)).into_iter().map(move |line| (name, line));
-    for (name, (number, line)) in
-        [PROTOCOL, PROTOCOL_OF_CALLS, PROTOCOL_OF_STORE, PROTOCOL_OF_MESSAGES, PROTOCOL_OF_TASKS, PROTOCOL_OF_TABLES]
-            .into_iter()
-            .flat_map(lines_of)
-    {
-        for (_, rule) in spans(&line).into_iter().filter(|(_, span)| span.starts_with("Rule::")) {
-            explained.insert(rule.to_owned());
-            if !rules.contains(rule) {
-                wrong.push(format!("{name}:{number}: `{rule}` is not in {RULES}. Write its present name"));
-            }
-            let tests = named(&line).into_iter().filter(|(path, _)| path.contains("tests/") && path.ends_with(".rs"));
-            let codes: Vec<String> = tests.filter_map(|(path, _)| fs::read_to_string(root().join(path)).ok()).collect();
-            if line.starts_with('|') && !codes.is_empty() && !codes.iter().any(|code| code.contains(rule)) {
-                wrong.push(format!("{name}:{number}: the test in the row of `{rule}` does not disable it"));
+    for page in CHECKED {
+        for (number, line) in prose(&read(page)) {
+            for (_, span) in spans(&line) {
+                let Some(name) = span.strip_prefix("Rule::") else { continue };
+                if !rules.contains(name) {
+                    wrong.push(format!(
+                        "{page}:{number}: `{span}` is not in {}. Write its present name",
+                        catalogue::SOURCE
+                    ));
+                }
             }
         }
     }
-    let missing = rules.difference(&explained);
-    wrong.extend(
-        missing.map(|rule| format!("{PROTOCOL} does not explain `{rule}`. Add a row with what breaks without it")),
-    );
+    assert_none(&wrong);
+}
+
+/// Goal: the numbers R1 to R7 in the code lead to a definition. Method: each one that the code cites must have a row on the page.
+#[test]
+fn every_number_that_the_code_cites_is_defined() {
+    let page = read(PROTOCOL);
+    let mut wrong = Vec::new();
     for path in all_files("rs").iter().filter(|path| path.starts_with("src/proto")) {
         let code = fs::read_to_string(root().join(path)).expect("it is readable");
         let words = code.split(|letter: char| !letter.is_alphanumeric());

@@ -21,11 +21,12 @@ macro_rules! named {
                 pub const $former: $name = $name::$variant;
             )?)*
 
-            /// Returns the description of the variant.
+            /// Returns the description of the variant. For a rule, that is the first paragraph of its documentation.
             pub const fn statement(self) -> &'static str {
-                match self {
-                    $($name::$variant => concat!($($doc),+).trim_ascii(),)*
-                }
+                let doc = match self {
+                    $($name::$variant => concat!($($doc),+),)*
+                };
+                $crate::proto::simulation::named::first_paragraph(doc)
             }
         }
 
@@ -55,6 +56,36 @@ macro_rules! named {
 }
 
 pub(crate) use named;
+
+/// Returns a doc comment up to the label "Without it:", or all of it if there is no such label.
+///
+/// The lines of `doc` are joined without line breaks, so the label is the only sign of where the second paragraph begins.
+pub(crate) const fn first_paragraph(doc: &str) -> &str {
+    let mut rest = doc.as_bytes();
+    while let [_, after @ ..] = rest {
+        if starts_with(rest, b"Without it:") {
+            break;
+        }
+        rest = after;
+    }
+    let (paragraph, _) = doc.split_at(doc.len() - rest.len());
+    paragraph.trim_ascii()
+}
+
+/// The method of slices with this name is not `const`.
+const fn starts_with(text: &[u8], prefix: &[u8]) -> bool {
+    if text.len() < prefix.len() {
+        return false;
+    }
+    let mut index = 0;
+    while index < prefix.len() {
+        if text[index] != prefix[index] {
+            return false;
+        }
+        index += 1;
+    }
+    true
+}
 
 /// Converts `CamelCase` to `camel-case`.
 pub(crate) fn kebab(camel: &str) -> String {
