@@ -94,15 +94,15 @@ struct Visit {
     accepted: Option<(Identity, Time)>,
     /// Since when the seed has accepted this node without UDP being confirmed.
     unheard_since: Option<Time>,
-    /// Whether its unsolicited datagram has arrived.
+    /// Whether the seed's unsolicited datagram has arrived.
     has_called: bool,
-    /// Whether it has answered a datagram from this node.
+    /// Whether the seed has answered a datagram from this node.
     has_answered: bool,
-    /// When this node last sent it a datagram.
+    /// When this node last sent the seed a datagram.
     asked: Option<Time>,
-    /// Whether this node has asked to join it.
+    /// Whether this node has asked to join the seed.
     is_joined: bool,
-    /// Attempts to join it since the last success.
+    /// Attempts to join the seed since the last success.
     failed_joins: u32,
 }
 

@@ -305,7 +305,7 @@ impl Context {
         self.losses.get_or_insert_default();
     }
 
-    /// Reports a loss to the history. Only the node that causes or counts it does, so that the cluster records it once.
+    /// Reports a loss to the history. Only the node that causes or counts the loss reports it, so that the cluster records it once.
     pub(crate) fn note_loss(&mut self, scope: ScopeId, id: &ChildId, loss: Loss) {
         if let Some(losses) = &mut self.losses {
             losses.push((scope, id.clone(), loss));

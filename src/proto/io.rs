@@ -93,7 +93,7 @@ pub enum ChildEvent {
     Leaves(Bytes),
     /// The run has asked for the state of the previous run.
     UsesState,
-    /// The run has failed after it could not decode that state, with this error. `Exited` follows.
+    /// The run has failed after it could not decode the state of the previous run, with this error. `Exited` follows.
     StateUnreadable(Arc<str>),
     /// The run tried to hand over a state that was refused. `Exited` follows.
     StateRefused,
@@ -469,7 +469,7 @@ pub enum Output {
         /// The run.
         run: RunId,
     },
-    /// Tells such a run that it stays, and may begin work again. [`HoldWork`](Self::HoldWork) still applies.
+    /// Tells a run that got `BeginGrace` that it stays, and may begin work again. [`HoldWork`](Self::HoldWork) still applies.
     CancelGrace {
         /// The run.
         run: RunId,
@@ -485,7 +485,8 @@ pub enum Output {
         /// The run's idle timeout.
         timeout: Duration,
     },
-    /// The same for an actor that belongs elsewhere. If its inbox stays open, call [`Node::move_in_use`](super::Node::move_in_use).
+    /// Like `CloseIfIdle`, for an actor that belongs elsewhere. If its inbox stays open, call
+    /// [`Node::move_in_use`](super::Node::move_in_use).
     CloseIfUnused {
         /// The scope.
         scope: ScopeId,

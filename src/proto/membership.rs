@@ -464,7 +464,7 @@ impl Membership {
                 Tick::Swim(timer) => self.handle_swim_timer(now, timer, stats),
                 Tick::Buddy => self.find_suspects(now),
                 Tick::Seek if self.next_seek.is_some_and(|next| now >= next) => self.seek(now, stats),
-                // It was moved to an earlier time.
+                // This timer is outdated: its round of discovery was moved to an earlier time.
                 Tick::Seek => {}
             }
         }
@@ -482,7 +482,7 @@ impl Membership {
         {
             // foca would tell a member that refuted in time that it is down, and so make it change its identity.
             stats.suspect_timers_dropped += 1;
-            // If it has a new identity, the accusation was correct.
+            // If the member has a new identity, the accusation was correct.
             if self.is_active(*member_id) {
                 self.health.note_wrong_accusation(member_id.instance);
             }

@@ -468,7 +468,7 @@ mod tests {
         }
     }
 
-    /// Goal: the same holds for raw sequential hashes, which only `fmix64` spreads.
+    /// Goal: raw sequential hashes, which only `fmix64` spreads, give even shares.
     #[test]
     fn the_mixing_alone_spreads_sequential_hashes() {
         let members: Vec<_> = (0..10).map(|name_hash| Candidate { name_hash, ..Candidate::new("", 1) }).collect();

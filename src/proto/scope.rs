@@ -129,7 +129,7 @@ pub(crate) struct Scope {
     api: ApiState,
     /// `None` unless this node balances.
     balance: Option<Box<BalanceState>>,
-    /// Both are `None` in a scope without a store.
+    /// `store` and `durability` are both `None` in a scope without a store.
     store: Option<Box<StoreState>>,
     durability: Option<Box<DurabilityState>>,
     has_backlog_timer: bool,
@@ -565,7 +565,7 @@ impl Scope {
         self.placement.trial(key).is_some()
     }
 
-    /// Whether such a child is held back.
+    /// Whether any child is held back because it may have ended a process.
     pub(crate) fn holds_suspects(&self) -> bool {
         self.placement.trials().any(|(_, trial)| trial.hold.is_some())
     }
@@ -722,7 +722,7 @@ impl Scope {
             calls_waiting: self.api.queued_len() as u64,
             unsettled_nanos_max: lasted(self.sync.settling_since()),
             directs_waiting: (self.api.searches_len() + self.delivery.len()) as u64,
-            // The runtime measures the others.
+            // The runtime measures the remaining metrics.
             ..ScopeStats::default()
         }
     }

@@ -278,7 +278,7 @@ pub enum Answer {
     Loaded(Vec<Loaded>),
     /// To `Save`, in the order of the saves.
     Saved(Vec<Saved>),
-    /// To `Save`, if the database has rejected some of them (W8).
+    /// To `Save`, if the database has rejected some of the saves (W8).
     SavedOrRejected(Vec<messages::Committed>),
     /// To `ReadSlots`.
     Slots {

@@ -106,7 +106,7 @@ pub enum Message {
     /// Follows a Hello with [`Purpose::Examine`]. Asks for a [`Message::Examined`] with this number at the sender's advertised address. The
     /// sender has sent no datagram yet, so this tests whether it can receive unsolicited UDP.
     CallBack(u64),
-    /// Follows the answer to that Hello: whether the sender has settled in a scope.
+    /// Follows the answer to a Hello with `Purpose::Examine`: whether the sender has settled in a scope.
     Settled(bool),
     /// A delta: the previous message, for another child. Sent only to members that can read it.
     Delta(Delta),
@@ -393,7 +393,7 @@ pub enum ScopeMessage {
     PreferenceSums {
         /// A hash of the sender's preferences in each bucket.
         sums: Box<[u64; BUCKETS]>,
-        /// Whether it answers such a message.
+        /// Whether this message answers a `PreferenceSums` of the receiver.
         is_reply: bool,
     },
     /// The load of the sender, which balances.

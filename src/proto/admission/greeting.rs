@@ -113,7 +113,7 @@ impl Greeting {
             self.hosts.push(others.swap_remove(chosen));
         }
         if self.hosts.is_empty() {
-            // That at least shows whether this node is reachable at its advertised address.
+            // A greeting from the seed at least shows whether this node is reachable at its advertised address.
             self.hosts.push(seed);
         }
     }

@@ -26,7 +26,7 @@ pub struct LoadAverage {
     samples: u8,
     /// The means of the last periods, the latest first.
     periods: [f32; PERIODS],
-    /// The sum and the number of the samples since then.
+    /// The sum and the number of the samples since the last period ended.
     open_sum: f64,
     open_samples: u8,
 }
@@ -51,7 +51,8 @@ impl LoadAverage {
     /// Returns the load without its bursts, which no move could follow.
     ///
     /// The second lowest period ignores bursts, and follows a lasting rise in two minutes. But it would miss a load that consists mostly of
-    /// bursts, so the long average counts as far as it is well above that. The short one limits it after a lasting fall.
+    /// bursts, so the long average counts as far as it is well above that period. The short average limits the long one after a lasting
+    /// fall.
     fn steady(&self) -> f64 {
         let mut periods = self.periods;
         sort_by(&mut periods, f32::total_cmp);
@@ -78,7 +79,7 @@ pub struct LoadReport {
     pub total: f64,
     /// The heaviest children. After [`finish`](Self::finish) they are in descending order.
     pub heaviest: Vec<LoadedChild>,
-    /// A child with this load or less is not among them.
+    /// A child with this load or less is not among the heaviest.
     cutoff: f64,
 }
 

@@ -15,7 +15,7 @@ use super::time::Time;
 const EXPIRIES_MIN: u32 = 3;
 /// The overload is over when no request has been missed for this long, plus the time that three requests take.
 const OVER_AFTER: Duration = Duration::from_secs(5);
-/// It is over sooner if the queue is empty.
+/// If the queue is empty, the overload is over when no request has been missed for this long.
 const OVER_IF_EMPTY_AFTER: Duration = Duration::from_secs(1);
 /// A request that has waited longer has been admitted. It is refused only if it can't be answered in time after all.
 const ADMITTED_AFTER: Duration = Duration::from_millis(800);
@@ -216,7 +216,8 @@ impl Overload {
 
     /// Records the reply to a request that had its turn at `served`.
     pub(crate) fn note_reply(&mut self, now: Time, served: Time, is_awaited: bool) {
-        // Just above the capacity, few requests expire in the queue, and all others end like this.
+        // Just above the capacity, few requests expire in the queue, and all other missed requests end with a reply that no caller awaits
+        // any more.
         if !is_awaited && !self.is_on() {
             self.missed = now;
         }
@@ -277,7 +278,8 @@ impl Overload {
         let timeout = stay.timeout();
         // The pace of a queue that has stalled says nothing about when it continues.
         let is_stalled = self.served.is_none_or(|served| now.since(served) > timeout.max(LIMIT_FOR));
-        // That impatient callers give up says nothing about patient ones, and the estimate is too rough to refuse those without a sign.
+        // That impatient callers give up says nothing about patient ones, and the estimate is too rough to refuse a patient request before
+        // one has expired.
         let is_patient = timeout / 2 > self.expired_timeout;
         if !self.is_on() || is_stalled || is_patient {
             return true;

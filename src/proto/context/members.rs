@@ -42,7 +42,7 @@ pub(super) struct Members {
     round_trip: RoundTrip,
     /// The members that were found to have crashed, until the scopes are notified that they are down.
     crashed: OrdSet<InstanceId>,
-    /// The members that went down after their watch connections had closed, for as long.
+    /// The members that went down after their watch connections had closed, until the scopes are notified that they are down.
     hung_up: OrdMap<InstanceId, Time>,
     admission: Admission,
     standing: Standing,

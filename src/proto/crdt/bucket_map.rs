@@ -153,7 +153,7 @@ impl<K: Key, V> BucketMap<K, V> {
     /// Removes an entry.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let entry = self.find(key)?;
-        // The last entry takes its place. Both are located before any write, so that their cache misses overlap.
+        // The last entry takes the place of the removed one. Both are located before any write, so that their cache misses overlap.
         let (bucket, place) = self.place_of(entry);
         let (last_bucket, last_place) = self.place_of(self.entries.len() - 1);
         self.buckets[last_bucket].0[last_place].entry = entry as u32;

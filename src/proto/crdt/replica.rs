@@ -167,7 +167,7 @@ impl<K, V> Span<K, V> {
 }
 
 impl<K: Key, V> Span<K, V> {
-    /// Divides it into up to so many spans of equal width.
+    /// Divides the span into up to `parts` spans of equal width.
     pub fn split(self, parts: usize) -> Vec<Self> {
         let (first, last) = self.positions;
         let width = (last.saturating_sub(first) / parts.max(2) as u64) + 1;
@@ -639,8 +639,8 @@ impl<K: Key, V: Value> Replica<K, V> {
         }
     }
 
-    /// Returns the keys of all those records. The span of a peer that has just joined covers all records and lists none, so keys are read
-    /// only for what was removed.
+    /// Returns the keys of all records in a span that the peer has removed. The span of a peer that has just joined covers all records and
+    /// lists none, so keys are read only for what was removed.
     fn missed_removals(&self, store: &impl RecordStore<K, V>, span: &Span<K, V>, theirs: &Seen) -> Vec<K> {
         let removed = self.removed_dots(store, span, theirs, usize::MAX);
         let mut keys = Vec::new();

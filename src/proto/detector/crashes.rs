@@ -18,7 +18,7 @@ use checks::{Check, Conclusion};
 
 /// Concurrent checks. Further members are left to SWIM's probes.
 pub(crate) const CHECKS_MAX: usize = 64;
-/// How many of them may be on request of other members, so that this node can still start its own.
+/// How many of the concurrent checks may be on request of other members, so that this node can still start its own.
 const ASKED_MAX: usize = CHECKS_MAX / 2;
 /// Checks per second on request. Each dials a third member, which forged requests must not turn into an attack.
 const ASKED_PER_SECOND_MAX: usize = 64;

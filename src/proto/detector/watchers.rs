@@ -126,7 +126,7 @@ impl Watchers {
         for (conn, _) in cx.links().watches().collect::<Vec<_>>() {
             unwatch(cx, conn);
         }
-        // They expect nothing of the new identity yet, and the next regular heartbeat may be far off.
+        // The watchers expect nothing of the new identity yet, and the next regular heartbeat may be far off.
         for watcher in &self.chosen {
             cx.send_datagram(watcher.addr, &self.heartbeat(cx));
         }

@@ -70,7 +70,7 @@ impl Auth {
         self.refuse(cx, from, Refused::Unproven);
         if let Some(number) = self.senders.challenge(cx.now(), stamp.sender, || cx.random()) {
             cx.count().challenges_sent += 1;
-            // It goes to the source address and is hardly longer than the shortest datagram, so it does not amplify.
+            // The challenge goes to the source address and is hardly longer than the shortest datagram, so it does not amplify.
             cx.send_datagram(from, &Message::Challenge(number));
         }
     }

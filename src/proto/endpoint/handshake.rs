@@ -336,7 +336,7 @@ impl Handshake<'_> {
         let binding = cx.links().binding(conn);
         let mut plaintext = Vec::new();
         let packet = match cx.codec().open(bytes, binding, &mut plaintext) {
-            // If its keys differ as well, nothing more can be learned.
+            // If the keys of the other cluster differ as well, nothing more can be learned.
             Err(Refused::OtherCluster) => {
                 cx.codec().open_foreign(bytes, binding, &mut plaintext).map_err(|_| Refused::OtherCluster)
             }

@@ -21,7 +21,7 @@ const DEFERRED_MAX: usize = 65_536;
 #[derive(Clone, Copy)]
 pub(crate) struct MemberSet {
     pub(crate) hash: SetHash,
-    /// Whether this node knows all of them.
+    /// Whether this node knows all members of the set.
     pub(crate) is_known: bool,
 }
 

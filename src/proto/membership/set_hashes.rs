@@ -24,7 +24,7 @@ const SETS_MAX: usize = 256;
 pub(crate) struct SetHash {
     /// The hash of the active members.
     pub(crate) active: u64,
-    /// What the recently gone members add to it.
+    /// What the recently gone members add to the hash of the active ones.
     pub(crate) gone: u64,
 }
 

@@ -36,7 +36,8 @@ pub(super) struct Pauses {
 impl Pauses {
     /// Handles a pause that has just ended.
     pub(super) fn handle_pause(&mut self, cx: &mut Context, scopes: &mut Scopes, duration: Duration) {
-        // No member is declared down sooner. A starved process has many short pauses, and asking after each would make them longer.
+        // No member is declared down after a pause shorter than `suspicion_min`. A starved process has many short pauses, and asking after
+        // each would make them longer.
         let may_be_down = duration >= cx.config().profile.suspicion_min();
         if may_be_down {
             cx.set_resumed(Some(cx.now()));

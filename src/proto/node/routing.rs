@@ -148,7 +148,8 @@ impl Node {
         cx.count().frames_received += 1;
         cx.count().frame_bytes_received += bytes.len() as u64;
         let Some(from) = cx.links().addr(conn) else {
-            // It may be a connection for calls that is drained because its key was removed. The driver ignores any other.
+            // The frame may be from a connection for calls that is drained because its key was removed. The driver ignores the frames of
+            // any other unknown connection.
             if cx.codec().is_keyed() {
                 cx.output(Output::CallFrame { conn, bytes: bytes.to_vec() });
             }
@@ -424,7 +425,7 @@ impl Node {
                 }
             }
             Message::Relayed(origin, bytes) => self.route_relayed(sender, origin, &bytes),
-            // Authentication has already used it.
+            // Authentication has already used the proof.
             Message::Proof(_) => {}
             Message::YouAreDown(..)
             | Message::Challenge(_)

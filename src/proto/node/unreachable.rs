@@ -12,7 +12,7 @@ pub(super) fn report(cx: &mut Context, scopes: &Scopes, member: Identity, blocke
     report_with_port(cx, scopes, member, blocked, false);
 }
 
-/// The same, where `is_port_open` says that the member's host accepts connections, so that no firewall is to blame.
+/// Like `report`. `is_port_open` says that the member's host accepts connections, so that no firewall is to blame.
 fn report_with_port(cx: &mut Context, scopes: &Scopes, member: Identity, blocked: Blocked, is_port_open: bool) {
     if !cx.should_report(Notice::Unreached(member.instance, blocked)) {
         return;

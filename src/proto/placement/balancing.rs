@@ -32,7 +32,8 @@ impl Scale {
         (self.load + more) / self.weight
     }
 
-    /// Its load still counts a little, so that the idlest of similar nodes is chosen.
+    /// Returns this node as it would be after handing over what it can. Its present load still counts a little, so that the idlest of
+    /// similar nodes is chosen.
     fn after_making_room(self) -> Scale {
         Scale { load: self.floor + (self.load - self.floor) / 8.0, ..self }
     }

@@ -27,7 +27,7 @@ pub(super) struct Usage {
     expects_until: Time,
     /// Whether a wake call has come that the run has not seen.
     is_woken: bool,
-    /// The message that it has carried, unless another has come since.
+    /// The message that the wake call has carried, unless another wake call has come since.
     carried: Option<Box<Carried>>,
     /// Whether the run has been made to fetch because its first request was missing.
     has_assumed_wake_call: bool,
@@ -149,7 +149,7 @@ impl<C, W> Calls<C, W> {
         }
 
         if mailbox.has_delivered() {
-            // It was started for those, so it must not hold its room for a request that nobody has sent.
+            // The run was started for its durable messages, so it must not hold its room for a request that nobody has sent.
             usage.expects_until = Time::ZERO;
         }
         if usage.has_messages {
@@ -209,7 +209,7 @@ impl<C, W> Calls<C, W> {
             } else if listed < now
                 && let Some((usage, candidates)) = self.inboxes.usage(&to)
             {
-                // It is in use, so the next search need not pass it.
+                // The run is in use, so the next search need not pass it.
                 usage.last = now;
                 candidates.insert(&to, usage, kind);
             }

@@ -393,7 +393,7 @@ impl<W> Inboxes<W> {
         match self.open.get_mut(to).filter(|inbox| inbox.run == back.run) {
             Some(inbox) => {
                 inbox.unread.push((back, how));
-                // Another task may have dropped it while the run already waits for the next one.
+                // Another task may have dropped the request while the run already waits for the next one.
                 conns.wake(inbox.waker.take());
             }
             // The run has ended, and the request was not executed.

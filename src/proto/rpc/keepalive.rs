@@ -14,7 +14,7 @@ use crate::proto::{ConnId, Time};
 
 /// How often a member checks a connection that it has dialled.
 const TICK: Duration = Duration::from_secs(1);
-/// The interval while it makes no calls.
+/// How often a member checks a connection that it has dialled, while it makes no calls.
 const IDLE_TICK: Duration = Duration::from_secs(3);
 /// The number of silent ticks after which the peer's protocol loop is asked.
 const CHECK_AFTER: u32 = 2;
@@ -76,7 +76,8 @@ impl<C, W> Calls<C, W> {
         let Some(connection) = self.conns.open.get_mut(&conn) else { return Some(TICK) };
         if let Usage::ByOperators(ticks) = &mut connection.usage {
             *ticks += 1;
-            // Its keepalives would go on long after anybody has looked at the cluster.
+            // Only operators have used this connection. If it stayed open, its keepalives would go on long after anybody has looked at the
+            // cluster.
             if *ticks == UNUSED_TICKS_MAX {
                 self.part(now, conn);
                 return Some(TICK);

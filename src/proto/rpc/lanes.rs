@@ -62,7 +62,7 @@ struct Lane {
     handles: usize,
     /// The latest run that has replied.
     seen: Option<RunMark>,
-    /// The last call that was made before that run first replied. Later ones carry its mark.
+    /// The last call that was made before the run in `seen` first replied. Later calls carry that run's mark.
     seen_after: CallNo,
     /// Versions that ended before that run's version began.
     over: SmallVec<[Dot; 1]>,

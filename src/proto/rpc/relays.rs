@@ -37,7 +37,7 @@ pub(super) struct Relays {
     under_way: OrdMap<CallNo, Relay>,
     succeeded: u64,
     failed: u64,
-    /// The total duration of those calls.
+    /// The total duration of the relayed calls to children that have ended.
     nanos: u64,
     rules: Rules,
 }

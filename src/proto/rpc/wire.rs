@@ -126,7 +126,7 @@ pub struct Request {
     pub body: Bytes,
     /// Whether the caller waits for a reply, or only until a run has taken the request.
     pub wants_reply: bool,
-    /// They travel in [`Question::AskWith`].
+    /// The options are not serialized with the request. They travel in [`Question::AskWith`].
     #[serde(skip)]
     pub options: RequestOptions,
 }

@@ -122,7 +122,8 @@ impl BalanceState {
     fn expire(&mut self, now: Time) {
         self.heard.retain(|_, heard| now.since(heard.at) < HEARD_FOR);
         self.incoming.retain(|_, (at, _)| now.since(*at) < MOVE_SHOWS_AFTER);
-        // The loads are sampled on the children's runtime. If they stop coming, that is blocked, and this node is anything but idle.
+        // The loads are sampled on the children's runtime. If they stop coming, that runtime is blocked, and this node is anything but
+        // idle.
         if self.own.total > 0.0 && now.since(self.reported) > 4 * SAMPLE_INTERVAL {
             self.own.heaviest.clear();
             self.accepts_from = now + DISTRUST;

@@ -58,7 +58,7 @@ impl Candidates {
 pub(crate) enum ActorChange {
     #[default]
     None,
-    /// A member has arrived, which may have written the records of some before it was declared down.
+    /// A member has arrived, which may have written the records of some actors before it was declared down.
     Writers,
     /// Other kinds are actors than before.
     Kinds,
@@ -85,7 +85,7 @@ pub(crate) struct Roster {
     kinds: Kinds,
     /// Whether any member has changed since the last [`refresh`](Self::refresh).
     has_changed: bool,
-    /// Whether one has been added since the last [`refresh_actors`](Self::refresh_actors).
+    /// Whether a member has been added since the last [`refresh_actors`](Self::refresh_actors).
     has_arrival: bool,
     /// Members that may own other children than before.
     dirty_members: OrdSet<InstanceId>,
@@ -141,7 +141,7 @@ impl Roster {
         encoding_of(self.capabilities)
     }
 
-    /// Returns a spec as it is replicated, in that encoding.
+    /// Returns a spec as it is replicated, in the richest encoding that all members read.
     pub(super) fn desired_spec(&self, spec: ChildSpec) -> Arc<Spec> {
         Arc::new(spec.desired(self.encoding()))
     }
@@ -326,7 +326,7 @@ impl Roster {
         let member = self.members.remove(&instance)?;
         self.succession.update(instance, Some(&member.record), None);
         let mut info = member.info(instance);
-        // Its last record may be lost, or overtaken by the gossip that it is gone.
+        // The member's last record may be lost, or overtaken by the gossip that the member is gone.
         info.left |= has_released_runs && !info.drained;
         cx.event(self.scope, Event::MemberDown(info));
         self.remove_name(instance, &member.record.name);

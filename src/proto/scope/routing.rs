@@ -145,7 +145,8 @@ impl Scope {
             }
             ScopeMessage::PreferencesHeld(token) => self.delivery().acknowledge_announcement(cx, sender, token),
             ScopeMessage::PreferenceSums { sums, is_reply } => {
-                // The sender has just done the same. Each entry that only it has dropped would cost the exchange of a whole bucket.
+                // The sender has just dropped its expired preferences, so this node does too. Each entry that only the sender has dropped
+                // would cost the exchange of a whole bucket.
                 self.placement.expire_preferences(cx.now(), &self.table, &self.roster);
                 self.syncer().handle_sums(cx, from, &sums, is_reply);
             }
@@ -284,7 +285,7 @@ impl Scope {
     /// Handles a new claim of another member. The child is marked only if the claim can matter to this node.
     fn claim_merged(&mut self, cx: &Context, key: &OwnedKey, record: &Record<Owned>, old: Option<&Record<Owned>>) {
         let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { return };
-        // A decline ends a run only if the member had one. Its claim on that may have been skipped, but the decline names it.
+        // A decline ends a run only if the member had one. The claim for that run may have been skipped, but the decline names that claim.
         let is_of_run = |claim: &Claim| claim.is_live() && !claim.is_waiting_to_start();
         let had_run = old.and_then(|old| old.value.claim()).map_or(record.over.is_some(), is_of_run);
         if had_run && !claim.is_live() {

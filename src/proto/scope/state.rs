@@ -152,8 +152,8 @@ impl Transfers<'_> {
         is_last || cx.lacks(Rule::LastRunLeaves)
     }
 
-    /// A state proves that its run has happened, so the next one is numbered above it. Not for a Temporary child, which would count as
-    /// done: the run may be of the spec before.
+    /// Records the run of a state. The state proves that this run has happened, so the next one is numbered above it. A Temporary child is
+    /// left out, because it would count as done although the run may be of its previous spec.
     fn count_run(&mut self, key: &ChildKey, epoch: Epoch) {
         let counts =
             |record: &Record<Desired>| record.birth == epoch.birth && record.value.spec.restart != Restart::Temporary;
@@ -187,7 +187,7 @@ impl Transfers<'_> {
         self.states.sizes.note(&run.spec().kind, state.len());
         self.states.routes.release(key);
         if !run.discards_state() {
-            // Above the runs that it has outlived, whose states may still be held somewhere.
+            // The state's epoch is above the runs that this run has outlived, whose states may still be held somewhere.
             let outlived = run.past().and_then(|history| history.outlived_run);
             let epoch = Epoch { run: outlived.map_or(run.epoch().run, |last| last.saturating_add(1)), ..run.epoch() };
             self.states.hold(key, epoch, Content::State(state), None);
@@ -295,7 +295,7 @@ impl Transfers<'_> {
         }
     }
 
-    /// Does the same for all children, because a later run may become known without its claim.
+    /// Drops the outdated states of all children, because a later run may become known without its claim.
     pub(super) fn drop_outdated_states(&mut self, cx: &mut Context) {
         let keys: Vec<ChildKey> = self.states.held.keys().chain(self.states.partials.keys()).cloned().collect();
         for key in &keys {

@@ -37,8 +37,8 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(3);
 const DIFFER_MIN: Duration = Duration::from_millis(500);
 /// The shortest time between two pulls, unless a member has joined or rejoined, or gossip is full.
 const PULL_INTERVAL: Duration = Duration::from_secs(1);
-/// The same while changes keep arriving. Two nodes that receive them at different times nearly always differ, and what is on its way to
-/// both needs no pull. It is not longer because something else may be missing.
+/// The shortest time between two pulls in a large cluster while changes keep arriving. Two nodes that receive them at different times
+/// nearly always differ, and what is on its way to both needs no pull. It is not longer because something else may be missing.
 const BUSY_PULL_INTERVAL: Duration = Duration::from_secs(5);
 /// This many changes between two root comparisons are a batch. In a small cluster a batch travels over TCP, which loses nothing, so roots
 /// must then differ for [`BUSY_PULL_INTERVAL`].

@@ -41,7 +41,7 @@ pub(crate) struct Waiters {
 pub(crate) struct Lookup {
     /// A run to exclude, because it no longer accepts calls.
     pub(crate) not: Option<Epoch>,
-    /// Whether only durable messages wait for it, and no caller.
+    /// Whether only durable messages wait for the child, and no caller.
     pub(crate) is_wake_call: bool,
     /// When the last of its callers gives up, if an overloaded node may refuse them.
     pub(crate) until: Option<Time>,

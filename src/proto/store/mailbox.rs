@@ -156,7 +156,7 @@ impl Mailbox {
 
     /// The store does not notice if one run handles a message twice, so the run must know that it has never had this one.
     fn may_take(&self, carried: &Carried) -> bool {
-        // Another run may have handled it, with numbers of its own.
+        // Another run may have handled the message, with numbers of its own.
         let has_token = carried.token == self.token || self.rules.lacks(Rule::CarriedNeedToken);
         // A request that the sender's transaction has not seen may have fetched it.
         let is_seen = self.last_handling.is_some_and(|number| number <= carried.number)
@@ -441,7 +441,7 @@ impl Mailbox {
             self.stop(stop);
         }
         if self.held.is_empty() && self.queue.is_empty() {
-            // An idle run would keep their buffers.
+            // An idle run would keep the buffers of both collections otherwise.
             self.held = OrdMap::new();
             self.queue = VecDeque::new();
         }

@@ -280,7 +280,7 @@ pub type QueuePosition = (u64, MessageId);
 pub struct Lookahead {
     /// Whether it is for alarms.
     pub for_alarms: bool,
-    /// The run holds all of those that are before this position.
+    /// The run holds all messages of the wanted sort that are before this position.
     pub from: QueuePosition,
 }
 
@@ -384,7 +384,7 @@ pub struct Fetched {
     pub messages: Vec<MessageRow>,
     /// Whether another fetch may find more. `None` unless the commit [touches its own messages](Commit::touches_own).
     pub has_more: Option<bool>,
-    /// If it touches them, a time before which none of them may be fetched, or 0.
+    /// If the commit touches its own messages, a time before which none of them may be fetched, or 0.
     pub cursor: u64,
     /// If the store has carried out a [`Lookahead`], where the next one of its sort may begin.
     pub lookahead_from: Option<QueuePosition>,

@@ -42,7 +42,7 @@ pub struct OutsideRow {
     pub due: Option<u64>,
     /// Its idempotency key.
     pub key: Option<Bytes>,
-    /// That of the body.
+    /// The digest of the body.
     pub digest: Digest,
     /// The last time at which it may be sent, if its key is generated (O3). The key is needed no longer than that.
     pub deadline: Option<u64>,
@@ -79,7 +79,7 @@ pub enum Sent {
     Late,
     /// No node has opted in.
     NotOptedIn,
-    /// None has done so with that kind and request.
+    /// No node has opted in with the message's kind and request.
     Unknown,
 }
 

@@ -108,7 +108,7 @@ impl Digest {
 /// What the store keeps for a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedCall {
-    /// That of the request.
+    /// The digest of the request.
     pub digest: Digest,
     /// The encoded reply, which the outline of the request may follow. For a message, it is the name of the request.
     pub reply: Bytes,
@@ -174,6 +174,7 @@ impl KeyLink {
 /// A commit deletes the keys of its actor, except for those that still guard a retry (O8).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyDeletion {
-    /// That of the message whose handler deletes them. The same commit acknowledges it, so it is no longer pending.
+    /// The link to the key of the message whose handler deletes the keys. The same commit acknowledges that message, so it is no longer
+    /// pending.
     pub own: Option<KeyLink>,
 }

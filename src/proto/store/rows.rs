@@ -234,6 +234,6 @@ pub struct ListedRow {
 pub struct Swept {
     /// Whether another sweep may find more right now.
     pub has_more: bool,
-    /// Whether the scope has any table or any key of a request, so that a later one may.
+    /// Whether the scope has any table or any key of a request, so that a later sweep may find more.
     pub is_needed: bool,
 }

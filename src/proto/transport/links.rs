@@ -202,9 +202,9 @@ pub(crate) struct Links {
     half_open: HalfOpen,
     /// The number of accepted connections.
     accepted: usize,
-    /// How many of those carry calls from members.
+    /// How many accepted connections carry calls from members.
     callers: usize,
-    /// How many of those are from clients.
+    /// How many accepted connections are from clients.
     clients: usize,
     dialled: u64,
     accepted_max: usize,

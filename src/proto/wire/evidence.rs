@@ -87,7 +87,7 @@ pub struct Batch {
 /// Why a suspect does not have to wait. If two members disagree, the later variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Release {
-    /// It does have to.
+    /// The suspect is not released, and has to wait.
     None,
     /// An operator has granted it one trial.
     Operator,

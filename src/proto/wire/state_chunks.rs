@@ -22,11 +22,11 @@ pub enum Chunk {
 /// Why the next run of a child that uses state gets none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Missing {
-    /// It is lost, and no node has counted that yet.
+    /// The state is lost, and no node has counted that yet.
     Lost,
-    /// It is lost, and a node has counted that.
+    /// The state is lost, and a node has counted that.
     Counted,
-    /// The run failed or was aborted before it handed one over.
+    /// The run failed or was aborted before it handed a state over.
     Unsaved,
 }
 

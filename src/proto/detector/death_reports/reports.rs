@@ -16,9 +16,9 @@ const DIALS_MAX: usize = 32;
 /// timeout, one in a thousand verifications errs. They take about as long as the shortest suspicion, because nothing else shows that the
 /// member is silent.
 const PROBES: u32 = 7;
-/// The number for a suspect, which has already been notified several times and has not refuted.
+/// The unanswered probes that confirm a report about a suspect, which has already been notified several times and has not refuted.
 const PROBES_OF_SUSPECT: u32 = 4;
-/// The number if the port refuses. That alone is not proof, since a firewall may be the cause.
+/// The unanswered probes that confirm a report if the port refuses. A refusal alone is not proof, since a firewall may be the cause.
 const PROBES_IF_REFUSED: u32 = 1;
 
 /// The verification of one report.

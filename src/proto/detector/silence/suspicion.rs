@@ -40,7 +40,7 @@ pub(crate) fn duration(profile: Profile, max: Duration, confirmations: usize, ot
 #[derive(Debug)]
 pub(crate) struct Suspicion {
     pub(crate) member: Identity,
-    /// The number of the probes that it gets before it is suspected.
+    /// The number that identifies the probes which the member gets before it is suspected.
     pub(crate) number: u64,
     /// The incarnation at which it is suspected, or `None` while only this node misses it.
     pub(crate) suspected_at: Option<u16>,
@@ -122,7 +122,8 @@ struct Expected {
     by: Option<Time>,
     /// The time allowed between heartbeats.
     within: Duration,
-    /// When the member has promised it. Until then it is not missed, even if the member is probed sooner.
+    /// The time for which the member has promised its next heartbeat. Until then the heartbeat is not missed, even if the member is probed
+    /// sooner.
     promised: Time,
     /// Consecutive heartbeats that did not come although the member is alive.
     missed: u32,

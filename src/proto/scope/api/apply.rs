@@ -35,7 +35,7 @@ const SPREAD_WITHIN: Duration = Duration::from_secs(5);
 fn note_reply(applying: &mut Applying, reply: Reply) {
     match reply {
         Reply::Updated(Ok(false)) => applying.applied.unchanged += 1,
-        // An error means that a user has terminated it at that moment.
+        // An error means that a user has terminated the child at that moment.
         Reply::Updated(_) => applying.applied.updated += 1,
         Reply::Terminated(_) => applying.applied.terminated += 1,
         Reply::Started(Err(StartError::TooManyChildren { max })) => applying.stop(ApplyError::TooManyChildren { max }),
@@ -78,7 +78,7 @@ impl Api<'_> {
 
         let ids: Vec<u32> = self.declarations.sets().applying().keys().copied().collect();
         for id in ids {
-            // It can be taken out meanwhile, because no command on a single child looks at applies.
+            // The apply can be taken out of the map during its turn, because no command on a single child looks at applies.
             let Some(mut applying) = self.declarations.sets().applying().remove(&id) else { continue };
             self.take_turn(cx, id, &mut applying);
             if applying.step == Step::Wait && applying.unanswered == 0 {

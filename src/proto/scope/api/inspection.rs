@@ -166,7 +166,7 @@ impl Listing<'_> {
 
             // A child that is on its way there anyway is not moved by the plan.
             let is_same = to == from || from.is_none() && to == entry.child()?.owner();
-            // Nor is a dormant one, as long as a member can run it.
+            // A dormant child is not moved either, as long as a member can run it.
             let is_same = is_same || to.is_some() && self.0.is_dormant(key);
             if is_same {
                 return None;

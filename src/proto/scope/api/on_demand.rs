@@ -111,7 +111,7 @@ impl Api<'_> {
 
     /// Returns the spec to write. A child that could not run is refused, because nothing would ever remove it.
     fn checked(&mut self, cx: &mut Context, key: &ChildKey, spec: &Spec) -> Result<Arc<Spec>, Undelivered> {
-        // It may come from a client.
+        // The spec may come from a client, so it is validated.
         let child = ChildSpec::from_parts(key.id(), spec.clone()).map_err(|error| not_started(error, false))?;
         let child = ChildSpec::of_desired(key.id().clone(), child.spec());
         let max = cx.config().limits.children_max;

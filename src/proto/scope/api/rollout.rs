@@ -32,9 +32,9 @@ const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 struct KindProgress {
     /// A member of the new version that blames itself for the failures of this kind.
     blamed_on: Option<InstanceId>,
-    /// One that has passed on a child which now works on an older version.
+    /// A member of the new version that has passed on a child which now works on an older version.
     declined_on: Option<InstanceId>,
-    /// One on which a child has failed, and has not recovered since.
+    /// A member of the new version on which a child has failed, and has not recovered since.
     failed_on: Option<InstanceId>,
     /// The last error of a child on a member of the new version.
     error: Option<Arc<str>>,
@@ -131,7 +131,7 @@ impl Rollout {
             let kind = &spec.kind;
             let Some(progress) = self.unproven.get_mut(kind) else { continue };
             let owner = entry.child().and_then(|child| child.owner());
-            // The owner of any other child is about to take it.
+            // On-demand, temporary and staying children may never come to their owner. Any other child is about to be taken by its owner.
             let may_stay_away = spec.is_on_demand() || spec.restart == Restart::Temporary || spec.stays();
             progress.is_tried |= !may_stay_away && owner.is_some_and(|owner| self.newest.contains_key(&owner));
 

@@ -149,7 +149,7 @@ impl Api<'_> {
             // The child is gone only when its removal has reached that member too.
             _ if is_removed => Notice::Reply(search.request, Box::new(search.purpose.not_found())),
             Purpose::Terminate { replicated } => Notice::Terminated { request: search.request, replicated },
-            // The open pull will bring it.
+            // The open pull will bring the version.
             Purpose::Update { .. }
             | Purpose::Override { .. }
             | Purpose::Wait

@@ -26,7 +26,7 @@ pub(super) struct Batches {
 }
 
 impl Batches {
-    /// The number of starts in them.
+    /// The number of starts in all batches.
     pub(super) fn len(&self) -> usize {
         self.starts
     }

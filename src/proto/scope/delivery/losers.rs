@@ -11,7 +11,7 @@ use crate::proto::{Dot, Time};
 
 /// Longer than a start is retried.
 const KEPT_FOR: Duration = Duration::from_secs(5);
-/// How many are remembered. A service that starts more children on two nodes at once does not terminate them that soon.
+/// How many losers are remembered. A service that starts more children on two nodes at once does not terminate them that soon.
 const LOSERS_MAX: usize = 16_384;
 
 /// The records that have recently lost, by child and by age.

@@ -262,7 +262,7 @@ impl Delivery<'_> {
         if !put.acks.receive(from) {
             return;
         }
-        // Members that have gone don't count, so the last one that is left completes it.
+        // Members that have gone don't count, so the acknowledgement of the last one that is left completes the delivery.
         if put.acks.is_complete() {
             self.end_put(cx, key);
             return;

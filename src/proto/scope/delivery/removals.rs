@@ -147,8 +147,8 @@ impl Removals {
 impl Delivery<'_> {
     /// Announces that this node has removed a version of a child, together with the concurrent versions that had lost against it.
     ///
-    /// In a large cluster the members are informed in turns, so those in `affected` are sent the removal at once. Nobody waits for that
-    /// of an idle child. That of a start-up child travels only with its placeholder, or members would start it again.
+    /// In a large cluster the members are informed in turns, so those in `affected` are sent the removal at once. Nobody waits for the
+    /// removal of an idle child. The removal of a start-up child travels only with its placeholder, or members would start it again.
     pub(crate) fn announce_removal(
         &mut self,
         cx: &mut Context,
@@ -361,7 +361,8 @@ impl Delivery<'_> {
         }
 
         let is_gone = self.table.has_seen(held.dot) && !self.table.holds(key, held.dot);
-        // It was written without knowing of the removal. Its writer reports that in `over`; from others only the clock shows it.
+        // Whether the held version was written without knowing of the removal. Its writer reports that in `over`; from others only the
+        // clock shows it.
         let is_concurrent = held.over.is_some() || held.birth <= removal.first_birth;
         let is_own = held.dot.writer == self.table.me();
         let is_followed = removal.is_terminate() && is_concurrent && !is_own && !cx.lacks(Rule::TerminateFollows);

@@ -11,7 +11,7 @@ use crate::proto::{Dot, InstanceId, Time};
 
 /// Longer than a removal is retried and followed by others of the same command.
 const KEPT_FOR: Duration = Duration::from_secs(10);
-/// How many are remembered. A service that terminates more children at once does not restart them that soon.
+/// How many removals are remembered. A service that terminates more children at once does not restart them that soon.
 const SEEN_MAX: usize = 16_384;
 
 /// The removal of one version.

@@ -149,7 +149,7 @@ impl Writer<'_> {
         self.table.mark(child);
     }
 
-    /// The same, but leaves it to the caller to mark the child.
+    /// Like `claim_removed`, but leaves it to the caller to mark the child.
     pub(crate) fn note_claim_ended(&mut self, cx: &Context, key: &OwnedKey, child: &ChildKey, claim: &Claim) {
         self.note_run(cx, child, claim);
         let was_declined = self.table.set_declined(key, false);

@@ -71,7 +71,7 @@ pub(crate) struct StartupList {
     agreed: Option<u64>,
     /// Whether a 0.1.0 node was in the scope at the last change of members.
     was_mixed: bool,
-    /// Whether one has been in the scope at any time since this node joined it.
+    /// Whether a 0.1.0 node has been in the scope at any time since this node joined it.
     has_been_mixed: bool,
     /// When a listed child last disappeared without a placeholder.
     disappeared: Option<Time>,

@@ -113,7 +113,7 @@ impl Writer<'_> {
         while let Some((key, (over, spec))) = self.declarations.toggles.repairs.pop_first() {
             let Some(record) = self.table.live(&key).filter(|record| record.dot == over) else { continue };
             let is_toggle = record.value.spec.is_suspended() != spec.is_suspended();
-            // It is a start-up child only if the version that has won is one.
+            // The repaired record is that of a start-up child only if the version that has won is one.
             let is_listed = record.is_declared() && record.value.spec.is_same(&spec);
             let suspension = spec.suspension().map(|suspension| Suspension { is_listed, ..suspension });
             let Ok(spec) = spec.with_suspension(suspension) else { continue };

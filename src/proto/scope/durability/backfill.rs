@@ -61,7 +61,8 @@ impl Durability<'_> {
             state.backfill.repair.advance(&mut state.comparisons, &self.store.journal);
         }
 
-        // A node that joins later gets those changes from this one, and learns from this flag that it needs a backfill too.
+        // A node that joins later gets the changes that are in no journal from this one, and learns from this flag that it needs a backfill
+        // too.
         let is_backfilling = state.backfill.is_pending();
         self.roster.change_store(cx, self.table, |store| store.is_backfilling = is_backfilling);
         self.report_status(cx);

@@ -209,7 +209,7 @@ impl Durability<'_> {
                 return;
             }
             Some((_, Answer::SessionGone)) => {
-                // It has probably expired. But a backup from before it was opened lacks it too.
+                // The session has probably expired. But a backup from before it was opened lacks it too.
                 self.store.saves.verify_all(cx, self.table, cx.now());
                 self.abandon_session(cx);
             }
@@ -266,7 +266,7 @@ impl Durability<'_> {
             self.state.status.other_server.check(cx, self.roster, &sessions);
         }
         let has_other_ended = self.store.lease.extend(cx, sent, number, sessions);
-        // The locks of that session are free now.
+        // The locks of a session that has ended are free now.
         if has_other_ended {
             self.store.locks.hurry(cx.now());
         }

@@ -138,7 +138,7 @@ impl Durability<'_> {
             _ => Err(unexpected()),
         });
         let Some((_, id)) = channel.finish(cx, id) else {
-            // Loads and saves are not sent before the id is known, so this failure counts as theirs.
+            // Loads and saves are not sent before the id is known, so this failure counts as a failure of loads and saves.
             let findings = self.store.saves.note_blocked(cx, sent, &channel.error(cx.now()));
             self.runner().handle_findings(cx, findings);
             return;

@@ -72,7 +72,7 @@ impl Durability<'_> {
         let Some(wakes) = &mut self.store.wakes else { return };
         let sent = wakes.channel.in_flight().map_or(cx.now(), |request| request.sent);
         let outside = wakes.handle(cx, self.table, result);
-        // The first poll has failed. Loads wait for it, so the failure counts as theirs.
+        // The first poll has failed. Loads wait for it, so the failure counts as a failure of loads.
         if wakes.awaits_clock() {
             let findings = self.store.saves.note_blocked(cx, sent, &wakes.channel.error(cx.now()));
             self.runner().handle_findings(cx, findings);

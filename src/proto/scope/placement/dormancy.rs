@@ -22,7 +22,7 @@ impl Owners<'_> {
         record.value.run == 0 && self.roster.get(record.dot.writer).is_some()
     }
 
-    /// Whether a change of members may have changed that for a child.
+    /// Whether a change of members may have changed whether the owner of a child waits for a call or an offer.
     pub(super) fn is_affected_by(self, change: ActorChange, record: &Record<Desired>) -> bool {
         match change {
             ActorChange::None => false,
@@ -31,7 +31,7 @@ impl Owners<'_> {
         }
     }
 
-    /// Whether a child is such an actor, and neither runs nor is about to as far as this node knows.
+    /// Whether a child is an actor whose owner waits for a call or an offer, and neither runs nor is about to as far as this node knows.
     pub(crate) fn is_unstarted(self, key: &ChildKey) -> bool {
         self.table.live(key).is_some_and(|record| self.awaits_demand(record))
             && self.table.is_idle(key)

@@ -237,7 +237,7 @@ impl Placement {
             return;
         }
 
-        // A member that still runs it is asked to stop it anyway, and sends its state.
+        // A child that a member still runs is not held back. That member is asked to stop it anyway, and sends its state.
         let has_no_run = table.run(key).is_none() && !table.is_claimed_elsewhere(key);
         let could_start = table.is_owner(key) && has_no_run && !table.is_suspended(key);
         let awaited = self.owners(table, roster).awaited(cx.now(), key);

@@ -14,7 +14,7 @@ use crate::spec::Kind;
 /// The kinds that use the store, those that are actors, and for each kind those of another type.
 #[derive(Debug, Default)]
 pub(crate) struct Kinds {
-    /// It never shrinks, because the member that knew may be gone.
+    /// The kinds of which a run has loaded on any member. The set never shrinks, because the member that reported a kind may be gone.
     loading: OrdSet<Kind>,
     actors: OrdSet<Kind>,
     others: Arc<OtherKinds>,
@@ -48,7 +48,7 @@ impl Kinds {
     pub(super) fn find_actors<'a>(&mut self, members: impl Iterator<Item = &'a Member> + Clone) -> bool {
         let agrees = |member: &Member, kind: &Kind| {
             let is_plain = member.record.kinds.binary_search(kind).is_ok() && !member.actors.contains(kind);
-            // Only such a member tells the owner that its call waits.
+            // Only a member with `StartReserve` tells the owner that its call waits.
             !is_plain && member.capabilities.has(Capability::StartReserve)
         };
         let named = OrdSet::from_iter(members.clone().flat_map(|member| &member.actors));

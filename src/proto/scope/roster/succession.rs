@@ -22,13 +22,13 @@ use crate::proto::{InstanceId, Rule, Time, Wakeup};
 
 /// How long a new node waits for a place. Most orchestrators stop an old process within seconds after the new one is ready.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// How often it checks whether it still has a reason to wait.
+/// How often a new node checks whether it still has a reason to wait.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a member tolerates that another one holds its place. A successor gets the place when its predecessor begins to drain.
 const DISPLACED_MAX: Duration = Duration::from_secs(5);
 /// How long a leaving member searches for a successor. This allows some round trips, since several may ask the same one.
 const SEARCH_MAX: Duration = Duration::from_millis(250);
-/// How long it waits for an answer before it asks again.
+/// How long a leaving member waits for an answer before it asks again.
 const ASK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The places that members have taken, and this node's own wait for a place or search for a successor.

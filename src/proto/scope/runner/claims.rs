@@ -19,13 +19,13 @@ use crate::proto::{Dot, Identity, Wakeup};
 
 /// How long a `Starting` claim is delayed: far longer than an empty `init`, and far shorter than anything that depends on claims.
 const START_DELAY: Duration = Duration::from_millis(2);
-/// The same for the `Stopping` claim of a terminated child, for which no successor is waiting.
+/// How long the `Stopping` claim of a terminated child is delayed. No successor is waiting for that child.
 const STOP_DELAY: Duration = Duration::from_millis(10);
-/// If this many children stop within that time, their releases are delayed too, and share packets.
+/// If this many children stop within `STOP_DELAY`, their releases are delayed too, and share packets.
 const STOPS_OF_BATCH: usize = 8;
 /// A claim of this age has arrived or is lost. If it arrives later anyway, the next pull removes it.
 const ARRIVED_MS: u64 = 500;
-/// The same for a claim that is gossiped.
+/// Like `ARRIVED_MS`, for a claim that is gossiped.
 const SPREAD_MS: u64 = 10_000;
 
 /// The claims that have been written and not published.

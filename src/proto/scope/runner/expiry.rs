@@ -33,7 +33,8 @@ const INHERITED_MIN: Duration = Duration::from_secs(30);
 const INHERITED_MAX: Duration = Duration::from_secs(240);
 /// How long no member must have had a kind before its records go. A deploy that stops all old nodes first takes less.
 const KIND_GONE_AFTER: Duration = Duration::from_secs(600);
-/// Such records have no owner, so any member may remove them. Each waits this much longer than the one before it.
+/// The records of a kind that no member has are without an owner, so any member may remove them. Each member waits this much longer than
+/// the one before it.
 const TURN_INTERVAL: Duration = Duration::from_secs(5);
 /// The start of an actor that has been dormant for this long is no longer reported as a move or a takeover.
 const TAKEOVER_WITHIN: Duration = Duration::from_secs(5);

@@ -27,7 +27,7 @@ const RELAYED_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct OffersState {
     sent: OrdMap<ChildKey, Offer>,
-    /// Each with the time until which it counts.
+    /// The offered actors, each with the time until which its offer counts.
     received: OrdMap<ChildKey, Time>,
     has_timer: bool,
 }
@@ -58,7 +58,7 @@ impl RunnerState {
         self.offers.sent.contains_key(key)
     }
 
-    /// Whether it does so for any actor that has an owner.
+    /// Whether this node waits for the owner of any actor to start it. Actors without an owner don't count.
     pub(crate) fn has_open_offers(&self) -> bool {
         self.offers.has_open()
     }
@@ -144,7 +144,7 @@ impl Offers<'_> {
         for (key, offer) in due {
             if !self.is_needed(&key, offer) {
                 self.state.sent.remove(&key);
-                // Its run may still be here, under another version.
+                // The child's run may still be here, under another version.
                 self.table.mark(&key);
                 continue;
             }

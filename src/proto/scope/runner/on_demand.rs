@@ -66,7 +66,7 @@ impl Runner<'_> {
         self.stops().may_remove(cx, key) && self.store.as_ref().is_none_or(|store| store.lease.is_fresh(cx.now()))
     }
 
-    /// Removes such a child if that is safe. Returns whether it has.
+    /// Removes a child that has no run at the moment, if that is safe. Returns whether it has.
     pub(super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey, reason: &'static str) -> bool {
         let is_removed = self.may_remove_unused(cx, key);
         if is_removed {

@@ -21,7 +21,7 @@ impl Runner<'_> {
 
     fn shed(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(kind) = blocked_spec(self.table, key).map(|spec| spec.kind.clone()) else {
-            // It has begun to ask for permission since it was last reconciled.
+            // The child has begun to ask for permission since it was last reconciled.
             self.table.mark(key);
             return;
         };

@@ -16,7 +16,7 @@ impl Runner<'_> {
     pub(super) fn renews_permission(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let has_expired = |wait: &StartWait| match &wait.permission {
             Some(permission) => permission.until <= cx.now(),
-            // A restart in place needs none, unless another node has run the child meanwhile: a third may be running it now.
+            // A restart in place needs no permission, unless another node has run the child meanwhile: a third may be running it now.
             None => wait.previous.is_some() && !cx.lacks(Rule::OvertakenRestartsAsk),
         };
         let is_expired =

@@ -173,7 +173,7 @@ impl Runner<'_> {
                 }
                 cx.output(Output::StopChild { run: id, shutdown, reason });
                 self.stops.forget_work(id);
-                // Its saves were repeated through an outage for the sake of its work, which ends here.
+                // The run's saves were repeated through an outage for the sake of its work, which ends here.
                 if had_work {
                     self.kinds().update_patience(cx, id);
                 }

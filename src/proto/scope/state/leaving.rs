@@ -93,7 +93,7 @@ impl Transfers<'_> {
             return false;
         }
 
-        // Every node picks the same one, which counts each loss once.
+        // Every node picks the same witness, which counts each loss once.
         let mut members = self.roster.iter().map(|(member, _)| member);
         let witness = members.find(|member| self.is_staying(*member) && self.takes_chunks(*member));
         let mut waits = false;
@@ -139,7 +139,7 @@ impl Transfers<'_> {
             if self.is_safe_elsewhere(key) || self.runs_elsewhere(cx, key) {
                 continue;
             }
-            // No next run is near that could count it.
+            // A suspended child has no next run in sight that could count the loss of its state.
             let is_last_copy = self.table.is_suspended(key) && matches!(held.content, Content::State(_));
             if held.counts_here() || is_last_copy {
                 cx.count().states_lost += 1;

@@ -47,7 +47,8 @@ impl Transfers<'_> {
             cx.count().refused_limit += 1;
             return;
         }
-        // Otherwise one of the two has to catch up first, and the sender tries again.
+        // A chunk is taken only for the version and the last run that this node knows. Otherwise this node or the sender has to catch up
+        // first, and the sender tries again.
         let is_same_version = |dot: Dot, birth: u64| dot == version || birth == epoch.birth;
         let is_wanted = self.table.live(&key).is_some_and(|record| is_same_version(record.dot, record.birth));
         if is_wanted && self.is_last_run(cx, &key, epoch) {
@@ -73,7 +74,7 @@ impl Transfers<'_> {
         partial.heard = cx.now();
         let Some(mut content) = partial.incoming.add(chunk) else { return partial.incoming.receipt() };
 
-        // No run will start that could count it.
+        // A child without an owner gets no next run that could count the loss.
         if content == Content::Missing(Missing::Lost) && self.table.owner(key).is_none() {
             content = Content::Missing(Missing::Counted);
             count_loss(cx, self.table.scope(), key, "its node has left, and no other node can run the child");

@@ -38,7 +38,7 @@ impl Transfers<'_> {
         is_sending
     }
 
-    /// Does the same for all suspended children, because their keepers may have changed.
+    /// Sends the held states of all suspended children to their keepers, which may have changed.
     pub(crate) fn copy_suspended_states(&mut self, cx: &mut Context) {
         let held = self.table.suspended().filter(|key| self.states.held.contains_key(key));
         for key in Vec::from_iter(held.cloned()) {

@@ -175,7 +175,7 @@ impl Lease {
         self.enter(Phase::Ending, self.phase == Phase::Valid && now >= self.stop_at())
     }
 
-    /// Returns `true` once after [`begins_to_end`](Self::begins_to_end), when they have to be aborted.
+    /// Returns `true` once after [`begins_to_end`](Self::begins_to_end), when exclusive children have to be aborted.
     pub(crate) fn lapses(&mut self, now: Time) -> bool {
         self.enter(Phase::Lapsed, self.phase == Phase::Ending && now >= self.until)
     }
@@ -322,8 +322,8 @@ impl Lease {
             let peer = match before.remove(&session.id) {
                 None => Peer { session, first_seen: cx.now(), expires, is_renewed: false },
                 Some(old) if old.session.number != session.number => Peer { session, expires, is_renewed: true, ..old },
-                // It had expired when the request was sent, and is still there. Without a delay, renewals would follow each other without
-                // pause.
+                // The session had expired when the request was sent, and is still there. Without a delay, renewals would follow each other
+                // without pause.
                 Some(old) if old.expires <= sent => Peer { expires: cx.now() + EXPIRY_RETRY, ..old },
                 Some(old) => old,
             };

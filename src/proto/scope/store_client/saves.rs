@@ -235,7 +235,7 @@ pub(crate) struct Findings {
     pub(crate) saves_ended: Vec<(RunId, Option<bool>)>,
     /// The commits that are done.
     pub(crate) commits: Vec<DoneCommit>,
-    /// When their request was sent, and the store's time in its answer.
+    /// When the request with those commits was sent, and the store's time in its answer.
     pub(crate) clock: Option<(Time, u64)>,
     /// The highest token that a load has returned, or 0. Later requests carry it, so that tokens do not fall after a restore (S5).
     pub(crate) highest_token: u64,
@@ -502,7 +502,7 @@ impl Saves {
 
     /// Sends a batch on each free lane. `floor` is the highest token that this node has seen.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, floor: u64, wakes: Option<&Wakes>) {
-        // These have already waited for their turn once, so they go to the front of their queues.
+        // Delayed loads and saves have already waited for their turn once, so they go to the front of their queues.
         while self.delayed.front().is_some_and(|(due, _)| *due <= cx.now())
             && let Some((_, pending)) = self.delayed.pop_front()
         {
@@ -648,7 +648,7 @@ impl Saves {
         // its wake row, which also replaces a wrong one from a sender.
         let sends_to_self = || exchange.changes.sends.iter().filter(|send| send.to == save.key);
         let spec = match table.run(&save.key).map(|run| run.spec()) {
-            // It may have been started as a plain child, whose kind has become an actor since.
+            // The child may have been started as a plain one, whose kind has become an actor since.
             Some(spec) if !spec.is_on_demand() => wakes.starts.find(&save.key).filter(|start| start.kind == spec.kind),
             Some(spec) if sends_to_self().next().is_some() => Some(spec),
             _ => None,

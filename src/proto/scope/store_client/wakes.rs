@@ -67,7 +67,7 @@ enum Purpose {
 /// The polls of a group that is behind.
 #[derive(Debug)]
 struct Behind {
-    /// It began where the usual cursor stood when the group fell behind.
+    /// The group's own cursor. It began where the usual cursor stood when the group fell behind.
     cursor: Cursor,
     /// When the group's last poll was sent.
     polled: Time,
@@ -264,7 +264,7 @@ impl Wakes {
         {
             *polled = cx.now();
             let scan = Scan { from: cursor.begin(cx.now(), may_sweep), groups: vec![group.clone()], is_inverted: true };
-            // It takes half of the group's room, so that other nodes get a share of the backlog.
+            // The poll takes half of the group's room, so that other nodes get a share of the backlog.
             return (self.wake_calls.room(cx, group).div_ceil(2), scan);
         }
         if self.purpose == Purpose::Clock {
@@ -272,7 +272,7 @@ impl Wakes {
             self.poll_at = cx.now();
             return (0, Scan::default());
         }
-        // The answer and this node's commits bring that forward if a child is due sooner.
+        // The answer and this node's commits bring the next poll forward if a child is due sooner.
         self.poll_at = cx.now() + POLL_INTERVAL;
         let from = self.cursor.begin(cx.now(), may_sweep);
         let groups = self.behind.keys().cloned().collect();

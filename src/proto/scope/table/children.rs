@@ -9,7 +9,8 @@ use crate::proto::base::start_budget::StartBudget;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Dot, InstanceId, RunId, Time};
 
-/// How many children that are stable again may stay on the list of unstable ones, in addition to a multiple of those.
+/// How many children that are stable again may stay on the list of unstable ones, in addition to a multiple of the number of unstable
+/// children.
 pub(super) const STABLE_LISTED_MAX: usize = 1_024;
 
 /// A child that has a record or runs here.

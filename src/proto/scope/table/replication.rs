@@ -161,7 +161,7 @@ impl Table {
         self.desired.parts_of(&self.storage, span, self.step_len)
     }
 
-    /// The same for a span of claims and member records.
+    /// Like `parts_of_desired`, for a span of claims and member records.
     pub(crate) fn parts_of_owned(&self, span: &Span<OwnedKey, Owned>) -> usize {
         self.owned.parts_of(&self.storage, span, self.step_len)
     }

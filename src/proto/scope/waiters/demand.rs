@@ -75,9 +75,9 @@ pub(crate) struct Demand {
     reminders: OrdMap<ChildKey, Reminder>,
     /// Children that callers on any node wait for, and since when.
     wanted: OrdMap<ChildKey, (Level, Time)>,
-    /// The callers of those of them that an overloaded node may refuse to start.
+    /// The callers of the wanted children that an overloaded node may refuse to start.
     refusable: OrdMap<ChildKey, Callers>,
-    /// Those of them that need a slot, and some that no longer do: the highest level first, then the oldest.
+    /// The wanted children that need a slot, and some that no longer do: the highest level first, then the oldest.
     blocked: OrdSet<(Reverse<u8>, Time, ChildKey)>,
     /// Children that hold a slot of the reserve.
     admitted: OrdMap<ChildKey, Level>,
@@ -133,7 +133,7 @@ impl Demand {
         table.mark(key);
     }
 
-    /// The same for calls from a node that give up at `until`, and may be refused unless others wait for the child too.
+    /// Like `add_wanted`, for calls from a node that give up at `until`, and may be refused unless others wait for the child too.
     pub(crate) fn add_callers(&mut self, now: Time, table: &mut Table, key: &ChildKey, node: InstanceId, until: Time) {
         let is_wanted = self.wanted_level(now, key).is_some();
         let known = self.refusable.remove(key).filter(|_| is_wanted);
@@ -158,7 +158,7 @@ impl Demand {
         self.blocked.first().map(|(Reverse(level), since, _)| (Reverse(1.max(*level)), *since))
     }
 
-    /// Gives that child a slot of the reserve and returns it, if it still needs one.
+    /// Gives a slot of the reserve to the child that is next in line and returns that child, if it still needs one.
     pub(crate) fn admit_next(&mut self, cx: &mut Context, table: &Table) -> Option<ChildKey> {
         let (_, _, key) = self.blocked.pop_first()?;
         let (level, _) = self.needs_reserve(cx.now(), table, &key)?;
@@ -337,7 +337,7 @@ impl Waiters {
                 self.first_calls.insert(cx.now(), key, &spec.kind, callers.clone());
                 self.schedule_shedding(cx, table);
             }
-            // Its callers have given up, and it still takes a place in the queue.
+            // The child's callers have given up, and it still takes a place in the queue.
             (Some(_), None) if !is_wanted => {}
             (None, _) if table.live(key).is_some() && !table.is_idle(key) => {
                 self.first_calls.note_started(cx.now(), key)

@@ -24,7 +24,7 @@ const RENEW_AFTER: Duration = Duration::from_secs(30);
 const FOLLOWED_MAX: usize = 8_192;
 /// Watches may last for ever, so they leave the rest to commands that wait.
 const WATCHED_MAX: usize = FOLLOWED_MAX / 2;
-/// For how many children it keeps followers.
+/// For how many children a node keeps followers.
 const WITH_FOLLOWERS_MAX: usize = 65_536;
 
 /// Who follows which child. It is empty in a small cluster.
@@ -48,7 +48,7 @@ impl Waiters {
             return;
         }
         let Some(record) = table.live(key) else { return };
-        // The claims of its first run are sent to all members anyway.
+        // The claims of the first run of an on-demand child are sent to all members anyway.
         if record.value.spec.is_on_demand() && !has_run(record) {
             return;
         }

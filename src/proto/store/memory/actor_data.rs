@@ -14,7 +14,7 @@ use crate::proto::store::rows::{Range, successor};
 use crate::proto::store::transactions::{KeyTables, OutsideTables, Result, RowTables, TableHead, TableId, Visit};
 use crate::spec::Spec;
 
-/// Those of one scope.
+/// The tables of actors, the keys of requests and the messages from outside of one scope.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryRows {
     /// By the actor's id and the name.
@@ -26,7 +26,7 @@ pub struct MemoryRows {
     keys: BTreeMap<(Vec<u8>, Bytes), KeyRow>,
     accepted: BTreeMap<(String, String), Option<Arc<Spec>>>,
     outside: BTreeMap<u64, OutsideRow>,
-    /// The numbers of those, by their kind.
+    /// The numbers of the messages in `outside`, by their kind.
     outside_by_kind: BTreeMap<Bytes, BTreeSet<u64>>,
     last_outside: u64,
 }

@@ -23,7 +23,7 @@ pub struct TableHead {
     pub id: TableId,
     /// Its actor.
     pub of: ChildKey,
-    /// The kind of that.
+    /// The kind of its actor.
     pub kind: Arc<str>,
     /// Its name.
     pub name: Arc<str>,

@@ -102,7 +102,7 @@ impl<T: Tables> Transaction<'_, T> {
             results.push(result);
         }
 
-        // PostgreSQL can do this only after its function for commits.
+        // PostgreSQL can delete the own messages of erased children only after its function for commits.
         for (at, commit) in commits.iter().enumerate() {
             if applied[at] == (Saved::Done, true) && commit.erases() {
                 self.delete_own_messages(&commit.save.key)?;
@@ -298,7 +298,8 @@ impl<T: Tables> Transaction<'_, T> {
         match &exchange.fetch {
             Some(held) if is_new || self.rules.lacks(Rule::RepeatedFetchesAreEqual) => {
                 let lookahead = exchange.lookahead.map(|Lookahead { for_alarms, from }| {
-                    // Unlike the cursor, it does not go back to the start after a poll, or a slow run would never pass its backlog.
+                    // Unlike the cursor, the lookahead does not go back to the start after a poll, or a slow run would never pass its
+                    // backlog.
                     let lowered = wake.map_or(from, |wake| from.min((wake.at, MessageId::MIN)));
                     Lookahead { for_alarms, from: lowered.max((cursor, MessageId::MIN)) }
                 });
@@ -397,7 +398,7 @@ impl<T: Tables> Transaction<'_, T> {
             }
         }
 
-        // The backlog that it has passed is still due.
+        // The backlog that the lookahead has passed is still due.
         selection.has_more = !selection.rows.is_empty();
         // A later message may get the same time and a lower id.
         let latest = (now, MessageId::MIN);

@@ -30,7 +30,7 @@ pub trait OutsideTables {
     fn outside_rows(&mut self, after: u64, visit: Visit<'_, (u64, OutsideRow)>) -> Result<()>;
     /// Returns the [kinds](crate::proto::store::outside_messages::kind_prefix) that have messages.
     fn outside_kinds(&mut self) -> Result<Vec<Bytes>>;
-    /// Visits the messages of one of those by their number.
+    /// Visits the messages of one kind by their number.
     fn outside_rows_of(&mut self, kind: &[u8], visit: Visit<'_, (u64, OutsideRow)>) -> Result<()>;
     /// Counts the messages.
     fn count_outside(&mut self) -> Result<Unmoved>;
@@ -39,7 +39,8 @@ pub trait OutsideTables {
 }
 
 impl<T: Tables> Transaction<'_, T> {
-    /// Nothing is ever taken back, because another version of the service may still have it.
+    /// Records the opt-in for these kinds and their requests. None is ever taken back, because another version of the service may still
+    /// have it.
     pub(super) fn accept(&mut self, kinds: &[AcceptedKind]) -> Result<Answer> {
         self.tables.set_accepted("", "", None)?;
         for AcceptedKind { spec, requests } in kinds {

@@ -46,7 +46,7 @@ impl Writer<'_> {
         let is_of_entry =
             old.dot.writer.get() == name.plain || own_entry.is_some_and(|entry| entry.writer() == old.dot.writer);
         let serial = Dot { writer: old.dot.writer, n: reached };
-        // If it has been seen, it may be the record that this node holds now.
+        // If this serial number has been seen, it may belong to the record that this node holds now.
         if is_of_entry && !self.table.has_seen(serial) {
             self.table.merge_removal(key, serial, 0);
         }

@@ -40,7 +40,7 @@ pub(super) struct Record {
     pub(super) has_started: bool,
     /// The running children that were taken over first.
     pub(super) tried: Vec<ChildKey>,
-    /// Whether further takeovers were deferred because those are enough.
+    /// Whether further takeovers were deferred because the children in `tried` are enough.
     pub(super) has_deferred: bool,
     /// The children that have failed here and have been on another node too.
     pub(super) cases: OrdMap<ChildKey, Case>,
@@ -94,9 +94,9 @@ pub(super) struct Tests {
     pub(super) subject: Option<ChildKey>,
     /// When the last test began or ended, or the first child was passed on.
     pub(super) last: Time,
-    /// How many have been in vain.
+    /// How many tests have been in vain.
     pub(super) failed: u32,
-    /// Whether no child could be taken for the last one.
+    /// Whether no child could be taken for the last test.
     pub(super) lacks_subject: bool,
 }
 

@@ -59,7 +59,8 @@ impl Runner<'_> {
     pub(crate) fn review_fitness(&mut self, cx: &mut Context) {
         self.state.fitness.has_timer = false;
         for kind in self.state.fitness.kinds_where(needs_review) {
-            // They have had nowhere to go so far, but another member may have joined.
+            // The failed children of this kind that wait for their next run have had nowhere to go so far, but another member may have
+            // joined.
             if self.state.fitness.cause(&kind).is_some() && !cx.lacks(Rule::FailingIsDeclined) {
                 self.pass_on_waiting(cx, &kind);
             }
@@ -111,7 +112,7 @@ impl Kinds<'_> {
         let record = self.state.fitness.of(kind);
         let mut faulty = Vec::new();
         let mut error = None;
-        // A child that this node has taken back has been judged by that.
+        // A child that this node has taken back is judged by its run here, so its case is dropped unless the fault is the child's.
         record.cases.retain(|key, case| {
             let is_back = self.table.run(key).is_some() && !matches!(case.verdict, Attribution::Child { .. });
             self.table.holds(key, case.version) && !is_back
@@ -170,7 +171,7 @@ impl Kinds<'_> {
             }
             self.restore(cx, kind, true);
         } else if self.table.is_idle(&key) && !self.table.is_owner(&key) && self.table.is_claimed_elsewhere(&key) {
-            // It was declined while this node owned it. That is no test, so the next one follows without a pause.
+            // The child was declined while this node owned it. That does not count as a test, so the next test follows without a pause.
             tests.subject = None;
             tests.last = Time::ZERO;
         } else if self.table.is_idle(&key)

@@ -47,9 +47,9 @@ enum Standing {
     /// Requests succeed, or no other member is better off.
     #[default]
     Fit,
-    /// They have failed since this time, while another member has said that its own succeed.
+    /// Requests have failed since this time, while another member has said that its own succeed.
     Suspect(Time),
-    /// That has lasted too long. It ends when they have succeeded for `period`.
+    /// This node has been `Suspect` for too long. It is fit again when its requests have succeeded for `period`.
     Unfit { error: StoreError, since: Time, healthy_since: Option<Time>, period: Duration },
 }
 
@@ -178,7 +178,7 @@ impl Kinds<'_> {
         // A save is repeated for a lease in any case, so a leave needs no further delay.
         store.saves.set_cut_off(matches!(fitness.standing, Standing::Unfit { healthy_since: None, .. }));
         let gave_up = std::mem::replace(&mut fitness.gives_up_work, gives_up);
-        // Meanwhile it depends on the other members, which may begin to fail too.
+        // While this node gives up work, the patience of each run depends on the other members, which may begin to fail too.
         if gives_up || gave_up {
             for run in self.stops.runs_with_work() {
                 self.update_patience(cx, run);

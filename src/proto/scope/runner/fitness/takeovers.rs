@@ -47,7 +47,7 @@ impl Kinds<'_> {
         let elsewhere = self.state_elsewhere(key);
         let is_running = matches!(elsewhere, Some((_, ClaimState::Running)));
         if !is_running && self.table.foreign_claims(key).nth(1).is_some() {
-            // Two members keep starting it. Unlike two runs, neither yields until the owner asks.
+            // Two members keep starting the child. Unlike two runs, neither yields until the owner asks.
             return Course::Take;
         }
         let is_test = record.is_some_and(|record| record.tests.subject.as_ref() == Some(key));
@@ -151,7 +151,7 @@ impl Kinds<'_> {
             }
             // The child has had nowhere else to go, and is as good a test as any.
             Some(Cause::Runs { .. }) if record.tests.subject.is_none() => record.tests.begin(cx.now(), key),
-            // With a failing store, it may only be about to load.
+            // With a failing store, a child whose `init` has returned may only be about to load.
             Some(Cause::Runs { .. } | Cause::Store) => {}
         }
     }

@@ -15,7 +15,7 @@ use crate::proto::{InstanceId, Rule, Time, Wakeup};
 /// How many rounds ask at once. More would queue up at the other members, until answers arrive after the next attempt and everything
 /// is asked twice.
 const ASKING_MAX: usize = 2_048;
-/// How many ask under any load. Their asks to one member fit into a datagram.
+/// How many rounds may ask under any load. Their asks to one member fit into a datagram.
 const ASKING_MIN: usize = 16;
 /// The time allowed for each ask, per level of overload. With a handful of rounds that makes no difference.
 const OVERLOAD_PACE: Duration = Duration::from_micros(200);
@@ -26,7 +26,7 @@ const OVERLOAD_PAUSE_MAX: Duration = Duration::from_secs(4);
 const IMMEDIATE_PER_TICK: u32 = 4;
 /// Further rounds ask together at the end of the tick, up to this many. That fills about two datagrams to each member.
 const BATCHED_PER_TICK: u32 = 32;
-/// Far shorter than a move or a failover, and a batch start gains more than it loses.
+/// The period in which new rounds are batched. It is far shorter than a move or a failover, and a batch start gains more than it loses.
 const TICK: Duration = Duration::from_millis(2);
 
 /// The rounds that wait for their turn to ask, and the counts that decide when they get it.

@@ -24,7 +24,7 @@ impl RunnerState {
         self.slot_queues.0.iter().map(VecDeque::len).sum()
     }
 
-    /// Since when the oldest of them has waited.
+    /// Since when the oldest child in the queues has waited for a start slot.
     pub(crate) fn held_since(&self) -> Option<Time> {
         self.slot_queues.0.iter().filter_map(VecDeque::front).map(|(since, _)| *since).min()
     }

@@ -7,7 +7,7 @@ use crate::proto::wire::ScopeMessage;
 use crate::status::Event;
 
 /// Goal: a child that moves to a new node stops before it starts there, and no other child restarts. Method: twelve children on one node,
-/// then a second node joins; check at every step that na child runs twice.
+/// then a second node joins; check at every step that no child runs twice.
 #[test]
 fn a_child_starts_on_its_new_owner_when_the_old_one_has_stopped_it() {
     let mut nodes = Nodes::unsettled(2);

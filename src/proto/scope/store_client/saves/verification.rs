@@ -72,7 +72,7 @@ pub(super) struct Verification {
     generation: Option<u64>,
     /// When this node last learned that the database has changed.
     changed_at: Option<Time>,
-    /// The last of those times at which the change may have lost commits. An expired session alone is no sign of that.
+    /// When this node last learned of a change of the database that may have lost commits. An expired session alone is no sign of that.
     loss_suspected_at: Option<Time>,
 }
 
