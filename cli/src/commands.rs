@@ -57,7 +57,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
             context.out.verbatim(&script)?;
             Ok(Exit::Fine)
         }
-        // It needs a runtime of its own, so `main` runs it.
+        // The doctor needs a runtime of its own, so `main` runs that command.
         Command::Doctor { .. } => Ok(Exit::Usage),
     }
 }

@@ -14,7 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub(crate) struct NewLog(PathBuf);
 
 impl NewLog {
-    /// Call it before the database is opened. Returns `None` if that has a log already.
+    /// Call this before the database is opened. Returns `None` if the database has a log already.
     pub(crate) fn of(database: &Path) -> Option<NewLog> {
         // SQLite follows symbolic links before it names the log.
         let mut name = database.canonicalize().unwrap_or_else(|_| database.into()).into_os_string();
@@ -23,7 +23,7 @@ impl NewLog {
         if log.exists() { None } else { Some(NewLog(log)) }
     }
 
-    /// Waits until it is gone. SQLite removes it after the `-shm` file.
+    /// Waits until the log is gone. SQLite removes it after the `-shm` file.
     pub(crate) async fn await_removal(&self) {
         let removed = async {
             while self.0.exists() {

@@ -121,7 +121,7 @@ impl Printer<'_> {
         }
     }
 
-    /// Prints those that match. The limit applies only to the first call, which has the past.
+    /// Prints the entries that match the filter. The limit applies only to the first call, which has the past entries.
     fn print(&mut self, mut entries: Vec<(&str, HistoryEntry)>, names_scopes: bool) -> io::Result<()> {
         self.filter(&mut entries);
         entries.sort_by_key(|(_, entry)| entry.at);

@@ -193,7 +193,7 @@ pub(super) async fn drain(context: &Context, node: &str, timeout: Duration) -> R
         }
         sleep(POLL_INTERVAL).await;
         match client.drain_progress(node).await {
-            // It is busy stopping its children.
+            // The node is busy stopping its children.
             Err(AdminError::Unanswered { .. }) => {}
             answer => progress = answer?,
         }

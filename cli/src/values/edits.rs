@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use super::stored::{Shape, is_untouched, show, show_key, split_prefix};
 use super::to_message_pack;
 
-/// How many elements a changed one is compared with, to find the one that it was.
+/// How many original elements a changed element is compared with, to find the one from which it was edited.
 const CANDIDATES_MAX: usize = 64;
 
 #[derive(Default)]

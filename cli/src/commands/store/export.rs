@@ -14,11 +14,12 @@ use crate::output::Output;
 use crate::values::nesting::{PARSED_LEVELS_MAX, is_deeper};
 
 pub(super) const FORMAT: u64 = 1;
-/// It makes 0.1.2 ask for a later version.
+/// The format of an export with messages. An import with 0.1.2 refuses this number, and asks for a later version.
 pub(super) const FORMAT_WITH_MESSAGES: u64 = 2;
-/// It makes 0.1.3 ask for a later version, because that would drop the version of an edited state.
+/// The format of an export with versioned states. An import with 0.1.3 refuses this number and asks for a later version, because 0.1.3
+/// would drop the version of an edited state.
 pub(super) const FORMAT_WITH_VERSIONS: u64 = 3;
-/// It has rows, idempotency keys or messages from outside.
+/// The format of an export with rows, idempotency keys or messages from outside.
 pub(super) const FORMAT_WITH_ROWS: u64 = 4;
 
 fn bare_line(kind: &str, scope: &str, id: &ChildId) -> Value {
@@ -125,7 +126,7 @@ async fn print_states(out: &Output, scope: &str, states: &SavedStates) -> Result
     print_pages(out, async |after: Option<&SavedState>| states.page(after.map(SavedState::id)).await, line).await
 }
 
-/// Returns their number.
+/// Prints the cursor's messages, and returns how many it has printed.
 async fn print_messages(out: &Output, scope: &str, mut cursor: Cursor) -> Result<usize> {
     let mut count = 0;
     while !out.is_closed()

@@ -231,7 +231,8 @@ impl Sorted {
             let of_scope = all.messages.entry(scope.clone()).or_default();
             match entry {
                 Entry::State(id, state) => {
-                    // The rows follow their state, so these are of an earlier export.
+                    // Rows follow their state in the file. If a state is repeated, the rows collected for it so far are of an earlier
+                    // export.
                     if all.states.insert((scope.clone(), id.clone()), state).is_some() {
                         of_scope.has_repeated_states = true;
                         all.rows.remove(&(scope, id));

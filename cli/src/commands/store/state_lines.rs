@@ -41,7 +41,7 @@ fn is_rounded_by_tools(value: &Value) -> bool {
 /// A state that is to be imported.
 pub(super) struct ImportedState {
     pub(super) bytes: Vec<u8>,
-    /// Why its type may not be able to read it.
+    /// Why the state's type may not be able to read `bytes`.
     pub(super) doubt: Option<String>,
     /// The line's value and version, if it has nothing that shows their encoding.
     bare: Option<(Value, Option<u32>)>,

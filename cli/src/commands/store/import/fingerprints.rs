@@ -21,7 +21,7 @@ const LIST_LEN_MAX: usize = 4_096;
 /// A child of the file.
 struct Child {
     id: ChildId,
-    /// Only then would the import replace its stored rows.
+    /// Whether the file has rows for this child. If it has none, an import keeps the rows that are stored.
     has_rows: bool,
 }
 

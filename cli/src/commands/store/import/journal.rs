@@ -61,10 +61,10 @@ pub(super) struct Journal {
     file_hash: u64,
     /// Where an earlier import of the same file was interrupted.
     pub(super) interrupted: Option<Stage>,
-    /// The lists that it has recorded, by their number.
+    /// The lists of fingerprints that the interrupted import has recorded, by their number.
     pub(super) fingerprints: BTreeMap<u32, Vec<u64>>,
     own_marks: Vec<MessageId>,
-    /// Those of interrupted imports of other files.
+    /// The marks of interrupted imports of other files.
     other_marks: Vec<MessageId>,
 }
 
@@ -120,7 +120,7 @@ impl Journal {
 
     /// Adds up to [`BATCH_MAX`] messages, and records the stage that is reached with them. Returns how many of them were new.
     pub(super) async fn record(&mut self, stage: Stage, mut batch: Vec<PendingMessage>) -> Result<usize, StoreError> {
-        // An interrupted import may have recorded it.
+        // An interrupted import may have recorded this stage already.
         if Some(stage) <= self.interrupted {
             return self.messages.put(batch).await;
         }

@@ -16,13 +16,13 @@ use crate::output::Output;
 /// The messages that a file has for one scope.
 #[derive(Default)]
 pub(super) struct ScopeMessages {
-    /// After `check`, these two have only the messages that are to be added.
+    /// After `check`, `new` and `outside` have only the messages that are to be added.
     new: BTreeMap<MessageId, Numbered<PendingMessage>>,
     outside: Vec<Numbered<OutsideMessage>>,
     /// After `check`, if the user may read the messages of the store.
     pub(super) journal: Option<Journal>,
     pub(super) keys: Vec<StoredKey>,
-    /// How many of them the store has.
+    /// How many of the file's messages the store has already.
     unchanged: usize,
     /// How many other messages the store has, and which of those are alarms.
     others: usize,
@@ -33,7 +33,7 @@ pub(super) struct ScopeMessages {
     pub(super) has_repeated_states: bool,
     /// Whether this import has written a state.
     pub(super) has_new_states: bool,
-    /// The children whose states it has overwritten.
+    /// The children whose states this import has overwritten.
     pub(super) replaced: BTreeSet<ChildId>,
 }
 
@@ -64,7 +64,7 @@ impl ScopeMessages {
         self.journal.as_ref()?.interrupted
     }
 
-    /// Compares them with the store before anything is written, and refuses a risk that the operator has not chosen.
+    /// Compares the file's messages with the store before anything is written, and refuses a risk that the operator has not chosen.
     pub(super) async fn check(
         &mut self,
         store: &Store,
@@ -123,7 +123,8 @@ impl ScopeMessages {
                  Import into a new store, or stop all nodes and choose {remedy}"
                 )))
             }
-            // Their marks are transactions of their own, so the last batch may have been written without its mark.
+            // Messages from outside and their marks are written in separate transactions, so the last batch may have been written without
+            // its mark.
             Some(Stage::Messages { .. }) if !self.outside.is_empty() && has_opted_in(&messages).await? => {
                 Err(refused(format!(
                     "a node has run in the scope {scope} since this import was interrupted, and may have delivered up to {BATCH_MAX} \
@@ -159,7 +160,7 @@ impl ScopeMessages {
 
     async fn compare(&mut self, mut stored: Cursor) -> std::result::Result<(), StoreError> {
         while let Some(message) = stored.next().await? {
-            // It is not written again, because a node may deliver it meanwhile.
+            // A message that the store has is not written again, because a node may deliver it meanwhile.
             if self.new.remove(&message.id()).is_some() {
                 self.unchanged += 1;
             } else {
@@ -178,7 +179,7 @@ impl ScopeMessages {
         if self.outside.is_empty() {
             return Ok(());
         }
-        // They have no id, and one statement can send equal ones. So they are counted.
+        // Messages from outside have no id, and one statement can send equal ones. So equal messages are counted.
         let mut stored = BTreeMap::<_, usize>::new();
         let mut page = messages.outside(None).await?;
         while !page.is_empty() {
@@ -226,7 +227,7 @@ impl ScopeMessages {
         Ok(())
     }
 
-    /// Adds them. The tally must have the states that were left out, and no children yet.
+    /// Adds the file's messages to the store. The tally must have the states that were left out, and no children yet.
     pub(super) async fn import(
         &mut self,
         out: &Output,
@@ -242,7 +243,8 @@ impl ScopeMessages {
 
         let conflicts: BTreeSet<_> =
             tally.left_out.iter().filter(|entry| entry.scope == scope).map(|entry| entry.id.clone()).collect();
-        // They go with the state, which may lack the effect of their requests, or may have it already.
+        // Keys and messages from outside are left out with their state. The stored state may lack the effect of their requests, or may have
+        // it already.
         self.keys.retain(|key| !conflicts.contains(key.to()));
         self.outside.retain(|numbered| !conflicts.contains(numbered.message.to()));
         for numbered in std::mem::take(&mut self.new).into_values() {

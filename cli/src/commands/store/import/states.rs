@@ -10,7 +10,7 @@ use crate::failure::Result;
 pub(super) enum Put {
     Written {
         has_replaced: bool,
-        /// Why it may not work as it did.
+        /// Why the written state may not work as it did before the export.
         doubt: Option<String>,
     },
     Unchanged,
