@@ -27,7 +27,7 @@ pub(super) struct Unchecked {
     confirmer: Confirmer,
 }
 
-/// The results of those handlers as one.
+/// The results of the handlers of an `Unchecked`, merged into one.
 pub(super) struct Checked {
     pub(super) write: Write,
     pub(super) effects: Effects,

@@ -233,7 +233,7 @@ impl Commits {
         }
     }
 
-    /// Awaits a handler, and commits meanwhile. It is dropped if the state that it has begun with is undone.
+    /// Awaits a handler, and commits meanwhile. The handler is dropped if the state that it has begun with is undone.
     pub(super) async fn during_handler<T>(
         &mut self,
         handler: impl Future<Output = Result<T, String>>,

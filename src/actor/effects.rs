@@ -70,9 +70,9 @@ pub(super) struct Effects {
     /// The tasks that the handler starts, or ends with `None`. Each has the number of its change, because tasks get their ids in the order
     /// in which they were started. The table turns them into rows before they are committed.
     tasks: BTreeMap<Arc<str>, (usize, Option<NewTask>)>,
-    /// The last of those numbers.
+    /// The number of the last change in `tasks`.
     task_changes: usize,
-    /// The size of the inputs of those that it starts.
+    /// The size of the inputs of the tasks that the handler starts.
     task_bytes: usize,
     /// The changes to tables and the recorded calls, for each handler that has any, and the sum of their sizes.
     pub(super) rows: Vec<Arc<RowChanges>>,
@@ -119,7 +119,7 @@ impl Effects {
         !self.tasks.is_empty()
     }
 
-    /// Takes the tasks that it starts or ends, in the order in which the handler has done that.
+    /// Takes the tasks that the handler starts or ends, in the order of those changes.
     pub(super) fn take_tasks(&mut self) -> Vec<(Arc<str>, Option<NewTask>)> {
         let mut tasks = Vec::from_iter(std::mem::take(&mut self.tasks));
         tasks.sort_by_key(|(_, (number, _))| *number);
@@ -175,17 +175,18 @@ impl Effects {
         self.rows.push(rows);
     }
 
-    /// Whether they need a commit even if the state is unchanged.
+    /// Whether these effects need a commit even if the state is unchanged.
     pub(super) fn need_commit(&self) -> bool {
         self.size.count > 0 || self.deletes || !self.done.is_empty() || !self.rows.is_empty()
     }
 
-    /// Whether they store an alarm or a task. Those are deleted together with the saved state, so the actor must have one.
+    /// Whether these effects store an alarm or a task. Alarms and tasks are deleted together with the saved state, so the actor must have a
+    /// saved state.
     pub(super) fn need_state(&self) -> bool {
         self.alarms.values().any(Option::is_some) || self.task_rows.values().any(Option::is_some)
     }
 
-    /// Whether they cancel or replace this alarm, or erase the actor that has sent this message to itself.
+    /// Whether these effects cancel or replace this alarm, or erase the actor that has sent this message to itself.
     pub(super) fn cancel(&self, delivery: &Delivery) -> bool {
         match delivery.alarm() {
             Some(name) => self.deletes || self.alarms.contains_key(name),

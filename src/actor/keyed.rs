@@ -32,7 +32,7 @@ const ERASURE_MARGIN: Duration = Duration::from_secs(5);
 pub(super) struct KeyedCall {
     key: RequestKey,
     request: KeyedRequest,
-    /// If it is haulout's own retry, when its first attempt was sent, by the store's clock.
+    /// If the call is haulout's own retry, when its first attempt was sent, by the store's clock.
     first_sent: Option<SystemTime>,
 }
 
@@ -161,7 +161,7 @@ impl KeyedCall {
 fn why_not_repeated(request: &KeyedRequest) -> String {
     match guarded(|| request.check()).unwrap_or_else(Err) {
         Ok(()) => KEY_CONFLICT.to_owned(),
-        // It may be a repeat from a newer version of the service.
+        // The unreadable request may be a repeat from a newer version of the service.
         Err(why) => format!(
             "{OWN_REFUSAL}a request with this key was processed, and this node can't read this one to compare them: repeat it with the \
              same key when the nodes can ({why})"

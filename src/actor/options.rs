@@ -41,7 +41,7 @@ pub struct ActorOptions {
     pub(super) idle_timeout: Duration,
     pub(super) handler_timeout: Option<Duration>,
     resources: Vec<Arc<dyn Any + Send + Sync>>,
-    /// Each with its Rust type and the name of that.
+    /// The options of each type of task, with the id and the name of its Rust type.
     pub(super) tasks: Vec<(TypeId, &'static str, TaskOptions)>,
     pub(super) spec_changes: Vec<SpecChange>,
     pub(super) link: Option<Link>,

@@ -72,7 +72,8 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
         self.stays_open = true;
     }
 
-    /// Whether it takes its items fast enough. The first check only starts the clock, because the rest of a burst is still to come.
+    /// Whether the subscriber takes its items fast enough. The first check only starts the clock, because the rest of a burst is still to
+    /// come.
     fn keeps_up(&mut self, child: &ChildContext) -> bool {
         // Each queued item holds one reference, and the subscriber itself holds the other.
         let queued = Arc::strong_count(&self.room) - 1;

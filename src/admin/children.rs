@@ -80,7 +80,7 @@ pub struct ChildSummary {
     /// Its recent failures, if it is failing. `None` if its node is older than 0.1.3 or has not answered.
     #[serde(default)]
     pub failures: Option<Failures>,
-    /// Which of the causes of `Unplaced::NotReady` it is.
+    /// Which of the causes of `Unplaced::NotReady` applies to the child.
     #[serde(default)]
     pub(crate) obstacle: Option<Verdict>,
 }

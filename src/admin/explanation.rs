@@ -35,9 +35,9 @@ pub struct Explanation {
 pub struct Preference {
     /// The [place](crate::MemberInfo::place).
     pub place: Arc<str>,
-    /// Who has moved it, or `None` for the balancer.
+    /// Who has moved the child, or `None` for the balancer.
     pub by: Option<Arc<str>>,
-    /// Whether that decides its owner now. It does not while the place is gone or can't have the child.
+    /// Whether the preference decides the child's owner now. It does not while the place is gone or can't have the child.
     pub is_followed: bool,
 }
 

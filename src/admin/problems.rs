@@ -144,7 +144,7 @@ impl ScopeStatus {
         problems
     }
 
-    /// It names each halted version once, however many of its nodes are refused.
+    /// Names each halted version once, however many of its nodes are refused.
     fn rollout_problems(&self) -> Vec<Problem> {
         let mut versions = Vec::new();
         let mut problems = Vec::new();
@@ -278,7 +278,7 @@ impl ScopeStatus {
             }),
             // The node that has asked for the reports is at fault itself.
             (Report::Silent, _) if cannot_ask => None,
-            // It stops taking requests just before it is gone.
+            // A leaving node stops taking requests just before it is gone.
             (Report::Silent, _) if member.info.draining && member.children.is_empty() => None,
             (_, name) if member.info.flapping => {
                 Some(format!("{name} keeps going down, so it is a reserve until it is steady: check its host"))
@@ -305,7 +305,7 @@ impl ScopeStatus {
         summarised(hosts.iter().copied().map(problem), hosts.len(), ["host", "hosts"], "being refused")
     }
 
-    /// Of many children, it names one for each kind and reason.
+    /// Of many children in this condition, names one for each kind and reason.
     fn child_problems(&self, condition: Condition) -> Vec<Problem> {
         let count = self.children.get(&condition).copied().unwrap_or_default();
         let mut causes = Vec::new();
@@ -345,7 +345,8 @@ impl ScopeStatus {
         Problem { text, child: Some(info.id.clone()), kind: ProblemKind::Child, since, is_effect }
     }
 
-    /// An actor that can't load is removed after a few failures, and is no failing child from then on. It names one for each kind and error.
+    /// Names one actor that can't load its state for each kind and error. Such an actor is removed after a few failures, and is not a
+    /// failing child from then on.
     fn state_problems(&self) -> Vec<Problem> {
         let kind = |id: &ChildId| id.as_bytes().split(|byte| *byte == b'/').next().map(<[u8]>::to_vec);
         let causes = Vec::from_iter(self.unloadable.iter().map(|(id, _, error)| (kind(id), error)));
@@ -383,7 +384,7 @@ impl ScopeStatus {
         summarised(named.into_iter().map(problem), count, ["handler", "handlers"], "hung: see haulout handlers")
     }
 
-    /// It names one task of each type: the one that crashes have cut off most often, or else the oldest.
+    /// Names one failing task of each type: the one that crashes have cut off most often, or else the oldest.
     fn task_problems(&self) -> Vec<Problem> {
         let mut named = Vec::from_iter(self.observations().flat_map(|seen| &seen.failing_tasks));
         sort_by(&mut named, |a, b| a.task_type.cmp(&b.task_type).then((b.crashes, b.age).cmp(&(a.crashes, a.age))));
@@ -396,7 +397,7 @@ impl ScopeStatus {
         summarised(named.into_iter().map(problem), count, ["task", "tasks"], "failing: see haulout tasks --failing")
     }
 
-    /// It names one task of each type that no member knows. A member that has not said which it knows may know any.
+    /// Names one task of each type that no member knows. A member that has not reported its types of task may know any type.
     fn unknown_task_problems(&self) -> Vec<Problem> {
         let lists = Vec::from_iter(self.observations().filter_map(|seen| seen.task_types.as_ref()));
         if lists.len() < self.members.len() {

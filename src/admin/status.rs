@@ -132,7 +132,7 @@ pub(crate) struct Observations {
     /// 0.1.6 sends none.
     #[serde(default)]
     pub(crate) halted_rollout: Option<HaltedRollout>,
-    /// The children whose requests it has lately refused, and the kinds whose starts it has. 0.1.6 sends neither.
+    /// The children whose requests the node has lately refused, and the kinds whose starts it has lately refused. 0.1.6 sends neither.
     #[serde(default)]
     pub(crate) overloaded: Vec<ChildId>,
     #[serde(default)]
@@ -155,7 +155,7 @@ pub(crate) struct HaltedRollout {
 /// The commits that a member has recently found the database to have lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LostCommits {
-    /// When it found the first.
+    /// When the member found the first lost commit.
     pub(crate) since: SystemTime,
     /// A few of the affected children, and the number of all.
     pub(crate) children: Vec<ChildId>,

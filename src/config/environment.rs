@@ -75,7 +75,7 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
             secured.push((field.to_owned(), value));
             Ok(())
         } else if name == "STORE" {
-            // `Store::from_env` reads it.
+            // `Store::from_env` reads this variable.
             continue;
         } else {
             unknown.push(name);

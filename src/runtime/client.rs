@@ -227,7 +227,7 @@ impl Client {
         let id = id.try_into().map_err(SpecError::from);
         tokio::task::coop::consume_budget().await;
         let id = id?;
-        // Each of its steps has the time of a command.
+        // Each step of the delete has the time of a command.
         let delete = self.gateway.ask(Delete { id: id.clone(), by: self.operator.clone() }, 4 * CALL_TIMEOUT);
         self.access().record("delete", id, delete).await.map(drop)
     }

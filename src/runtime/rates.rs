@@ -35,7 +35,7 @@ impl Rates {
         lock(&self.0).get(&Arc::from(name)).cloned()
     }
 
-    /// Adds a rate, unless the node has one with that name. Returns that one then.
+    /// Adds a rate, unless the node has one with that name. In that case, returns the existing rate.
     pub(crate) fn insert(&self, pool: &Arc<Pool>) -> Option<Arc<Pool>> {
         let mut pools = lock(&self.0);
         let known = pools.get(&pool.name).cloned();

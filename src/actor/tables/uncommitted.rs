@@ -34,7 +34,7 @@ pub(in crate::actor) struct Draft {
     pub(in crate::actor) changes: RowChanges,
     writes: usize,
     bytes: usize,
-    /// Why it fails, whatever it returns.
+    /// Why the handler fails, whatever it returns.
     pub(in crate::actor) error: Option<String>,
 }
 
@@ -267,7 +267,7 @@ impl Tables {
         if bytes > RANGE_BYTES_MAX { Err(TableError::TooLarge { table }) } else { Ok(rows) }
     }
 
-    /// Returns the first rows of a range and their size. It ends with the row that exceeds [`RANGE_BYTES_MAX`].
+    /// Returns the first rows of a range and their size. The list ends with the row that exceeds [`RANGE_BYTES_MAX`].
     async fn read_up_to_limits(
         &self,
         table: &str,
@@ -335,7 +335,7 @@ impl Tables {
                         bytes += key.len() + value.len() + ROW_BYTES;
                         values[index] = Some(value);
                     }
-                    // The answer had no room for it.
+                    // The answer had no room for this key's row.
                     None if has_more => unknown.push(index),
                     None => {}
                 }

@@ -57,7 +57,8 @@ impl LiveTask {
 
     /// Waits until the handler of the marked failure is committed.
     ///
-    /// `working` is `Some` while the failure is only in memory, and makes a move or a leave wait. It is returned if that was never long.
+    /// `working` is `Some` while the failure is only in memory, and makes a move or a leave wait. It is returned if the handler is
+    /// committed within `STORE_AFTER`. Otherwise the failure is stored, and `working` is dropped.
     pub(super) async fn handle_failure(self: &Arc<Self>, mut working: Option<Working>) -> Option<Working> {
         let (sender, mut committed) = oneshot::channel();
         self.shared.send(Note::Failed(self.clone(), sender));

@@ -44,7 +44,7 @@ pub(in crate::actor) struct TaskType {
     pub(in crate::actor) options: TaskOptions,
     /// `None` if the options set no `running_max`, `rate_max` or `shared_rate`.
     pub(super) node_limits: Option<Arc<NodeLimits>>,
-    /// `None` if they name no shared rate.
+    /// `None` if the options name no shared rate.
     pub(in crate::actor) pace: Option<Arc<Pace>>,
     pub(super) past_usages: PastUsages,
     pub(super) code: TaskCode,

@@ -48,7 +48,7 @@ pub(super) enum Preparations {
 struct Rank {
     /// Whether the tasks run in order and this one has had no attempt. So a task that is being retried stays in front.
     is_new: bool,
-    /// When it has become due. That is for this attempt, or for its first one if the tasks run in order.
+    /// When the task has become due: for this attempt, or for its first attempt if the tasks run in order.
     due: u64,
     /// The order in which handlers have started the tasks.
     serial: Serial,

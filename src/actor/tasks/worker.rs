@@ -234,7 +234,7 @@ impl LiveTask {
         let earlier = self.progress().head.crashes.saturating_sub(SUSPECT_CRASHES_MIN);
         self.shared.child.sleep(delay(SUSPECT_TURN, earlier)).await;
         if turn.is_alone() {
-            // It stays alone for as long as no other suspect is waiting, so that a late crash still counts against it.
+            // The attempt stays alone for as long as no other suspect is waiting, so that a late crash still counts against it.
             turn.until_wanted().await;
             // The store must know before the next suspect begins. If that one ended the process, this one would otherwise be blamed.
             self.progress().head.is_alone = false;
@@ -273,7 +273,7 @@ impl LiveTask {
             }
             Err(failure) => failure,
         };
-        // That is no failure of the task. Counting it would let a rollback use up the attempts (K8).
+        // An unreadable checkpoint is not a failure of the task. Counting it would let a rollback use up the attempts (K8).
         if self.is_for_checkpoint(&error) {
             self.progress().close();
             self.commit_head().await;

@@ -20,8 +20,8 @@ use crate::spec::ChildId;
 
 /// A shared rate, as far as it decides when attempts get their permits of the node.
 pub(crate) trait Pacing: Send + Sync {
-    /// Whether one more attempt may line up beside those that have a permit and have not begun. If it will have room for another reason than
-    /// their begin, it calls [`NodeLimits::grant_again`] then.
+    /// Whether one more attempt may line up beside those that have a permit and have not begun. If the rate later gets room for another
+    /// reason than the begin of those attempts, the implementation calls [`NodeLimits::grant_again`].
     fn has_room(self: Arc<Self>, lined_up: usize, limits: &Arc<NodeLimits>) -> bool;
 }
 

@@ -125,7 +125,7 @@ pub(super) struct ChildHandlers {
 /// The first page of the messages to one child.
 #[derive(Serialize, Deserialize)]
 pub(super) struct FirstMessages {
-    /// A few, each as it is exported, and with the store's time.
+    /// A few messages, each as it is exported, and with the store's time.
     pub(super) first: Vec<(Bytes, u64)>,
     pub(super) count: usize,
 }
@@ -135,7 +135,7 @@ pub(super) struct FirstMessages {
 pub(super) struct StateCheck {
     /// `None` if there is no state.
     pub(super) version: Option<u32>,
-    /// Why its actor can't load it.
+    /// Why the actor can't load the state.
     pub(super) error: Option<Arc<str>>,
 }
 
@@ -143,12 +143,12 @@ pub(super) struct StateCheck {
 #[derive(Serialize, Deserialize)]
 pub(in crate::runtime) enum Attempt {
     Done,
-    /// Its deadline was before this time of the store's clock.
+    /// The message's deadline was before this time of the store's clock.
     Late(u64),
     NotOptedIn,
-    /// It may be stored.
+    /// The attempt has failed, but the message may be stored.
     Failed(Arc<str>),
-    /// It has reached no node.
+    /// The attempt has reached no node.
     Unreached(Arc<str>),
 }
 

@@ -84,7 +84,7 @@ impl Admin {
                     let first = first.iter().filter_map(|(bytes, now)| PendingMessage::listed(id.clone(), bytes, *now));
                     return Some((first.collect(), count));
                 }
-                // It is older, or has no store.
+                // That node is older, or has no store.
                 Err(CallError::Undelivered(Undelivered::Refused(_))) => {}
                 Err(_) => break,
             }

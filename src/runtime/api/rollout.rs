@@ -14,8 +14,8 @@ use crate::spec::Kind;
 
 /// How often the check looks again while the new version is being tried.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long it waits for that at most. A host is blamed within this time even if its runs fail slowly. What is still unclear then is a
-/// single faulty child, which must not stop the update.
+/// How long the check waits at most while the new version is being tried. A host is blamed within this time even if its runs fail slowly.
+/// What is still unclear then is a single faulty child, which must not stop the update.
 const UNDECIDED_MAX: Duration = Duration::from_secs(120);
 
 /// How far the checks of one supervisor have come. A probe drops its check after a timeout, so this outlasts each of them.

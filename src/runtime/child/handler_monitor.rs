@@ -122,7 +122,7 @@ impl HandlerMonitor {
 
     fn begin(&self, request: &'static str, attempt: Option<u32>) -> Handling<'_> {
         let began = self.now();
-        // So that its series are at zero before the first failure.
+        // Creates the request's counters, so that its series are at zero before the first failure.
         self.slot.kind.of(request);
         self.slot.begin(&self.ctx.dispatcher().handlers.running, began, request, attempt);
         Handling { monitor: self, request, began, timer: None, has_ended: false }

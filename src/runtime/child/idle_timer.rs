@@ -54,7 +54,7 @@ impl IdleTimer {
                     ctx.send_event(ChildEvent::Idle(self.timeout));
                     self.timeout.clamp(CHECK_MIN, REPORT_MAX)
                 }
-                // It is longer only until the first request, which may come at any moment.
+                // The time left exceeds the timeout only until the first request, which may come at any moment.
                 Some(left) => left.min(self.timeout.max(CHECK_MIN)),
             };
             self.sleep.set(dispatcher.timers.sleep(next));

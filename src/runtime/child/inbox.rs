@@ -170,7 +170,7 @@ impl Inbox {
             let _ = self.ctx.dispatcher().command(Command::Whereis { scope, id: self.ctx.id().clone() }, None).await;
             return None;
         };
-        // If this has outlived its run, the node may have the next one by now.
+        // If this inbox has outlived its run, the node may have the child's next run by now.
         self.ctx.open_inbox(to, run, Some(&kind)).filter(|reader| reader.run.epoch == self.ctx.epoch())
     }
 }
@@ -267,7 +267,7 @@ pub struct Received {
 pub(crate) struct Conditions {
     /// The idempotency key of a call, and its encoded request.
     pub(crate) key: Option<(RequestKey, Bytes)>,
-    /// If it is haulout's own retry of such a call, how long ago the first attempt was sent.
+    /// If the request is haulout's own retry of a call with a key, how long ago the first attempt was sent.
     pub(crate) age_of_retry: Option<Duration>,
     /// Whether the request is only for an actor that has a saved state.
     pub(crate) if_exists: bool,
@@ -280,7 +280,7 @@ impl Received {
         self.read_with(R::NAME, request::read)
     }
 
-    /// The same, with the name of the request and the function that deserializes it.
+    /// Like `read`, with the name of the request and the function that deserializes it.
     pub(crate) fn read_with<T, R>(
         &mut self,
         name: &str,
@@ -316,7 +316,7 @@ impl Received {
         self.read_durable_with(R::NAME, bodies::read)
     }
 
-    /// The same, with the name of the request and the function that deserializes it.
+    /// Like `read_durable`, with the name of the request and the function that deserializes it.
     pub(crate) fn read_durable_with<T>(
         &mut self,
         name: &str,

@@ -82,9 +82,9 @@ enum Phase {
     Starting,
     Running,
     Stopping,
-    /// It is exclusive, and its lease has ended.
+    /// The run is exclusive, and its lease has ended.
     Revoked,
-    /// It has gone on executing, and has asked for the process to be aborted in that case.
+    /// The run has gone on executing after its lease ended, and has asked for the process to be aborted in that case.
     Fatal,
 }
 

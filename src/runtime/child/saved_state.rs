@@ -224,7 +224,7 @@ impl ChildContext {
         })
     }
 
-    /// The same, for a caller that hides the type of the state.
+    /// Like `load_with`, for a caller that hides the type of the state.
     pub(crate) async fn load_as<S>(
         &self,
         read_as: &'static StateType,

@@ -22,7 +22,7 @@ struct Counts {
     working: usize,
     /// Whether the run is about to be stopped. Only the protocol loop changes it.
     is_in_grace: bool,
-    /// Whether its node leaves.
+    /// Whether the run's node is leaving.
     is_held: bool,
 }
 
@@ -35,7 +35,7 @@ impl Work {
 /// Decides whether work may begin in a grace period, or on a node that leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Urgency {
-    /// It can wait for the next run.
+    /// The work can wait for the next run.
     Ordinary,
     /// Work that is running, here or on another node, has asked for it and may be waiting for it.
     Awaited,
@@ -100,7 +100,7 @@ impl ChildContext {
         self.send_event(ChildEvent::HasGrace(period));
     }
 
-    /// It takes effect when the run next reads its inbox.
+    /// Keeps the run from being idle until the result is dropped. This takes effect when the run next reads its inbox.
     pub(crate) fn keep_awake(&self) -> Awake {
         self.change_counts(|counts| counts.awake += 1);
         Awake(self.clone())

@@ -35,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 struct Dialler {
     caller: Caller,
     seeds: Vec<String>,
-    /// For an operator, the addresses to try after the seeds. Its node must be able to answer it.
+    /// For an operator's client, the addresses to try after the seeds. Such a client needs a node that can answer an operator's requests.
     members: Option<watch::Receiver<Vec<SocketAddr>>>,
     dispatcher: Arc<Dispatcher>,
     outage: Arc<Watched<Outage>>,

@@ -76,7 +76,7 @@ struct Outline {
 struct Details {
     /// The hash of the details of the whole decoded request.
     whole: u64,
-    /// The fields that have any, by their index in the outline.
+    /// The fields that have details, by their index in the outline.
     fields: Vec<(usize, Detail)>,
 }
 
@@ -142,7 +142,7 @@ fn split(call: &RecordedCall) -> (Bytes, &[u8]) {
 }
 
 impl KeyedRequest {
-    /// Returns what to record of it.
+    /// Returns what to record of this request.
     pub(crate) fn record(&self) -> RequestRecord {
         store_only!();
         let outline = Reader::new(self).map(|Reader { hashed, .. }| {
@@ -152,7 +152,7 @@ impl KeyedRequest {
         RequestRecord { digest: self.digest(), outline }
     }
 
-    /// Fails unless this node can read it.
+    /// Fails unless this node can read the request.
     pub(crate) fn check(&self) -> Result<(), String> {
         (self.hash)(&self.body, &mut Hasher::new(self.name))
     }

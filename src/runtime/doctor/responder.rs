@@ -106,7 +106,7 @@ async fn host(endpoint: Arc<Endpoint>, stream: TcpStream, found: mpsc::Unbounded
     let (_, Request::ExamineMe) = endpoint.read(&frame, Binding::Dialled(turn)).ok()?;
     let examined = examine(&endpoint, visitor.addr, false).await;
     for finding in &examined.findings {
-        // Fails only if nobody prints them.
+        // Fails only if nobody prints the findings.
         let _ = found.send(finding.clone());
     }
     connection.send(&endpoint.packet(&examined.findings, 0, Binding::Accepted(turn))).await.ok()

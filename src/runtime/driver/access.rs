@@ -33,17 +33,17 @@ pub(crate) struct ScopeParts {
     pub(crate) supervisor: Arc<dyn Any + Send + Sync>,
     /// Holds whatever the user's closures have captured.
     pub(crate) runners: DeferredDrop<OrdMap<Kind, Runner>>,
-    /// The loop takes it when it registers the scope.
+    /// The loop takes the store when it registers the scope.
     pub(crate) store: Option<Store>,
     pub(crate) has_messages: bool,
     /// The prefixes of ids that messages start on demand, each with its spec.
     pub(crate) message_starts: Vec<(ChildId, Arc<Spec>)>,
     /// The specs of the kinds of actor that have options.
     pub(crate) actor_specs: Vec<Arc<Spec>>,
-    /// Whether it has actors, or accepts messages from outside.
+    /// Whether the scope has actors, or accepts messages from outside.
     pub(crate) sweeps: bool,
     pub(crate) key_retention: Duration,
-    /// `None` unless it accepts messages from outside.
+    /// `None` unless the scope accepts messages from outside.
     pub(crate) accepted: Option<Vec<AcceptedKind>>,
     pub(crate) events: broadcast::Sender<Event>,
     /// Delivers the member list to users' receivers, which may be holding a borrow of it.

@@ -70,7 +70,7 @@ struct Counted<'a>(&'a Written);
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
         self.0.lines.fetch_add(1, Ordering::Release);
-        // Wakes the loop only if it is waiting for this.
+        // Wakes the loop only if it is waiting for a line to be written.
         self.0.changed.notify_one();
     }
 }
@@ -136,7 +136,7 @@ impl LogWriter {
         self.submitted.load(Ordering::Relaxed)
     }
 
-    /// Returns how many of them have been written.
+    /// Returns how many of the queued lines have been written.
     pub(crate) fn written(&self) -> u64 {
         self.written.lines.load(Ordering::Acquire)
     }

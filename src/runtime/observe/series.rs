@@ -5,13 +5,13 @@ use std::sync::Arc;
 /// How many quarantined children of a scope are named. Each is a time series of its own.
 pub(crate) const QUARANTINED_MAX: usize = 16;
 
-/// The same for the heaviest.
+/// How many of a scope's heaviest children are named.
 pub(crate) const HEAVIEST_MAX: usize = 8;
 
-/// One such metric.
+/// A metric whose labels name a child, a kind or a rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Family {
-    /// That of a counter lacks the suffix `_total`.
+    /// The name of a counter lacks the suffix `_total`.
     pub(crate) name: &'static str,
     pub(crate) help: &'static str,
     /// Its labels beside `node`.

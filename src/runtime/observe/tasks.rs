@@ -12,7 +12,7 @@ use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::sync::lock;
 use crate::spec::ChildId;
 
-/// In each period, one line is logged for each type of task and way to end, for this many of those.
+/// In each period, one line is logged for each type of task and way to end, for at most `LOGGED_MAX` such pairs.
 const LOG_PERIOD: Duration = Duration::from_secs(30);
 const LOGGED_MAX: usize = 64;
 /// How many stored tasks a node reports in all, and of one type.
@@ -294,7 +294,7 @@ impl TaskLog {
         lock(&self.0).stored(scope).map(|entry| entry.task.clone()).collect()
     }
 
-    /// Stops reporting some of those.
+    /// Stops reporting the stored tasks for which `is_over` is true.
     pub(crate) fn forget_stored(&self, scope: ScopeId, is_over: impl Fn(&TaskInfo) -> bool) {
         lock(&self.0).stored.retain(|(own, entry)| *own != scope || !is_over(&entry.task));
     }

@@ -46,7 +46,8 @@ impl Asker {
         }
     }
 
-    /// Returns how many permits are lacking, or ends the asker. Both happen under one lock, so that a new claim is never left without one.
+    /// Returns how many permits are lacking, or ends the asker. Both happen under one lock, so that a new claim is never left without an
+    /// asker.
     fn next_count(&mut self) -> Option<usize> {
         let lack = self.pool.state.update(|state| {
             state.has_asker = state.lack() > 0;
@@ -56,13 +57,15 @@ impl Asker {
         (lack > 0).then_some(lack.min(PERMITS_MAX))
     }
 
-    /// Adds the permits of a grant to the pool, unless it has been late. They would then be due together with those of later grants.
+    /// Adds the permits of a grant to the pool, unless the grant is late. Its permits would then be due together with those of later
+    /// grants.
     fn accept(&self, grant: Grant, sent: Time, now: Time) {
         let round_trip = now.since(sent).saturating_sub(grant.kept);
         self.pool.state.update(|state| {
             let usual = state.round_trip;
             let excess = round_trip.saturating_sub(usual);
-            // It falls at once and grows slowly, so one stall does not excuse the next. A keeper that has moved far away is accepted soon.
+            // The usual round trip falls at once and grows slowly, so one stall does not excuse the next. A keeper that has moved far away
+            // is accepted soon.
             state.round_trip = round_trip.min(usual + excess / 2).min(CALL_TIMEOUT);
             if excess > self.pool.limit.lateness_max() {
                 return;

@@ -149,7 +149,7 @@ impl Keeper {
         self.queue.insert(position, new);
     }
 
-    /// Answers the requests whose turn has come, and those that it has kept for too long.
+    /// Answers the requests whose turn has come, and those that the keeper has kept for too long.
     fn answer(&mut self, now: Time) {
         // Each node gets its share of the permits that are in reach, so that many nodes all get some often.
         let in_reach = (AHEAD_MAX.as_nanos() / self.schedule.limit.interval.as_nanos()) as usize;

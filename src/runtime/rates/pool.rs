@@ -27,7 +27,7 @@ pub(crate) struct Pool {
     pub(crate) limit: RateLimit,
     /// Weak, because the dispatcher owns the limits of tasks, which own the pool.
     dispatcher: Weak<Dispatcher>,
-    /// The nodes that declare the rate. It is set when this one has joined them.
+    /// The nodes that declare the rate. The cell is set when this node has joined them.
     members: OnceLock<watch::Receiver<Vec<MemberInfo>>>,
     pub(super) state: Watched<State>,
     /// Only its holder waits for the next permit, so permits go to the waiters in order.

@@ -88,7 +88,8 @@ impl Request for Delete {
     type Reply = Changed;
 }
 
-/// Also deletes its idempotency keys. It has a name of its own, because a node of 0.1.4 would ignore a new field.
+/// Like `Delete`, but also deletes the child's idempotency keys. The request has a name of its own, because a node of 0.1.4 would ignore a
+/// new field.
 #[derive(Serialize, Deserialize)]
 pub(in crate::runtime) struct DeleteWithKeys(pub(in crate::runtime) Delete);
 
@@ -117,7 +118,7 @@ pub(in crate::runtime) struct List {
     /// `false` from a client that can't decode dormant actors. They are then left out.
     #[serde(default)]
     pub(in crate::runtime) reads_dormant: bool,
-    /// The same for suspended children, which are then shown as unplaced.
+    /// `false` from a client that can't decode suspended children. They are then shown as unplaced.
     #[serde(default)]
     pub(in crate::runtime) reads_suspended: bool,
 }

@@ -77,7 +77,7 @@ pub(crate) struct Dispatcher {
     pub(in crate::runtime) actor_tasks: ActorTasks,
     /// The scopes in which this node fails the readiness check of a rolling update, for the status.
     pub(in crate::runtime) halted_rollouts: Mutex<OrdMap<ScopeId, HaltedRollout>>,
-    /// What the store's clock showed when this one began, as far as sends know, or 0.
+    /// What the store's clock showed when the dispatcher's clock began, as far as sends know, or 0.
     pub(in crate::runtime) store_origin: AtomicU64,
     /// In a node, what answers the requests of operators.
     pub(super) handler: OnceLock<NodeHandler>,

@@ -27,12 +27,13 @@ const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
 /// A call with a shorter timeout can't wait for a sweep.
 const SWEPT_WITHIN_MIN: Duration = SWEEP_INTERVAL.saturating_mul(5);
 
-/// The first and the longest pause before an idempotent request is sent again. It doubles each time.
+/// The first and the longest pause before an idempotent request is sent again. The pause doubles each time.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
-/// The longest timeout of one such attempt. The time that a request has left is sent in 32 bits of milliseconds, and must be exact.
+/// The longest timeout of one retry. The time that a request has left is sent in 32 bits of milliseconds, and must be exact.
 const RETRY_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
-/// How often it is sent again after the child has panicked or dropped it. The request may be the cause, and would keep the child down.
+/// How often an idempotent request is sent again after the child has panicked or dropped it. The request may be the cause, and would keep
+/// the child down.
 const RETRIES_AFTER_FAILURE: u32 = 2;
 
 pub(super) struct PreparedCall {

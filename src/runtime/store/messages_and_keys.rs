@@ -19,16 +19,17 @@ use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::{bodies, depth, json};
 use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
 
-/// The first byte of both encodings. Users keep exports, so every later version must read this one.
+/// The first byte of an exported message or key. Users keep exports, so every later version must read this format.
 const FORMAT: u8 = 1;
-/// That of a message: the spec, the name, the request, the due time, the key, the digest, the deadline and the time of sending.
+/// The encoding of a message. After `FORMAT` come the spec, the name, the request, the due time, the key, the digest, the deadline and the
+/// time of sending.
 type ExportedMessage<'a> =
     (u8, Option<Arc<Spec>>, &'a str, &'a [u8], Option<u64>, Option<&'a [u8]>, u64, Option<u64>, Option<u64>);
-/// That of a key: the key, the digest, the reply and the expiry.
+/// The encoding of a key. After `FORMAT` come the key, the digest, the reply and the expiry.
 type ExportedKey<'a> = (u8, &'a [u8], u64, &'a [u8], u64);
 /// The largest body in JSON.
 pub(crate) const JSON_BYTES_MAX: usize = MESSAGE_BYTES_MAX - JSON_PREFIX.len();
-/// How many one transaction imports. With the largest bodies, that is 16 MiB.
+/// How many messages or keys one transaction changes. With the largest bodies, that is 16 MiB.
 const BATCH_MAX: usize = 256;
 
 /// A message from outside that no node has moved to the [pending messages](PendingMessages::page) yet. That takes up to a second while a
@@ -48,7 +49,7 @@ pub struct OutsideMessage {
     row: OutsideRow,
     /// Its place in a listing.
     number: u64,
-    /// The kind that it is for, unless it was stored before.
+    /// The kind of actor that the message is for. `None` if the message comes from the store or from an export.
     kind: Option<Arc<str>>,
 }
 

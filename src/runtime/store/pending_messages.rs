@@ -23,7 +23,8 @@ use crate::spec::{ChildId, NAME_BYTES_MAX, Spec};
 
 /// The first byte of [`PendingMessage::to_bytes`]. Users keep exports, so every later version must read this one.
 const FORMAT: u8 = 1;
-/// That format: the id, the alarm, the name, the request, the due and the retry time, the attempts, the error and the spec.
+/// The encoding of a message. After `FORMAT` come the id, the alarm, the name, the request, the due and the retry time, the attempts, the
+/// error and the spec.
 type Exported<'a> =
     (u8, [u8; 20], Option<&'a str>, &'a str, &'a [u8], u64, u64, u32, Option<&'a str>, Option<Arc<Spec>>);
 /// How many messages one transaction changes. Commits for their receivers wait meanwhile.

@@ -177,7 +177,7 @@ impl SavedStates {
         }
     }
 
-    /// Returns the next ids with a state that begin with a prefix, after this one.
+    /// Returns the next ids after `after` that begin with `prefix` and have a state.
     pub(crate) async fn ids(&self, prefix: &[u8], after: Option<&[u8]>) -> Result<Vec<ChildKey>, StoreError> {
         let Some((last, rest)) = prefix.split_last().filter(|(last, _)| (1..0xff).contains(*last)) else {
             return Ok(Vec::new());

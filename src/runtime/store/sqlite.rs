@@ -62,7 +62,7 @@ pub(super) async fn start(path: &str, opening: Opening) -> Result<Started, Store
     .await
 }
 
-/// Opens it, and begins the transaction that serves all requests.
+/// Opens the database for a snapshot, and begins the transaction that serves all requests.
 pub(super) async fn start_snapshot(path: &str, opening: Opening) -> Result<Started, StoreError> {
     let location = Location::parse(path)?;
     hazards::check_spelling(path);

@@ -175,7 +175,7 @@ impl StoredRows {
         Ok(())
     }
 
-    /// Returns whether it is done. Without a state, it keeps the stored one.
+    /// Returns whether the commit has taken effect. If `save` has no state, the stored state is kept.
     async fn commit(&self, save: Save, rows: Arc<RowChanges>) -> Result<bool, StoreError> {
         let changes = Changes { rows: Some(rows), ..Changes::default() };
         let exchange = Exchange { keeps_state: save.state.is_none(), changes, ..Exchange::default() }.into();

@@ -124,15 +124,16 @@ pub(crate) struct Head {
     /// How many of the crashes have cut off such an attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) lone_crashes: u32,
-    /// Until when the task does not need its actor, because that has stopped while a limit was holding the task back (K14). It only says
-    /// when to start the actor, so the task keeps its place in the queue.
+    /// Until when the task does not need its actor, because the actor has stopped while a limit was holding the task back (K14). This time
+    /// only says when to start the actor, so the task keeps its place in the queue.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) held_until: u64,
-    /// The limit that was holding it back then. 0.1.5 writes none, and holds tasks only for a rate. Without a hold, `Order` says that
-    /// the others wait for this task.
+    /// The limit that was holding the task back when its actor stopped. 0.1.5 writes none, and holds tasks only for a rate. Without a hold,
+    /// `Order` says that the other tasks wait for this one.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) held_for: Option<TaskWait>,
-    /// Its start time, which `not_before` loses at the first attempt. It is 0 if there is none, or if an earlier version has written this.
+    /// The task's start time, which `not_before` loses at the first attempt. It is 0 if there is none, or if an earlier version has written
+    /// this head.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) start_time: u64,
     /// Whether the open attempt was committed before its rate had room, so that a crash may well have come before its begin (K13).
@@ -222,7 +223,7 @@ impl Head {
         Duration::from_micros(self.start_time.saturating_sub(self.created))
     }
 
-    /// Returns why it waits for that time, or `None` if it does not.
+    /// Returns why the task waits for the time that `due` returns, or `None` if it does not wait.
     pub(crate) fn wait_at(&self, now: u64) -> Option<TaskWait> {
         if self.is_open || self.due() <= now {
             None

@@ -48,7 +48,7 @@ impl HoldPlan {
     pub(super) fn missing_hold(&self, task: &Arc<LiveTask>) -> Option<Hold> {
         let progress = task.progress();
         let earliest = Hold { until: self.limit.until.min(self.common.until), ..self.limit };
-        // Its own start time or backoff defers it for long enough.
+        // The task's own start time or backoff defers it for long enough.
         if progress.head.not_before >= earliest.until {
             return None;
         }

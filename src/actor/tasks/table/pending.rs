@@ -26,7 +26,7 @@ pub(super) enum Pending {
     Finished(Arc<LiveTask>, oneshot::Sender<String>),
 }
 
-/// Such a request when the loop takes it. Its task is still in the table.
+/// A worker's `Pending` request when the actor's loop takes it. Its task is still in the table.
 pub(in crate::actor) enum TaskStep {
     Prepare(Preparation),
     Failed(Arc<LiveTask>, FailedAttempt),

@@ -60,7 +60,7 @@ impl Waiters {
         replies.push(reply);
     }
 
-    /// Answers those that wait for this name, when these effects are committed.
+    /// Answers the callers that wait for the task with this name, when these effects are committed.
     pub(super) fn answer(&mut self, name: &str, effects: &mut Effects) {
         for reply in self.0.remove(name).unwrap_or_default() {
             effects.after_commit.push(Box::new(|_, _| reply.send(())));

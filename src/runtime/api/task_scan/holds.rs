@@ -23,7 +23,7 @@ use crate::status::MemberInfo;
 
 /// A review begins when the members have not changed for this long, so that a whole rolling update needs only one.
 const SETTLED_AFTER: Duration = Duration::from_secs(120);
-/// It waits no longer than this for members that keep changing. Actors that start within this time anyway are left alone.
+/// A review waits no longer than this for members that keep changing. Actors that start within this time anyway are left alone.
 const DELAY_MAX: Duration = Duration::from_secs(300);
 /// The pause after each page of 1,000 heads, and between the starts of two actors.
 const PAGE_PAUSE: Duration = Duration::from_millis(100);

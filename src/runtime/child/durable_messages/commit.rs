@@ -260,7 +260,7 @@ fn begin_save(ctx: &ChildContext, is_open: bool, parts: Parts) -> Option<Save> {
     if state_change != StateChange::Delete {
         changes.sends.extend(alarms.into_values());
     } else if changes.delete_keys() {
-        // They would create the erased actor again (O11).
+        // Messages that the erased actor sends to itself would create it again (O11).
         changes.sends.retain(|send| send.to.id() != ctx.id());
     }
     store.with_mailbox(|mailbox| mailbox.await_commit(generation, &changes, state_change));

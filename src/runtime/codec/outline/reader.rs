@@ -172,7 +172,7 @@ impl<'a> Reader<'a> {
             let key = encoded::string(name);
             self.try_edit(parent, &|entries| entries.insert(0, (&key, MISFIT))).is_ok()
         };
-        // With `deny_unknown_fields`, it accepts no other name at all.
+        // With `deny_unknown_fields`, the struct accepts no other name at all.
         !accepts(name) && accepts(UNKNOWN_NAME)
     }
 

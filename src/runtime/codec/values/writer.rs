@@ -225,12 +225,12 @@ struct Output<'d> {
     is_readable: bool,
     /// The nesting depth that arrays and maps must stay below.
     depth_max: usize,
-    /// The same, until a part has reached it. From then on it is 0.
+    /// Equal to `depth_max` until a part has reached that depth, and 0 from then on.
     depth_allowed: usize,
     budget: &'d Budget,
     /// Why the first part has failed. A `Serialize` may ignore that error and go on, but the bytes then lack a part that they announce.
     failure: Option<String>,
-    /// The same for the human-readable form that is being written.
+    /// Whether a part of the human-readable form that is being written has failed.
     has_readable_failed: bool,
 }
 

@@ -38,7 +38,7 @@ pub(super) struct Receipt {
 }
 
 impl Receipt {
-    /// They must come last in a statement, because a transaction gets its id only when it first writes.
+    /// The columns of a receipt. They must come last in a statement, because a transaction gets its id only when it first writes.
     pub(super) const COLUMNS: &str =
         ", txid_current_if_assigned() AS receipt_transaction, statement_timestamp() AS receipt_began_at";
 

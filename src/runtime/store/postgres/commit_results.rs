@@ -67,7 +67,7 @@ pub(super) async fn with_messages(caller: &Caller<'_>, commits: &[Commit], rows:
             }
         };
         let mut messages = fetched.remove(&commit.save.key).unwrap_or_default();
-        // They come from an UPDATE, which returns its rows in no particular order.
+        // The messages come from an UPDATE, which returns its rows in no particular order.
         messages.sort_by_key(|row| (row.due, row.id));
         let fetched = Fetched {
             messages,

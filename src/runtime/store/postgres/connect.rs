@@ -85,7 +85,7 @@ pub(super) struct Plan {
     pub(super) repeat_after: Option<Duration>,
     /// The server that the store uses, which rules some others out.
     pub(super) current: Option<Current>,
-    /// Whether it tries all hosts before it settles for that server, if that can't commit.
+    /// Whether the login tries all hosts before it settles for the `current` server, if that server can't commit.
     pub(super) is_search: bool,
 }
 

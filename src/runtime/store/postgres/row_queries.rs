@@ -71,7 +71,7 @@ struct RowColumns<'a> {
     names: Vec<&'a str>,
     kinds: Vec<String>,
     actors: Vec<String>,
-    // Those rows.
+    // The rows to write.
     row_tables: Vec<i64>,
     keys: Vec<&'a [u8]>,
     json_keys: Vec<String>,

@@ -278,7 +278,7 @@ impl Values {
     fn login(&self, ssl_mode: SslMode) -> Result<tokio_postgres::Config> {
         use ChannelBinding::{Disable, Prefer, Require};
         let mut login = tokio_postgres::Config::new();
-        // Without one, tokio-postgres asks the system for the user's name.
+        // Without the parameter `user`, tokio-postgres asks the system for the user's name.
         if let Some(user) = self.get("user") {
             login.user(user);
         }

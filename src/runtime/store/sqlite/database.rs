@@ -301,7 +301,7 @@ fn upgrade(db: &mut Connection, steps: &[&str], last: fn(&Connection) -> Result<
         return Ok(());
     }
     let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate).map_err(classify)?;
-    // Another process may have run them since the first check.
+    // Another process may have run the steps since the first check.
     for (number, sql) in (1u32..).zip(steps).skip(last(&transaction)?) {
         transaction.execute_batch(sql).map_err(classify)?;
         transaction.execute(mark, [number]).map_err(classify)?;

@@ -117,7 +117,7 @@ impl TaskPages {
         if is_full(&query, &page)
             && let Some(last) = page.last().and_then(|row| row.content.alarm.as_ref())
         {
-            // No name lies between one and the same with a NUL at its end.
+            // No name lies between `last` and `last` followed by a NUL, so the next page skips no row.
             self.range = Some(AlarmRange { first: format!("{last}\0").into(), ..range });
         }
         add_rows(&mut self.tasks, page);

@@ -36,7 +36,7 @@ pub(super) async fn holding(place: &Place, sql: &str) -> Client {
     client
 }
 
-/// Waits until a backend waits for a lock of this one.
+/// Waits until a backend waits for a lock that `blocker` holds.
 async fn await_blocked_by(blocker: &Client) {
     let sql = "SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))";
     for _ in 0..6_000 {

@@ -91,7 +91,7 @@ async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
 }
 
 fn describe(mut answer: Answer) -> String {
-    // Each back end has its own.
+    // Each back end has its own generation.
     if let Answer::Renewed(Renewed { generation, .. }) | Answer::Slots { generation, .. } = &mut answer {
         *generation = 0;
     }

@@ -15,7 +15,7 @@ use crate::runtime::store::postgres::statement::Caller;
 enum Attempt {
     /// Unless this addition has been given up.
     IfUsable(Addition),
-    /// Each time. Its failure gives nothing up.
+    /// Each time. If the statement fails, no addition is given up.
     Always,
     /// Only while the addition `missing` is given up. Its success shows that `found` is usable, and any error is ignored.
     Rediscovery { found: Addition, missing: Addition },
@@ -97,7 +97,7 @@ impl<S: Copy> Choice<S> {
         Ok(value)
     }
 
-    /// Returns `None` if none of them could serve. Adds each addition whose statement was refused to `refusals`.
+    /// Returns `None` if none of the preferred statements could serve. Adds each addition whose statement was refused to `refusals`.
     async fn send_preferred<T, F>(
         &self,
         caller: &Caller<'_>,

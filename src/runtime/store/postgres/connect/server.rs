@@ -141,7 +141,7 @@ impl Current {
     /// Whether there is so little hope for this server that the store gives up the commits which only it has.
     fn is_lost(&self, comparison: &Comparison) -> bool {
         let refuses = comparison.refused_at.is_some_and(|refused_at| refused_at >= self.answered_at);
-        // No connection to it is left, and none can be opened that it could refuse.
+        // No connection to this server is left, and none can be opened that it could refuse.
         let is_out_of_reach = comparison.is_displaced && self.heard_at.is_none();
         let is_silent = self.silent_since.elapsed() >= LOSS_ACCEPTED_AFTER;
         let keeps_failing = self.failing_for >= LOSS_ACCEPTED_AFTER;

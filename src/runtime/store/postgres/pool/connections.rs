@@ -244,7 +244,8 @@ impl Connections {
                 self.busy.iter().filter(is_active).count() < DATA_ACTIVE_MAX
             }
             Class::Counter if self.count_backends(|other| other.class() == Class::Counter) >= COUNTER_MAX => false,
-            // These may wait for a lock. They leave one backend of the lane to the routine renewals, or all leases would wait with them.
+            // Requests of these classes may wait for a lock. They leave one backend of the lane to the routine renewals, or all leases
+            // would wait with them.
             Class::Plain | Class::Counter => {
                 self.count_backends(|other| is_in_lane(other) && !other.is_routine()) < LANE_MAX - 1
             }

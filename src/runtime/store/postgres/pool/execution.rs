@@ -22,7 +22,7 @@ use crate::runtime::sync::lock;
 pub(super) struct Executed {
     /// One for each request.
     pub(super) answers: Vec<Answer>,
-    /// That of the last transaction that has written something.
+    /// The receipt of the last transaction that has written something.
     pub(super) receipt: Option<Receipt>,
 }
 

@@ -63,9 +63,9 @@ struct UnderWay {
 pub(super) struct Login {
     pub(super) reason: Reason,
     pub(super) current: Option<Current>,
-    /// `None` if it has to be installed.
+    /// `None` if the schema has to be installed.
     pub(super) schema: Option<Arc<Schema>>,
-    /// A connection to close first, whose place in the budget it takes.
+    /// A connection to close first, whose place in the budget the login takes.
     pub(super) replaces: Option<Connection>,
 }
 
