@@ -583,13 +583,19 @@ impl fmt::Display for ScenarioError {
 
 impl std::error::Error for ScenarioError {}
 
-/// Returns the rule with this name, in any usual spelling: `AskAll`, `ask-all` or `ask_all`.
+/// Returns the rule with this name, in any usual spelling: `AskAll`, `ask-all` or `ask_all`. The name from an earlier release works too.
+///
+/// ```
+/// use haulout_sim::scenario::rule_named;
+///
+/// assert_eq!(rule_named("who-looks-lives")?, rule_named("ProbersAreAlive")?);
+/// # Ok::<(), String>(())
+/// ```
 ///
 /// # Errors
 /// If there is no such rule. The message lists all names.
 pub fn rule_named(text: &str) -> Result<Rule, String> {
-    let named = |rule: &&Rule| plain(&format!("{rule:?}")) == plain(text);
-    Rule::ALL.iter().find(named).copied().ok_or_else(|| {
+    text.parse().map_err(|_| {
         let all: Vec<String> = Rule::ALL.iter().map(|rule| format!("{rule:?}")).collect();
         format!("unknown rule {text}; expected one of {}", all.join(", "))
     })

@@ -103,7 +103,7 @@ use roster::Roster;
 pub(crate) use routing::Arrival;
 use runner::{Runner, RunnerState};
 use state::{States, Transfers};
-pub(crate) use stops::Wait;
+pub(crate) use stops::{LeavePhase, Wait};
 use stops::{Stops, StopsState, UNUSED_AFTER, Waits};
 use store_client::StoreState;
 use sync::{SyncState, Syncer};
@@ -299,6 +299,17 @@ impl Scope {
                 warn!(
                     scope,
                     "labels leave no room for those of haulout, so this node acts as an older version; use fewer labels"
+                )
+            );
+        }
+        if !record.has_room_for_all_parts(&setup.types) {
+            cx.count().refused_limit += 1;
+            line!(
+                SCOPE,
+                [scope = setup.name.clone()],
+                warn!(
+                    scope,
+                    "kinds and labels leave too few bytes for this node to publish all of its state; shorten them"
                 )
             );
         }

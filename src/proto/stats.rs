@@ -263,13 +263,13 @@ metrics_table! {
     outside_messages_moved,
     /// Messages from outside that this node has dropped, because their receiver has had their key.
     outside_messages_repeated,
-    /// Those among them whose request differed from the first one with that key.
+    /// Repeated messages from outside whose request differed from the first one with that key.
     outside_messages_conflicting,
     /// Attempts at the tasks of actors that have begun on this node.
     task_attempts,
-    /// Those that have returned an error, panicked or timed out.
+    /// Attempts at tasks that have returned an error, panicked or timed out.
     task_attempts_failed,
-    /// Those that were dropped because their actor had to stop, for example at the end of their grace period. They run again.
+    /// Attempts at tasks that were dropped because their actor had to stop, for example after their grace period. They run again.
     task_attempts_aborted,
     /// Failed attempts that were committed without their handler `attempt_failed`, because that has failed.
     task_failures_unhandled,
@@ -441,12 +441,12 @@ metrics_table! {
     detached_sends_failed,
     /// Calls, sends and subscriptions of this node that have succeeded.
     calls_succeeded,
-    /// Those that failed, and that the child has not processed.
+    /// Calls, sends and subscriptions that failed, and that the child has not processed.
     calls_undelivered,
     /// Those of `calls_undelivered` for which a handler has returned an error, or that a plain child has refused. Panics, handler timeouts
     /// and exceeded limits are not among them.
     calls_refused,
-    /// Those that failed, and that the child may have processed.
+    /// Calls, sends and subscriptions that failed, and that the child may have processed.
     calls_in_doubt,
     /// Attempts to send an idempotent request again.
     calls_retried,
@@ -537,7 +537,7 @@ metrics_table! {
     members_lost,
     /// Children that should run, on any node.
     children_desired,
-    /// How many of them the scope may have: `limits.children_max` of this node.
+    /// How many children the scope may have: `limits.children_max` of this node.
     children_max,
     /// Children that should run but that no node can currently own. An owner must be live, settled and not leaving, know the kind, have the
     /// labels and be able to decode the arguments. `which_children` reports what is missing. A leaving node may still run them.
@@ -564,7 +564,7 @@ metrics_table! {
     inbox_requests_max,
     /// Handlers on this node that have run for 30 s or longer.
     handlers_hung,
-    /// How long the oldest of those handlers has run, in nanoseconds. 0 if there is none.
+    /// How long the oldest hung handler has run, in nanoseconds. 0 if there is none.
     hung_nanos_max,
     /// Tasks of actors on this node that are running, or whose result waits for `finish`.
     tasks_running,
@@ -574,7 +574,7 @@ metrics_table! {
     tasks_failing,
     /// The age of the oldest running or waiting task, in nanoseconds. It counts from its start time if it has one. 0 for none.
     task_age_nanos_max,
-    /// The highest attempt among them.
+    /// The highest attempt of any running or waiting task.
     task_attempt_max,
     /// Children that this node would start, but that run nowhere because they are waiting for their node to return.
     children_waiting_for_node,
@@ -584,7 +584,7 @@ metrics_table! {
     kinds_declined,
     /// Children of the whole scope that were running in several crashes, and are tried apart or held back for that reason.
     children_suspected,
-    /// Those of them that are known to end their process.
+    /// Suspected children that are known to end their process.
     children_quarantined,
     /// Children of the whole scope that are suspended.
     children_suspended,
@@ -606,7 +606,7 @@ metrics_table! {
     overdue_nanos_max,
     /// Messages from outside that wait to be moved to their actors, in the whole scope and up to 10,000. Each node counts them every 5 s.
     messages_unmoved,
-    /// How long ago the oldest of those was sent, in nanoseconds. 0 if there is none.
+    /// How long ago the oldest unmoved message was sent, in nanoseconds. 0 if there is none.
     unmoved_nanos_max,
     /// The longest current downtime of a child that this node owns, in nanoseconds. 0 if all are running.
     orphan_nanos_max,

@@ -8,7 +8,7 @@ use crate::NodeIdx;
 
 /// The rules that nodes of 0.1.0 lack. Such nodes neither call back nor visit their seeds, and start their start-up children only once.
 pub const FIRST_RELEASE: Rules = Rules::without(Rule::DatagramsBeforeJoin)
-    .and(Rule::DiallersAreHeard)
+    .and(Rule::JoinersMustReceiveUdp)
     .and(Rule::GreetedBeforeJoin)
     .and(Rule::ListsAreFollowed);
 

@@ -194,7 +194,11 @@ impl Context {
 
     /// Returns how long to wait for a member. Under overload that is longer than usual, because its answer may wait unread on either node.
     pub(crate) fn patience(&self, usual: Duration) -> Duration {
-        if self.rules.lacks(Rule::LatenessDelaysExcuses) { usual } else { self.members.membership.stretched(usual) }
+        if self.rules.lacks(Rule::OverloadExtendsConfirmTimeout) {
+            usual
+        } else {
+            self.members.membership.stretched(usual)
+        }
     }
 
     /// Whether a member has been silent for `confirm_timeout`, so that starts and commands go ahead without it.

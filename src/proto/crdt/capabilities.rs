@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::records::{MemberRecord, RECORD_BYTES_MAX, record_bytes};
-use crate::spec::{EXCLUSIVE, KEEP_STATE, Kind, ON_DEMAND, SUSPENDED, Spec};
+use crate::spec::{EXCLUSIVE, KEEP_STATE, Kind, NAME_BYTES_MAX, ON_DEMAND, SUSPENDED, Spec};
 
 /// The prefix of reserved labels. Users can neither see them nor select by them.
 const RESERVED: &str = "haulout:";
@@ -35,6 +35,8 @@ const CONFIRMED: &str = "confirmed=";
 const APPEARED: &str = "appeared=";
 /// The bytes that other parts leave for those that must fit.
 const SPARE_BYTES: usize = 64;
+/// An upper bound for the parts and later labels that do not grow with the kinds. Most of it is the name in [`PLACE`].
+const OTHER_BYTES_MAX: usize = NAME_BYTES_MAX + 176;
 /// A hash of the member's list of start-up children, if it has any.
 const LIST: &str = "haulout:list";
 
@@ -296,14 +298,18 @@ impl MemberRecord {
 
     /// Publishes which of the member's kinds are names of one type, if it has several types and there is room for that.
     pub(crate) fn set_types(&mut self, types: &[Vec<Kind>]) {
+        if types.len() > 1 {
+            self.set_part_if_room(TYPES, &self.describe_types(types));
+        }
+    }
+
+    fn describe_types(&self, types: &[Vec<Kind>]) -> String {
         let pairs_of = |names: &Vec<Kind>| {
             let positions: Vec<_> = names.iter().filter_map(|kind| self.kinds.binary_search(kind).ok()).collect();
             positions.iter().skip(1).map(|at| format!("{at}:{}", positions[0])).collect::<Vec<_>>()
         };
-        if types.len() > 1 {
-            let pairs: Vec<String> = types.iter().flat_map(pairs_of).collect();
-            self.set_part_if_room(TYPES, &pairs.join(";"));
-        }
+        let pairs: Vec<String> = types.iter().flat_map(pairs_of).collect();
+        pairs.join(";")
     }
 
     /// Returns a number for each of the member's kinds, which is the same for the names of one type. `None` if it has not said.
@@ -335,6 +341,16 @@ impl MemberRecord {
         }
     }
 
+    /// Whether the record has enough bytes left for all that its member may ever publish. Call it before the first part is set.
+    pub(crate) fn has_room_for_all_parts(&self, types: &[Vec<Kind>]) -> bool {
+        let digits = self.kinds.len().div_ceil(4);
+        let of_kinds = [LOADS, ACTORS, BLAMED, CONFIRMED].map(|name| name.len() + digits + 1);
+        let of_types = TYPES.len() + self.describe_types(types).len() + 1;
+        let needed = of_kinds.iter().sum::<usize>() + of_types + OTHER_BYTES_MAX + SPARE_BYTES;
+        record_bytes(&self.version, &self.kinds, &self.labels) + needed <= RECORD_BYTES_MAX
+    }
+
+    /// Leaves the part out only in a record without [room for all](Self::has_room_for_all_parts), which its scope has reported.
     fn set_part_if_room(&mut self, name: &str, value: &str) {
         let needed = if self.part(name).is_some() { 0 } else { name.len() + value.len() + SPARE_BYTES };
         if record_bytes(&self.version, &self.kinds, &self.labels) + needed <= RECORD_BYTES_MAX {
@@ -506,6 +522,45 @@ mod tests {
             assert_eq!(record.version_appeared(), 0xab);
             assert_eq!((record.types(), record.capabilities()), (Some(vec![3, 1, 2, 3, 4]), Capabilities::ALL));
         }
+    }
+
+    /// Goal: no part is left out of a record that was said to have room. Method: the fullest such record gets the longest value of each.
+    #[test]
+    fn a_record_with_room_loses_no_part() {
+        let kinds: Vec<Kind> = (100..300).map(|number| Kind::new(format!("k{number}")).unwrap()).collect();
+        let types: Vec<Vec<Kind>> = kinds.chunks(2).map(<[Kind]>::to_vec).collect();
+        let filled = |bytes: usize| {
+            let labels = vec![("filler".to_owned(), "x".repeat(bytes))];
+            let mut record = MemberRecord { kinds: kinds.clone(), labels, draining: true, ..member_record() };
+            record.add_capabilities(Capabilities::ALL, 1);
+            record
+        };
+        let sizes = Vec::from_iter(0..RECORD_BYTES_MAX);
+        let too_many = sizes.partition_point(|bytes| filled(*bytes).has_room_for_all_parts(&types));
+        assert!((5_000..7_000).contains(&too_many), "{too_many}");
+
+        let mut record = filled(too_many - 1);
+        let place = "p".repeat(NAME_BYTES_MAX);
+        let store = StoreLabel { id: u64::MAX, has_lease: true, is_backfilling: true, is_failing: true };
+        record.set_place(Some(&place));
+        record.add_contested(7);
+        record.set_leave_stage(Some(i8::MIN));
+        record.set_store(store);
+        record.set_drained(true);
+        record.set_types(&types);
+        record.set_actor_kinds(|_| true);
+        record.set_loading_kinds(|_| true);
+        record.set_host_blame(|_| HostBlame::Confirmed);
+        record.set_version_appeared(u64::MAX - 1);
+        record.set_flapping(true);
+        record.set_lingering(true);
+
+        assert!(!record.is_too_large());
+        assert_eq!((record.place(), record.contested()), (Some(&*place), Some(7)));
+        assert_eq!((record.leave_stage(), record.store()), (Some(i8::MIN), Some(store)));
+        assert!(record.is_drained() && record.is_flapping() && record.is_lingering() && record.types().is_some());
+        assert_eq!((record.actor_kinds().count(), record.loading_kinds().count()), (200, 200));
+        assert_eq!((record.host_blame(&kinds[199]), record.version_appeared()), (HostBlame::Confirmed, u64::MAX - 1));
     }
 
     /// Goal: capabilities after 0.1.1 share one label, and a later version can add more. Method: room for all but that label; then a value

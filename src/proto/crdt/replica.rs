@@ -229,7 +229,7 @@ fn is_preferred<V>(held: &Record<V>, other: &Record<V>, rules: Rules) -> bool {
     }
     // The clock comes first, so that a removed version can't win over the start that followed it. The dot breaks ties.
     let is_higher = (held.birth, held.dot) > (other.birth, other.dot);
-    is_higher != rules.lacks(Rule::HigherBirthWins)
+    is_higher != rules.lacks(Rule::HigherClockWins)
 }
 
 impl<K: Key, V: Value> Replica<K, V> {
@@ -296,7 +296,7 @@ impl<K: Key, V: Value> Replica<K, V> {
     pub fn write<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
         self.top += 1;
         // With a lower clock, this record could lose to a removed version on another node, and both would be lost.
-        let birth = if self.rules.lacks(Rule::BirthAboveTop) { self.next } else { self.top };
+        let birth = if self.rules.lacks(Rule::LogicalClockAdvances) { self.next } else { self.top };
         self.write_own(store, key, birth, value)
     }
 
@@ -338,7 +338,7 @@ impl<K: Key, V: Value> Replica<K, V> {
     ) -> &'a Record<V> {
         let replaced = store.get(&key).map(|old| old.dot);
         // A node that receives only the new record must learn that the old version has ended, or a late copy would bring it back.
-        let over = if self.rules.lacks(Rule::OverReplaced) { None } else { replaced };
+        let over = if self.rules.lacks(Rule::RecordsNamePredecessor) { None } else { replaced };
         let record = Record { dot, birth, over, value };
         let Some(replaced) = replaced else { return self.insert(store, key, record) };
 
@@ -425,7 +425,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         }
     }
 
-    /// Overwrites the logical clock. Used only when [`Rule::BirthIsNoClock`] is disabled.
+    /// Overwrites the logical clock. Used only when [`Rule::VersionsIgnoreWallClock`] is disabled.
     pub(crate) fn count_from(&mut self, birth: u64) {
         self.top = birth;
     }

@@ -161,7 +161,7 @@ impl CrashDetector {
     /// Notes any datagram from a member. If it is being checked, the network may have healed since the last probe.
     pub(crate) fn note_datagram(&mut self, cx: &Context, from: Identity) {
         if let Some(number) = self.number_of(from)
-            && !cx.lacks(Rule::WhoSpeaksIsProbed)
+            && !cx.lacks(Rule::RecentSendersAreProbedAgain)
             && let Some(check) = self.checks.get_mut(&number)
         {
             check.note_datagram(cx.now());

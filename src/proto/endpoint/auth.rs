@@ -60,7 +60,7 @@ impl Auth {
         let trust = if is_own(cx, stamp) { Trust::Replayed } else { self.senders.enter(stamp, is_member(cx, stamp)) };
         match trust {
             Trust::Replayed if cx.lacks(Rule::ReplayWindow) => Trust::Trusted,
-            Trust::Unproven if cx.lacks(Rule::LivesProveThemselves) => Trust::Trusted,
+            Trust::Unproven if cx.lacks(Rule::UnknownSendersAreChallenged) => Trust::Trusted,
             trust => trust,
         }
     }

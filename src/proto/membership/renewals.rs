@@ -9,7 +9,7 @@ use crate::config::Profile;
 use crate::proto::base::backoff::Backoff;
 use crate::proto::{Rule, Rules, Time};
 
-/// The renewals within [`WINDOW`] that false suspicions can explain. More mean that another live process uses this address.
+/// How many renewals within [`WINDOW`] an earlier process at this address can explain. More mean that a live one uses it.
 const RENEWALS_MAX: usize = 5;
 const WINDOW: Duration = Duration::from_secs(10);
 /// How long this node is then muted before it tries again. The time doubles up to the maximum, so a conflict that has ended keeps the node
@@ -19,7 +19,10 @@ const PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::fro
 /// The recent identity changes of this node.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
-    recent: VecDeque<Time>,
+    /// The renewals that no false suspicion explains.
+    unexplained: VecDeque<Time>,
+    latest: Option<Time>,
+    rules: Rules,
     /// When another node first treated this process as a member.
     accepted: Option<Time>,
     /// No silent member is declared down sooner than this.
@@ -33,9 +36,7 @@ pub(super) struct Renewals {
 
 impl Renewals {
     pub(super) fn new(profile: Profile, rules: Rules) -> Self {
-        let suspicion_min =
-            if rules.lacks(Rule::RestartsRaiseNoAlarm) { Duration::ZERO } else { profile.suspicion_min() };
-        Renewals { suspicion_min, ..Renewals::default() }
+        Renewals { suspicion_min: profile.suspicion_min(), rules, ..Renewals::default() }
     }
 
     /// Notes that another node treats this process as a member. Before that, none can have declared it down.
@@ -52,21 +53,29 @@ impl Renewals {
     pub(super) fn note(&mut self, now: Time) -> Change {
         // Members that joined later do not remember the earlier process, and accept this one. The others reject it with the same message as
         // a member that was declared down, but sooner than that can have happened.
-        let may_be_down = self.accepted.is_some_and(|accepted| now.since(accepted) >= self.suspicion_min);
+        let is_long_ago = |at: Time| now.since(at) >= self.suspicion_min;
+        let lacks_patience = self.rules.lacks(Rule::RestartsRaiseNoAlarm);
+        let may_be_down = self.accepted.is_some_and(|accepted| is_long_ago(accepted) || lacks_patience);
         let is_for_predecessor = std::mem::take(&mut self.is_for_predecessor);
+        let was_declared_down = may_be_down && !is_for_predecessor;
 
-        self.recent.push_back(now);
-        while self.recent.front().is_some_and(|first| now.since(*first) > WINDOW) {
-            self.recent.pop_front();
+        // Each new identity can be declared down again, if this node keeps stalling. But that takes a whole suspicion.
+        let is_explained = was_declared_down && self.latest.is_none_or(is_long_ago);
+        self.latest = Some(now);
+        if !is_explained || self.rules.lacks(Rule::FalseDownsAreNoConflict) {
+            self.unexplained.push_back(now);
+        }
+        while self.unexplained.front().is_some_and(|first| now.since(*first) > WINDOW) {
+            self.unexplained.pop_front();
         }
 
-        if self.recent.len() > RENEWALS_MAX {
-            self.recent.clear();
+        if self.unexplained.len() > RENEWALS_MAX {
+            self.unexplained.clear();
             let is_same = self.muted_until.is_some_and(|until| now.since(until) < PAUSE.max);
             self.pause = if is_same { PAUSE.after(self.pause) } else { PAUSE.min };
             self.muted_until = Some(now + self.pause);
             Change::AddressConflict
-        } else if may_be_down && !is_for_predecessor {
+        } else if was_declared_down {
             Change::Rejoined
         } else {
             Change::Succeeded
@@ -94,9 +103,20 @@ mod tests {
         assert!(matches!(renewals.note(at(2)), Change::Succeeded), "too soon for a death");
         renewals.note_cause(true);
         assert!(matches!(renewals.note(at(5)), Change::Succeeded));
-        assert!((20..24).all(|second| matches!(renewals.note(at(second)), Change::Rejoined)));
+        assert!((19..24).all(|second| matches!(renewals.note(at(second)), Change::Rejoined)));
         assert!(matches!((renewals.note(at(24)), renewals.note(at(25))), (Change::Rejoined, Change::AddressConflict)));
         assert!(renewals.is_muted(at(29)) && !renewals.is_muted(at(30)));
+    }
+
+    /// Goal: a node that keeps stalling is not muted. Method: it is declared down as often as suspicions allow.
+    #[test]
+    fn repeated_downs_are_no_conflict() {
+        let mut renewals = Renewals::new(Profile::Local, Rules::default());
+        renewals.note_accepted(Time::ZERO);
+        for count in 1..50 {
+            let now = Time::ZERO + Profile::Local.suspicion_min() * count;
+            assert_eq!(renewals.note(now), Change::Rejoined);
+        }
     }
 
     /// Goal: a conflict that lasts disturbs the other process less and less, and one that ends is soon forgotten. Method: conflicts one

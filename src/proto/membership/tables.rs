@@ -143,7 +143,7 @@ impl Membership {
     /// Another instance at a member's address implies that member's death too. Identities don't show which of the two is newer, so a node
     /// that has missed a restart would otherwise bring the old instance back.
     fn reported_dead(&self, from: InstanceId, who: &Identity, is_down: bool) -> Option<Identity> {
-        if who.instance == from || self.rules.lacks(Rule::ObituariesAreChecked) {
+        if who.instance == from || self.rules.lacks(Rule::DeathReportsAreVerified) {
             return None;
         }
         match self.active.get(&who.instance) {

@@ -21,7 +21,7 @@ impl Membership {
 
     /// Returns the current stretch factor.
     pub(crate) fn stretch(&self) -> u32 {
-        if self.rules.lacks(Rule::LatenessStretches) { 1 } else { 1 + self.health.strain(self.profile) }
+        if self.rules.lacks(Rule::OverloadExtendsProbeTimeouts) { 1 } else { 1 + self.health.strain(self.profile) }
     }
 
     /// Returns the duration of a suspicion that no other member confirms.

@@ -89,7 +89,7 @@ impl Node {
         if !cx.lacks(Rule::PauseRestartsWait) {
             cx.admission_mut().restart(now);
         }
-        if !cx.lacks(Rule::PauseEndsLooks) {
+        if !cx.lacks(Rule::PauseCancelsCrashChecks) {
             self.crashes.cancel_all(cx);
         }
         self.silence.handle_pause(cx);

@@ -21,7 +21,7 @@ use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::{Context, Timer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::LINGER;
-use crate::proto::scope::Scope;
+use crate::proto::scope::{LeavePhase, Scope};
 use crate::proto::wire::{Message, Roots, TableEntry, TableState};
 use crate::proto::{Epoch, Identity, InstanceId, Output, Reply, RequestId, Rule, RunId, ScopeId, Time, Wakeup};
 use crate::spec::ChildId;
@@ -77,22 +77,12 @@ struct Leaving {
     progress: Progress,
     reasons: Reasons,
     new_owners: NewOwners,
-    phase: Phase,
+    phase: LeavePhase,
+    /// Present once the phase is past draining.
+    last_stops: Option<LastStops>,
     /// Present while nothing runs here. A run that starts after all ends it, and the leave continues in its phase.
     last_writes: Option<LastWrites>,
     next_check: Option<Time>,
-}
-
-/// How a leave treats the runs that are still here. It goes through these phases in order, and may skip or finish in any.
-#[derive(Clone, Copy, Debug, Default)]
-enum Phase {
-    /// Children move stage by stage, as their new owners ask for them.
-    #[default]
-    Draining,
-    /// No more can move, so all were told to stop. Their stops still wait for work and for the store.
-    Stopping(LastStops),
-    /// The timeout has expired, and stops wait for nothing.
-    Overdue(LastStops),
 }
 
 /// The stops of all remaining children.
@@ -102,15 +92,6 @@ struct LastStops {
     since: Time,
     /// The longest time that any of them may take from then on.
     longest: Duration,
-}
-
-impl Phase {
-    fn last_stops(&mut self) -> Option<&mut LastStops> {
-        match self {
-            Phase::Draining => None,
-            Phase::Stopping(stops) | Phase::Overdue(stops) => Some(stops),
-        }
-    }
 }
 
 /// The wait of a drained node until the others have its last writes.
@@ -246,7 +227,7 @@ impl Leave {
 
         let is_late = cx.now() >= leaving.deadline;
         let has_all_moved = leaving.draining.is_empty() && !holds_states;
-        let is_draining = matches!(leaving.phase, Phase::Draining);
+        let is_draining = leaving.phase == LeavePhase::Draining;
         let awaits_newcomer = !is_late && is_draining && leaving.awaits_newcomer(cx, scopes);
         let is_drained = (is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes);
         if is_drained || cx.lacks(Rule::LeaveWaitsForChildren) {
@@ -260,9 +241,9 @@ impl Leave {
         let has_nothing_to_move = |scope: &Scope| scope.table().runs_len() == 0 || !scope.roster().has_staying_other();
         let expects_more = awaits_newcomer || cx.is_lingering() || leaving.stages.has_more();
         let can_drain_more = expects_more || !scopes.values().all(has_nothing_to_move);
-        leaving.phase = leaving.next_phase(cx, scopes, is_late, can_drain_more);
-        let is_stuck = |stops: &mut LastStops| cx.now().since(stops.since) >= stops.longest.saturating_add(STUCK_AFTER);
-        if leaving.phase.last_stops().is_some_and(is_stuck) && runs_anything(scopes) {
+        leaving.advance_phase(cx, scopes, is_late, can_drain_more);
+        let is_stuck = |stops: LastStops| cx.now().since(stops.since) >= stops.longest.saturating_add(STUCK_AFTER);
+        if leaving.last_stops.is_some_and(is_stuck) && runs_anything(scopes) {
             report_stuck(cx, scopes, &leaving.requests);
             self.current = None;
             return None;
@@ -306,9 +287,7 @@ impl Leave {
 impl Leaving {
     /// Begins to drain, unless a scope still waits for a node that may succeed this one. Returns whether it has begun.
     fn begin_drain(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        for scope in scopes.values_mut() {
-            scope.stops().begin_leave(cx, self.began);
-        }
+        self.enter(cx, scopes, LeavePhase::Draining);
         if cx.now() < self.deadline && in_any_scope(cx, scopes, Scope::find_successor) {
             self.schedule_check(cx, scopes);
             return false;
@@ -369,7 +348,7 @@ impl Leaving {
     }
 
     /// Stops the children that are still here, whatever their stage.
-    fn stop_all(&mut self, cx: &mut Context, scopes: &mut Scopes) -> LastStops {
+    fn stop_all(&mut self, cx: &mut Context, scopes: &mut Scopes) {
         let mut longest = Duration::ZERO;
         for scope in scopes.values_mut() {
             let timeout = scope.stop_all(cx);
@@ -380,40 +359,54 @@ impl Leaving {
             self.stages.skip_rest();
             self.begin_next_stage(cx, scopes);
         }
-        LastStops { since: cx.now(), longest }
+        self.last_stops = Some(LastStops { since: cx.now(), longest });
     }
 
-    /// Takes the transition that is due, and returns the phase after it. The time after which children count as stuck begins when no stop
-    /// waits any more.
-    fn next_phase(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool, can_drain_more: bool) -> Phase {
-        let has_waiting_stops = |scope: &Scope| scope.stops_state().has_waiting_stops();
-        let has_queued_actors = |scope: &Scope| scope.stops_state().has_queued_actors();
+    /// Takes the transition that is due. The time after which children count as stuck begins when no stop waits any more.
+    fn advance_phase(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool, can_drain_more: bool) {
+        let has_waiting_stops = || scopes.values().any(|scope| scope.stops_state().has_waiting_stops());
+        let has_queued_actors = || scopes.values().any(|scope| scope.stops_state().has_queued_actors());
         match self.phase {
-            Phase::Draining if is_late => {
-                end_waits(cx, scopes);
-                Phase::Overdue(self.stop_all(cx, scopes))
+            LeavePhase::Draining if is_late => {
+                self.enter(cx, scopes, LeavePhase::Overdue);
+                self.stop_all(cx, scopes);
             }
-            Phase::Draining if !can_drain_more => Phase::Stopping(self.stop_all(cx, scopes)),
-            Phase::Stopping(stops) if is_late => {
+            LeavePhase::Draining if !can_drain_more => {
+                self.enter(cx, scopes, LeavePhase::Stopping);
+                self.stop_all(cx, scopes);
+            }
+            LeavePhase::Stopping if is_late => {
                 // Stops that have waited have not had their signals.
-                let was_waiting = scopes.values().any(has_waiting_stops);
-                end_waits(cx, scopes);
-                Phase::Overdue(if was_waiting { self.stop_all(cx, scopes) } else { stops })
+                let was_waiting = has_waiting_stops();
+                self.enter(cx, scopes, LeavePhase::Overdue);
+                if was_waiting {
+                    self.stop_all(cx, scopes);
+                }
             }
-            Phase::Stopping(stops) if scopes.values().any(has_waiting_stops) => {
-                Phase::Stopping(LastStops { since: cx.now(), ..stops })
-            }
-            Phase::Overdue(stops) if scopes.values().any(has_queued_actors) => {
-                Phase::Overdue(LastStops { since: cx.now(), ..stops })
-            }
-            unchanged => unchanged,
+            LeavePhase::Stopping if has_waiting_stops() => self.postpone_last_stops(cx.now()),
+            LeavePhase::Overdue if has_queued_actors() => self.postpone_last_stops(cx.now()),
+            LeavePhase::Draining | LeavePhase::Stopping | LeavePhase::Overdue => {}
+        }
+    }
+
+    /// Enters a phase, and passes it down to the stops of every scope.
+    fn enter(&mut self, cx: &mut Context, scopes: &mut Scopes, phase: LeavePhase) {
+        self.phase = phase;
+        for scope in scopes.values_mut() {
+            scope.stops().enter_leave_phase(cx, self.began, phase);
+        }
+    }
+
+    fn postpone_last_stops(&mut self, now: Time) {
+        if let Some(stops) = &mut self.last_stops {
+            stops.since = now;
         }
     }
 
     /// Gives stopping children back the time by which this check is late. If the process was paused, they could not end meanwhile.
     fn discount_pause(&mut self, cx: &Context) {
         let Some(due) = self.next_check.take_if(|due| *due <= cx.now()) else { return };
-        if let Some(LastStops { since, .. }) = self.phase.last_stops()
+        if let Some(LastStops { since, .. }) = &mut self.last_stops
             && !cx.lacks(Rule::PausedChildrenAreNotStuck)
         {
             *since = *since + cx.now().since(due);
@@ -582,13 +575,6 @@ fn in_any_scope(cx: &mut Context, scopes: &mut Scopes, step: impl Fn(&mut Scope,
         is_any |= step(scope, cx);
     }
     is_any
-}
-
-/// Tells the stops of every scope that the leave is overdue.
-fn end_waits(cx: &mut Context, scopes: &mut Scopes) {
-    for scope in scopes.values_mut() {
-        scope.stops().expire_leave(cx);
-    }
 }
 
 fn runs_anything(scopes: &Scopes) -> bool {

@@ -82,7 +82,7 @@ impl Writer<'_> {
     /// Writes a new version of a child. The caller delivers it.
     pub(super) fn write(&mut self, cx: &mut Context, key: &ChildKey, spec: Arc<Spec>) {
         let old = self.table.record(key).cloned();
-        if cx.lacks(Rule::BirthIsNoClock) {
+        if cx.lacks(Rule::VersionsIgnoreWallClock) {
             self.table.replicas().desired.count_from(cx.wall_ms());
         }
         self.table.write_desired(key, Desired { spec, run: 0 });
@@ -182,7 +182,8 @@ impl Writer<'_> {
             new.birth == old.birth
                 && (new.value.spec.restart != Restart::Temporary || new.value.spec.is_same(&old.value.spec))
         };
-        if old.birth > 0 && !cx.lacks(Rule::WinnerCountsOn) && self.table.record(key).is_some_and(continues) {
+        if old.birth > 0 && !cx.lacks(Rule::WinnerContinuesRunNumbers) && self.table.record(key).is_some_and(continues)
+        {
             self.table.raise_run(key, old.value.run);
         }
     }

@@ -134,7 +134,7 @@ impl Scope {
                 let is_settled = self.is_settled();
                 self.evidence().merge_downs(cx, reports, is_settled);
             }
-            ScopeMessage::Suspects(reports) => self.evidence().merge_suspects(cx, sender, reports),
+            ScopeMessage::Suspects(reports) => self.evidence().merge_suspects(cx, reports),
             ScopeMessage::Preferences { token, reports } => {
                 for report in reports {
                     self.placement.merge_preference(cx, &mut self.table, &self.roster, report);
@@ -187,7 +187,7 @@ impl Scope {
         if answer.to != self.table.me() {
             return;
         }
-        if !cx.lacks(Rule::AnswersCarryLife) {
+        if !cx.lacks(Rule::AnswersCarryVersionStatus) {
             // This node keeps its version until the winner arrives. Otherwise both would be lost if the winner's node crashed.
             if answer.fate == Fate::Replaced {
                 self.runner().permissions().void_free(from, answer);

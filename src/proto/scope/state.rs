@@ -149,7 +149,7 @@ impl Transfers<'_> {
         let is_renumbered = (!is_same_birth || record.birth == 0) && !cx.lacks(Rule::StateFollowsRecord);
         // A later run may have been on a 0.1.0 node, which hands nothing over. The child must not resume from the state before it.
         let is_last = is_same_birth && record.value.run <= epoch.run || is_renumbered && !has_run(record);
-        is_last || cx.lacks(Rule::LastRunLeaves)
+        is_last || cx.lacks(Rule::StateGoesOnlyToNextRun)
     }
 
     /// Records the run of a state. The state proves that this run has happened, so the next one is numbered above it. A Temporary child is

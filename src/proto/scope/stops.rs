@@ -49,6 +49,7 @@ use dormancy::Misplaced;
 pub(super) use dormancy::{Passage, UNUSED_AFTER, UnusedTurn};
 use grace::Work;
 use leaving::Leave;
+pub(crate) use leaving::LeavePhase;
 pub(super) use room::Admission;
 use room::Limits;
 use saving::Losses;

@@ -2,9 +2,9 @@
 
 /// Defines a field-less enum with `ALL`, `statement`, `Display` (in kebab case) and `FromStr` (in any usual spelling).
 ///
-/// `New = Old` keeps the released name of a variant working, in code and in scenario files.
+/// `New = Old` keeps the released name of a variant working, in code and in scenario files. Variants that were merged have several.
 macro_rules! named {
-    ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[doc = $doc:literal])+ $variant:ident $(= $former:ident)?,)* }) => {
+    ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[doc = $doc:literal])+ $variant:ident $(= $former:ident)*,)* }) => {
         $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         $vis enum $name {
@@ -19,7 +19,7 @@ macro_rules! named {
                 #[doc(hidden)]
                 #[allow(non_upper_case_globals, reason = "it stands for a variant")]
                 pub const $former: $name = $name::$variant;
-            )?)*
+            )*)*
 
             /// Returns the description of the variant. For a rule, that is the first paragraph of its documentation.
             pub const fn statement(self) -> &'static str {
@@ -45,7 +45,7 @@ macro_rules! named {
                 let plain = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
                 $($(if plain(stringify!($former)) == plain(text) {
                     return Ok($name::$variant);
-                })?)*
+                })*)*
                 $name::ALL.into_iter().find(|one| plain(&format!("{one:?}")) == plain(text)).ok_or_else(|| {
                     let all: Vec<String> = $name::ALL.iter().map(ToString::to_string).collect();
                     format!("{text:?} is none of {}", all.join(", "))

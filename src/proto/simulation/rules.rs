@@ -22,7 +22,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/crdt/replica.rs` `write`
     /// - Test: `sim/tests/rules/replication/desired_state.rs` `a_logical_clock_above_every_clock_seen`
-    BirthAboveTop,
+    LogicalClockAdvances = BirthAboveTop,
 
     /// Versions are ordered by a logical clock, not by wall-clock time.
     ///
@@ -30,7 +30,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/desired.rs` `write`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `the_logical_clock_is_not_a_wall_clock`
-    BirthIsNoClock,
+    VersionsIgnoreWallClock = BirthIsNoClock,
 
     /// A record names the record that it replaced.
     ///
@@ -39,7 +39,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/crdt/replica.rs` `replace`
     /// - Test: `sim/tests/rules/replication/desired_state.rs` `an_update_names_the_version_that_it_replaces`
-    OverReplaced,
+    RecordsNamePredecessor = OverReplaced,
 
     /// Seen dots are stored as ranges, not as a maximum.
     ///
@@ -71,7 +71,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/crdt/replica.rs` `is_preferred`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `the_higher_logical_clock_wins`
-    HigherBirthWins,
+    HigherClockWins = HigherBirthWins,
 
     /// Of two concurrent starts with the same logical clock, the winner continues the run numbers of the loser.
     ///
@@ -80,7 +80,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/desired.rs` `continue_run_numbers`
     /// - Test: `sim/tests/rules/replication/desired_state.rs` `the_winner_of_two_starts_continues_the_run_numbers`
-    WinnerCountsOn,
+    WinnerContinuesRunNumbers = WinnerCountsOn,
 
     /// Of two concurrent writes with the same logical clock, the one with the higher dot wins.
     ///
@@ -182,7 +182,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/desired/startup.rs` `placeholder_for`
     /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_terminated_start_up_child_leaves_a_placeholder`
-    EndedHoldsItsPlace,
+    TerminatedLeavePlaceholder = EndedHoldsItsPlace,
 
     /// A start-up child that disappears is started again only after the node has compared its state with another member's.
     ///
@@ -245,7 +245,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/desired/startup.rs` `write_listed`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `a_start_up_child_has_one_version`
-    StartupIsOneLife,
+    StartupChildHasOneVersion = StartupIsOneLife,
 
     // Sets
     // Explained in: rules.md#sets
@@ -264,7 +264,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/delivery/batches.rs` `retry_batch`
     /// - Test: `sim/tests/rules/replication/sets.rs` `a_lost_batch_of_starts_is_resent`
-    ParcelsAreRepeated,
+    LostBatchesAreResent = ParcelsAreRepeated,
 
     /// Deltas are sent only to members that have announced that they read them.
     ///
@@ -321,7 +321,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/sync/settling.rs` `has_waited`
     /// - Test: `sim/tests/rules/cluster/joining.rs` `a_refused_node_does_not_form_its_own_cluster`
-    ShutOutWaits,
+    RefusedNodeFormsNoCluster = ShutOutWaits,
 
     /// A node does not form its own cluster right after a connection has broken to a seed that refuses it.
     ///
@@ -352,7 +352,7 @@ pub enum Rule {
     /// A node joins a seed only after datagrams have passed in both directions.
     ///
     /// Without it: A node behind a firewall becomes a member, and all others wait for its answers. This happens only if
-    /// `Rule::DiallersAreHeard` is disabled too, because either rule prevents it.
+    /// `Rule::JoinersMustReceiveUdp` is disabled too, because either rule prevents it.
     ///
     /// - Code: `src/proto/admission.rs` `steps`; `src/proto/endpoint/handshake.rs` `send_hello`, `read_request`
     /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_without_udp_delays_no_start`
@@ -365,7 +365,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/compat/pending_joins.rs` `needs_check`
     /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_without_udp_delays_no_start`
-    DiallersAreHeard,
+    JoinersMustReceiveUdp = DiallersAreHeard,
 
     /// If its seeds do not call back, a node joins only after it has received an unsolicited datagram from another member.
     ///
@@ -468,7 +468,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/routing.rs` `handle_answer`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `answers_report_that_a_child_has_completed`, `answers_report_earlier_runs`
-    AnswersCarryLife,
+    AnswersCarryVersionStatus = AnswersCarryLife,
 
     /// An answer counts only in the start round that it belongs to.
     ///
@@ -543,7 +543,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/runner/permission/asking.rs` `add_free`
     /// - Test: `sim/tests/rules/cluster/overload.rs` `a_batch_starts_although_answers_arrive_too_late`
-    LateAnswersTeach,
+    LateAnswersUpdateRoundTrip = LateAnswersTeach,
 
     /// An answer that takes longer than `confirm_timeout` does not end the silence of its member.
     ///
@@ -561,7 +561,7 @@ pub enum Rule {
     /// - Code: `src/proto/context/members.rs` `patience`
     /// - Test: `sim/tests/rules/cluster/overload.rs` `a_lagging_node_considers_no_member_silent`,
     ///   `an_overloaded_node_waits_longer_before_it_confirms_a_terminate`
-    LatenessDelaysExcuses,
+    OverloadExtendsConfirmTimeout = LatenessDelaysExcuses,
 
     /// A child that a call waits for starts from a reserve beyond `starting_max`.
     ///
@@ -747,7 +747,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/state.rs` `is_last_run`
     /// - Test: `sim/tests/rules/moves/handed_over_state.rs` `a_child_that_has_run_elsewhere_gets_no_old_state`
-    LastRunLeaves,
+    StateGoesOnlyToNextRun = LastRunLeaves,
 
     /// A state survives when its child gets a new record that continues the old one.
     ///
@@ -918,7 +918,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/runner/fitness/failures.rs` `is_childs_fault`
     /// - Test: `sim/tests/rules/moves/declines.rs` `a_child_that_has_failed_on_two_nodes_stays`
-    TroubleStays,
+    TwiceFailedChildStays = TroubleStays,
 
     /// If all nodes have declined a child, those on which it failed to start withdraw their refusal.
     ///
@@ -1042,22 +1042,15 @@ pub enum Rule {
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_newcomer_learns_of_a_suspect_that_has_no_run`
     StoppedSuspectsAreMerged,
 
-    /// A node answers the report of a suspect with its own suspicion, if that ranks higher.
+    /// A suspicion is sent again and again to the owner of the child and to the members that run it, unless only the owner runs it.
     ///
-    /// Without it: A member that has missed that a suspect is exempt waits for another to start it, which leaves that to the first.
+    /// Without it: Members with different suspicions compute different owners. One that has missed that a suspect is exempt waits for
+    /// another to start it, which leaves that to the first. After a partition, two runs of a suspect continue until the later one is up.
     ///
-    /// - Code: `src/proto/scope/evidence/reports.rs` `merge_suspects`
-    /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_member_that_has_missed_an_exemption_is_told`
-    OutrankedReportsAreAnswered,
-
-    /// If a suspect has runs on several members, each of them is sent the suspicion.
-    ///
-    /// Without it: After a partition, two members that run a suspect compute different owners, and both runs continue until the later one
-    /// is up.
-    ///
-    /// - Code: `src/proto/scope/evidence/reports.rs` `remind_duplicates`
-    /// - Test: `sim/tests/rules/cluster/evidence.rs` `members_that_run_a_suspect_twice_agree_on_its_owner`
-    DuplicatesLearnOfSuspicions,
+    /// - Code: `src/proto/scope/evidence/reports.rs` `repeat_suspicions`
+    /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_member_that_has_missed_an_exemption_is_told`,
+    ///   `members_that_run_a_suspect_twice_agree_on_its_owner`
+    SuspicionsAreRepeated = DuplicatesLearnOfSuspicions = OutrankedReportsAreAnswered,
 
     /// The end of a drained node that has no run does not count as a down.
     ///
@@ -1363,7 +1356,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/membership/timeouts.rs` `stretch`
     /// - Test: `sim/tests/rules/cluster/overload.rs` `an_overloaded_member_is_not_declared_down`
-    LatenessStretches,
+    OverloadExtendsProbeTimeouts = LatenessStretches,
 
     /// A member whose port refuses connections is declared crashed only if it also answers no probe.
     ///
@@ -1395,7 +1388,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/detector/crashes/checks.rs` `conclusion`
     /// - Test: `sim/tests/rules/cluster/crashes.rs` `an_isolated_node_accuses_nobody`, `two_isolated_nodes_accuse_nobody`
-    UnwellAccusesNobody,
+    IsolatedNodeDeclaresNoCrash = UnwellAccusesNobody,
 
     /// A member that any witness can still reach is not declared crashed.
     ///
@@ -1428,7 +1421,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/detector/crashes/checks.rs` `note_datagram`
     /// - Test: `sim/tests/rules/cluster/crashes.rs` `a_member_that_sends_during_a_crash_check_is_probed_again`
-    WhoSpeaksIsProbed,
+    RecentSendersAreProbedAgain = WhoSpeaksIsProbed,
 
     /// A refused connection counts as a sign of a crash only for as long as the shortest suspicion.
     ///
@@ -1444,7 +1437,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/detector/crashes.rs` `most_are_alive`
     /// - Test: `sim/tests/rules/cluster/crashes.rs` `an_isolated_minority_does_not_bring_down_all_others`
-    MostLiveToReplace,
+    WitnessReplacementNeedsMajority = MostLiveToReplace,
 
     /// Late answers slow a node down only if they persist and come from more than one member.
     ///
@@ -1487,7 +1480,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/membership/tables.rs` `reported_dead`
     /// - Test: `sim/tests/rules/cluster/membership.rs` `death_reports_from_the_other_side_of_a_partition_are_checked`
-    ObituariesAreChecked,
+    DeathReportsAreVerified = ObituariesAreChecked,
 
     // After a pause of the process
     // Explained in: rules.md#after-a-pause-of-the-process
@@ -1518,7 +1511,7 @@ pub enum Rule {
     /// - Stale after a pause: what the node and its witnesses observed
     /// - Code: `src/proto/node/coordination.rs` `set_clock`
     /// - Test: `sim/tests/rules/cluster/pauses.rs` `a_crash_check_from_before_a_pause_is_abandoned`
-    PauseEndsLooks,
+    PauseCancelsCrashChecks = PauseEndsLooks,
 
     /// A pause of the process restarts the wait before a node settles alone.
     ///
@@ -1587,10 +1580,17 @@ pub enum Rule {
     ///
     /// Without it: A process that replaces another at the same address reports that it was declared down.
     ///
-    /// - Code: `src/proto/membership/address_takeover.rs` `handle_you_are_down`, `overtake`; `src/proto/membership/renewals.rs` `new`,
-    ///   `note`
+    /// - Code: `src/proto/membership/address_takeover.rs` `handle_you_are_down`, `overtake`; `src/proto/membership/renewals.rs` `note`
     /// - Test: `sim/tests/rules/cluster/membership.rs` `a_restart_on_the_same_address_raises_no_alarm`
     RestartsRaiseNoAlarm,
+
+    /// A new identity that a false suspicion can explain does not count as a sign of a second process at this address.
+    ///
+    /// Without it: A node that is declared down six times in 10 s reports an address conflict, and mutes itself for up to a minute.
+    ///
+    /// - Code: `src/proto/membership/renewals.rs` `note`
+    /// - Test: `sim/tests/rules/cluster/membership.rs` `repeated_downs_are_no_address_conflict`
+    FalseDownsAreNoConflict,
 
     // Wire format
     // Explained in: rules.md#wire-format
@@ -1609,7 +1609,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/endpoint/auth.rs` `challenge`
     /// - Test: `sim/tests/rules/cluster/security.rs` `a_replayed_instance_is_not_a_member`
-    LivesProveThemselves,
+    UnknownSendersAreChallenged = LivesProveThemselves,
 
     // Calls: requests
     // Explained in: protocol-of-calls.md#requests, protocol-of-calls.md#overload
@@ -1940,7 +1940,7 @@ pub enum Rule {
     ///
     /// - Code: `src/proto/scope/waiters/outcomes.rs` `forget`
     /// - Test: `sim/tests/rules/calls/watches.rs` `a_terminated_child_has_no_outcome_of_an_earlier_version`
-    NewLifeEndsOutcome,
+    NewVersionClearsOutcome = NewLifeEndsOutcome,
 
     // The store: durable children
     // Explained in: store.md#durable-children
@@ -2488,7 +2488,7 @@ pub enum Rule {
     /// - Scenario: `sim/regressions/messages-and-alarms-of-one-account.toml`
     /// - Invariant: `wakes-are-kept`
     /// - Part of: A8 in `docs/internals/messages.md`
-    ClaimsOnlyPostpone,
+    PollsOnlyPostpone = ClaimsOnlyPostpone,
 
     /// A child keeps a wake time for the messages that it has fetched.
     ///
@@ -2516,7 +2516,7 @@ pub enum Rule {
     /// - Code: `src/proto/scope/store_client/wakes/wake_calls.rs` `room`
     /// - Test: `sim/tests/rules/store/messages.rs` `a_backlog_does_not_flood_the_cluster_with_wake_calls`
     /// - Part of: A11 in `docs/internals/messages.md`
-    KnocksAreBounded,
+    WakeCallsAreBounded = KnocksAreBounded,
 
     /// An on-demand run that finds no request fetches once, because the wake call that has started it may have timed out.
     ///
@@ -2534,7 +2534,7 @@ pub enum Rule {
     /// - Code: `src/proto/rpc/connections.rs` `unsupported`
     /// - Test: `sim/tests/rules/store/messages.rs` `an_older_node_gets_no_wake_call`
     /// - Part of: A12 in `docs/internals/messages.md`
-    KnocksNeedCapability,
+    WakeCallsNeedCapability = KnocksNeedCapability,
 
     /// Deleting the state of a child cancels its alarms.
     ///
@@ -2553,7 +2553,7 @@ pub enum Rule {
     /// - Scenario: `sim/regressions/messages-to-a-kind-that-cannot-start.toml`
     /// - Invariant: `kinds-wake-apart`
     /// - Part of: A14 in `docs/internals/messages.md`
-    KindsKnockApart,
+    WakeCallLimitIsPerKind = KindsKnockApart,
 
     /// At `on_demand_max`, a child that a caller waits for starts before those that only have durable messages.
     ///
@@ -2583,7 +2583,7 @@ pub enum Rule {
     /// - Scenario: `sim/regressions/message-is-retried-behind-the-cursor.toml`
     /// - Invariant: `messages-arrive`
     /// - Part of: A16 in `docs/internals/messages.md`
-    ClaimsSweep,
+    PollsRescanFromStart = ClaimsSweep,
 
     /// A run with a backlog of messages also fetches the alarms behind it, and the other way round.
     ///
@@ -2912,7 +2912,7 @@ pub enum Rule {
     /// - Scenario: `sim/regressions/outside-messages-are-sent-twice.toml`
     /// - Invariant: `messages-arrive`
     /// - Part of: O2 in `docs/internals/sql.md`
-    ClaimsReportOutside,
+    PollsReportOutsideMessages = ClaimsReportOutside,
 
     /// A message from outside is dropped if its receiver has had its key.
     ///

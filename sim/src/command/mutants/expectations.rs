@@ -9,11 +9,11 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
     (Rule::RemovedKindsAreForgotten, "records stay beyond 10 minutes, which is longer than a run"),
     (Rule::EndsAreAsked, "a watcher learns that a child is gone but not how it ended, as when its last node is lost"),
     (
-        Rule::NewLifeEndsOutcome,
+        Rule::NewVersionClearsOutcome,
         "a watcher receives the outcome and epoch of an earlier version, as it could from a cut-off member",
     ),
     (
-        Rule::LatenessDelaysExcuses,
+        Rule::OverloadExtendsConfirmTimeout,
         "a child briefly runs twice on nodes that are slower than confirm_timeout, which is a fault",
     ),
     (Rule::CallsAwaitLaterRun, "a call is answered by a run that is about to yield, as in any partition"),
@@ -43,9 +43,9 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
     (Rule::LargeWinnersAreSent, "the child starts 0.4 s later"),
     (Rule::CallersCheckTheirVersion, "a call waits for the next exchange, and may fail as undelivered"),
     (Rule::BusyAreAskedOnce, "a batch of starts takes longer under CPU contention"),
-    (Rule::LateAnswersTeach, "a batch of starts takes longer under CPU contention"),
+    (Rule::LateAnswersUpdateRoundTrip, "a batch of starts takes longer under CPU contention"),
     (Rule::LatenessThinsAsks, "a batch of moves takes longer under CPU contention"),
-    (Rule::ParcelsAreRepeated, "children of a set whose records were lost start after the next exchange"),
+    (Rule::LostBatchesAreResent, "children of a set whose records were lost start after the next exchange"),
     (Rule::DeltasOnlyToReaders, "a 0.1.0 node rejects deltas, which is equivalent to losing them"),
     (Rule::StopOnlyWhenAsked, "a child that moves stops before its successor may start, so it is down for longer"),
     (Rule::ClaimsAreHints, "a lost release blocks the start until the next exchange, so the child is down for longer"),
@@ -66,7 +66,7 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
         "every rule tolerates any replay at any time; dropping replays only saves work and reveals less",
     ),
     (
-        Rule::LivesProveThemselves,
+        Rule::UnknownSendersAreChallenged,
         "an old instance that is mistaken for a member is declared down a few seconds later, and nothing runs on it",
     ),
     (
@@ -91,14 +91,17 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
         "a new node that pauses before it finds a peer duplicates start-up children until it does, which the fault excuses",
     ),
     (
-        Rule::PauseEndsLooks,
+        Rule::PauseCancelsCrashChecks,
         "a member that was cut off from two others is declared crashed after its return; this needs a fault, and rejoining heals it",
     ),
     (
         Rule::DatagramsBeforeJoin,
         "every start round waits for an unreachable new node until it is declared down, so children start late",
     ),
-    (Rule::DiallersAreHeard, "as without DatagramsBeforeJoin; a node that visits its seeds first does not need it"),
+    (
+        Rule::JoinersMustReceiveUdp,
+        "as without DatagramsBeforeJoin; a node that visits its seeds first does not need it",
+    ),
     (Rule::FewAreTried, "a host that can start no child briefly interrupts more of them when it joins"),
     (
         Rule::AbsencesAreTold,
@@ -117,7 +120,7 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
     (Rule::SavingStopsArePaced, "children that save when they stop are down for longer"),
     (Rule::MembersAreAwaited, "the first nodes run everything until the others join, and nothing runs twice"),
     (
-        Rule::MostLiveToReplace,
+        Rule::WitnessReplacementNeedsMajority,
         "a few nodes with a broken network declare more of the others crashed, ahead of SWIM; this needs a fault, and rejoining heals it",
     ),
 ];
@@ -143,9 +146,9 @@ pub(super) const TOGETHER: &[(Rule, Rule, &str)] = &[
 pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::KnownSeedsAreVisited, include_str!("../../../regressions/name-service-falls-silent.toml")),
     (Rule::UnmergedAsksCount, include_str!("../../../regressions/on-demand-joiner-misses-a-start.toml")),
-    (Rule::WhoSpeaksIsProbed, include_str!("../../../regressions/heard-at-the-end-of-a-crash-check.toml")),
+    (Rule::RecentSendersAreProbedAgain, include_str!("../../../regressions/heard-at-the-end-of-a-crash-check.toml")),
     (Rule::IndirectRemovalsCount, include_str!("../../../regressions/start-after-indirect-removal.toml")),
-    (Rule::WinnerCountsOn, include_str!("../../../regressions/concurrent-starts-with-one-birth.toml")),
+    (Rule::WinnerContinuesRunNumbers, include_str!("../../../regressions/concurrent-starts-with-one-birth.toml")),
     (
         Rule::AnswersAwaitRunNumbers,
         include_str!("../../../regressions/concurrent-version-is-too-large-for-its-ask.toml"),
@@ -154,10 +157,8 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         Rule::SavesOutlastLateRenewals,
         include_str!("../../../regressions/store-renewal-is-late-during-a-last-save.toml"),
     ),
-    (
-        Rule::DuplicatesLearnOfSuspicions,
-        include_str!("../../../regressions/suspect-starts-on-both-sides-of-a-split.toml"),
-    ),
+    (Rule::SuspicionsAreRepeated, include_str!("../../../regressions/suspect-starts-on-both-sides-of-a-split.toml")),
+    (Rule::FalseDownsAreNoConflict, include_str!("../../../regressions/node-is-declared-down-again-and-again.toml")),
     (Rule::LateDownsMakeNoReserve, include_str!("../../../regressions/node-learns-late-of-its-downs.toml")),
     (Rule::RelistAfterSync, include_str!("../../../regressions/removal-is-pulled-without-its-placeholder.toml")),
     (
@@ -198,7 +199,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::PausedChildrenAreNotStuck, include_str!("../../../regressions/pause-during-a-leave.toml")),
     (Rule::FailedChildrenTakeNoRoom, include_str!("../../../regressions/on-demand-failing-child-fills-a-node.toml")),
     (Rule::AwaitedStartsExceedLimit, include_str!("../../../regressions/on-demand-caller-fills-a-node.toml")),
-    (Rule::LastRunLeaves, include_str!("../../../regressions/state-outdated-by-an-old-node.toml")),
+    (Rule::StateGoesOnlyToNextRun, include_str!("../../../regressions/state-outdated-by-an-old-node.toml")),
     (Rule::DownEndsCalls, include_str!("../../../regressions/reply-from-a-member-that-is-down.toml")),
     (Rule::DependenciesGoFirst, include_str!("../../../regressions/init-calls-fill-the-reserve.toml")),
     (Rule::UnusableSeedsAreAwaited, include_str!("../../../regressions/seeds-of-the-other-ip-version.toml")),
@@ -224,12 +225,12 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::CommitsNoticeRestores, include_str!("../../../regressions/message-is-lost-in-a-restore.toml")),
     (Rule::AcksNeedTheirMessage, include_str!("../../../regressions/message-is-deleted-while-it-is-handled.toml")),
     (Rule::InterruptedAreFetchedAlone, include_str!("../../../regressions/message-ends-its-run.toml")),
-    (Rule::KnocksAreBounded, include_str!("../../../regressions/messages-to-many-children.toml")),
+    (Rule::WakeCallsAreBounded, include_str!("../../../regressions/messages-to-many-children.toml")),
     (Rule::StopsGiveBack, include_str!("../../../regressions/messages-are-given-back-in-a-deploy.toml")),
-    (Rule::KindsKnockApart, include_str!("../../../regressions/messages-to-a-kind-that-cannot-start.toml")),
+    (Rule::WakeCallLimitIsPerKind, include_str!("../../../regressions/messages-to-a-kind-that-cannot-start.toml")),
     (Rule::CallersGoFirst, include_str!("../../../regressions/messages-fill-the-limit-of-a-kind.toml")),
-    (Rule::ClaimsSweep, include_str!("../../../regressions/message-is-retried-behind-the-cursor.toml")),
-    (Rule::KnocksNeedCapability, include_str!("../../../regressions/message-waits-for-an-upgrade.toml")),
+    (Rule::PollsRescanFromStart, include_str!("../../../regressions/message-is-retried-behind-the-cursor.toml")),
+    (Rule::WakeCallsNeedCapability, include_str!("../../../regressions/message-waits-for-an-upgrade.toml")),
     (Rule::CancelsReachFetched, include_str!("../../../regressions/alarms-are-cancelled.toml")),
     (Rule::DeletesCancelAlarms, include_str!("../../../regressions/alarms-are-cancelled.toml")),
     (Rule::LoadsVoidDeliveries, include_str!("../../../regressions/message-is-kept-across-a-load.toml")),
@@ -275,10 +276,6 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::StoppedSuspectsAreMerged, include_str!("../../../regressions/suspect-is-started-again-after-a-join.toml")),
     (Rule::IdleEndsKeepLastSaves, include_str!("../../../regressions/actor-is-removed-during-its-last-save.toml")),
     (Rule::EndedRunsAreNoDuplicates, include_str!("../../../regressions/late-claim-meets-a-temporary-start.toml")),
-    (
-        Rule::OutrankedReportsAreAnswered,
-        include_str!("../../../regressions/owner-misses-that-a-suspect-is-exempt.toml"),
-    ),
     (Rule::RecordedStartsStayUnconfirmed, include_str!("../../../regressions/temporary-start-waits-into-a-leave.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::AsksCountFromHangUp, include_str!("../../../regressions/second-crash-is-noticed-late.toml")),
@@ -304,7 +301,7 @@ pub(super) const QUICK: &[Rule] = &[
     Rule::DownVoidsClaims,
     Rule::RestartRaisesEpoch,
     Rule::UpdateEndsRun,
-    Rule::HigherBirthWins,
+    Rule::HigherClockWins,
     Rule::TiesByDot,
     Rule::RemovedStaysRemoved,
     Rule::ExchangeRemoves,
@@ -329,14 +326,14 @@ pub(super) const QUICK: &[Rule] = &[
     Rule::FirstAttemptsKeepTheirPlace,
     Rule::OnlyDueAreFetched,
     Rule::SendsLowerWakes,
-    Rule::ClaimsOnlyPostpone,
+    Rule::PollsOnlyPostpone,
     Rule::WakesCoverFetched,
     Rule::MessagesPreventIdle,
     Rule::RowsAreFenced,
     Rule::DeletesDropTables,
     Rule::KeysStopRepeats,
     Rule::LateSendsAreRefused,
-    Rule::ClaimsReportOutside,
+    Rule::PollsReportOutsideMessages,
 ];
 
 #[cfg(test)]

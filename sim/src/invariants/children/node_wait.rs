@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use haulout::commands::AdminError;
 use haulout::proto::placement::{Candidate, beats, hash_key};
-use haulout::proto::{Command, InstanceId, Override, Time};
+use haulout::proto::{Command, InstanceId, Override, Reply, Time};
 use haulout::{ChildId, Event, MemberInfo};
 
 use super::placement::{has_home, is_able};
 use crate::base::trace::At;
+use crate::checker::history::Call;
 use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
@@ -19,6 +21,12 @@ use crate::invariants::{Cases, Checked, Evidence};
 
 /// Every member knows after this time which node runs a child.
 const KNOWN_AFTER: Duration = Duration::from_secs(3);
+
+/// Whether an operator's command was not refused outright.
+fn may_have_effect(call: &Call) -> bool {
+    let Some((_, Reply::Overridden(Err(error)))) = &call.answer else { return true };
+    !matches!(error, AdminError::NotFound | AdminError::UnknownNode { .. } | AdminError::TooOld { .. })
+}
 
 /// Checks `nodes-are-awaited`: a child that waits for its node starts elsewhere only after that wait, unless the node was drained.
 pub(in crate::invariants) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
@@ -73,9 +81,11 @@ fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
         return None;
     }
     // An operator who moves a waiting child wants it to start there.
-    let is_move =
-        |command: &Command| matches!(command, Command::Override { id, change: Override::Move(_), .. } if *id == run.id);
-    if facts.history.calls.iter().any(|call| is_move(&call.command) && call.called <= run.began) {
+    let is_move = |call: &&Call| match &call.command {
+        Command::Override { id, change: Override::Move(Some(_)), .. } => *id == run.id && call.called <= run.began,
+        _ => false,
+    };
+    if facts.history.calls.iter().filter(is_move).any(may_have_effect) {
         return None;
     }
     let gone = facts.life(before.instance)?.to?;

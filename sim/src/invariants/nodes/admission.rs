@@ -201,7 +201,7 @@ mod tests {
         ];
         for wrong in wrongs {
             judged(Rules::default(), wrong).1.expect("it runs nothing");
-            let detail = broken(Rules::without(Rule::ShutOutWaits), wrong);
+            let detail = broken(Rules::without(Rule::RefusedNodeFormsNoCluster), wrong);
             assert!(
                 detail.starts_with("seal ran on c, which formed its own cluster although it could reach a"),
                 "{detail}"
@@ -212,7 +212,7 @@ mod tests {
     /// Goal: a node that can't be admitted is not a member to any other. Method: as above.
     #[test]
     fn a_node_that_nobody_hears_is_no_member() {
-        let rules = Rules::without(Rule::DatagramsBeforeJoin).and(Rule::DiallersAreHeard);
+        let rules = Rules::without(Rule::DatagramsBeforeJoin).and(Rule::JoinersMustReceiveUdp);
         let detail = broken(rules, |options, around| {
             options.children.clear();
             around.firewall = Firewall { outgoing: true, incoming: true, ..Firewall::default() };

@@ -51,7 +51,8 @@ impl Draw {
             0..=2 => {
                 let after = pick(&mut random, &[0, 0, 30, 1_000, 5_000, 20_000]);
                 let down_for = pick(&mut random, &[10_000, 10_000, 1_000, 40_000]);
-                scenario.at(TROUBLE_AT, start_odd(spec, &format!("ends-process:{after} down-for:{down_for}")))
+                let start = start_odd(spec, &format!("ends-process:{after} down-for:{down_for}"));
+                other_ends(scenario.at(TROUBLE_AT, start), &mut self.stream("other ends"), nodes)
             }
             3 => {
                 let start = start_odd(spec, pick(&mut random, &["fails:init", "fails:run"]));
@@ -115,6 +116,20 @@ fn unrelated_crashes(mut scenario: Scenario, random: &mut Random, nodes: usize, 
                 scenario = scenario.at(at, Act::crash(&name(random.below(nodes)), restart));
             }
         }
+    }
+    scenario
+}
+
+/// In half of the cases, lets up to five random nodes crash or leave, also while a child that ends its process is still being looked for.
+fn other_ends(mut scenario: Scenario, random: &mut Random, nodes: usize) -> Scenario {
+    let count = pick(random, &[0, 0, 0, 1, 2, 5]);
+    let end = pick(random, &[Act::crash as fn(&str, Duration) -> Act, Act::leave]);
+    let mut at = TROUBLE_AT;
+    for _ in 0..count {
+        at += round(random.duration(Range::millis(2_000, 50_000)));
+        let node = format!("node-{}", random.below(nodes));
+        let restart = Duration::from_secs(pick(random, &[1, 3, 10]));
+        scenario = scenario.at(at, end(&node, restart));
     }
     scenario
 }

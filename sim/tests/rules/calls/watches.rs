@@ -97,7 +97,7 @@ fn a_child_whose_start_is_in_flight_is_not_gone() {
 /// Goal: an outcome belongs to one version. Method: the id of a finished job is reused for a child that is then terminated.
 #[test]
 fn a_terminated_child_has_no_outcome_of_an_earlier_version() {
-    needs(Rule::NewLifeEndsOutcome, |rules| {
+    needs(Rule::NewVersionClearsOutcome, |rules| {
         let (mut cluster, id) = after_a_job(rules);
         run_child(&mut cluster, C, spec(&id, ""));
         let terminate = cluster.terminate(C, &id);

@@ -80,14 +80,14 @@ fn one_witness_of_a_crash_is_not_enough() {
 /// Goal: a member that gets no answer from any witness declares no crash.
 #[test]
 fn an_isolated_node_accuses_nobody() {
-    needs(Rule::UnwellAccusesNobody, isolated);
+    needs(Rule::IsolatedNodeDeclaresNoCrash, isolated);
 }
 
 /// Goal: two members that share a broken network do not accuse the members that neither can reach. Method: two of five nodes reach only
 /// each other, and make the same observations.
 #[test]
 fn two_isolated_nodes_accuse_nobody() {
-    needs(Rule::UnwellAccusesNobody, |rules| {
+    needs(Rule::IsolatedNodeDeclaresNoCrash, |rules| {
         let mut cluster = watching(rules, &["a", "b", "c", "d", "e"]);
         for other in [C, D, NodeIdx(4)] {
             for from in [A, B] {
@@ -162,7 +162,7 @@ fn a_member_that_sends_probes_has_not_crashed() {
 /// their crash checks, and they start a child together.
 #[test]
 fn a_member_that_sends_during_a_crash_check_is_probed_again() {
-    needs(Rule::WhoSpeaksIsProbed, |rules| {
+    needs(Rule::RecentSendersAreProbedAgain, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         cluster.run_for(SOON);
         reject_all(&mut cluster, A, B);
@@ -180,7 +180,7 @@ fn a_member_that_sends_during_a_crash_check_is_probed_again() {
 #[test]
 #[ignore = "slow"]
 fn an_isolated_minority_does_not_bring_down_all_others() {
-    needs(Rule::MostLiveToReplace, |rules| {
+    needs(Rule::WitnessReplacementNeedsMajority, |rules| {
         let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
         let mut worst = 0;
         for seed in 1..=10 {

@@ -143,11 +143,11 @@ fn a_newcomer_learns_of_a_suspect_that_has_no_run() {
 /// Goal: all members agree on the owner of a suspect that is exempt. Method: its usual owner is cut off while that is announced.
 #[test]
 fn a_member_that_has_missed_an_exemption_is_told() {
-    scenario_needs(Rule::OutrankedReportsAreAnswered, "owner-misses-that-a-suspect-is-exempt");
+    scenario_needs(Rule::SuspicionsAreRepeated, "owner-misses-that-a-suspect-is-exempt");
 }
 
 /// Goal: one of two runs of a suspect stops, although neither is up. Method: the crashes happen on one side of a partition.
 #[test]
 fn members_that_run_a_suspect_twice_agree_on_its_owner() {
-    scenario_needs(Rule::DuplicatesLearnOfSuspicions, "suspect-starts-on-both-sides-of-a-split");
+    scenario_needs(Rule::SuspicionsAreRepeated, "suspect-starts-on-both-sides-of-a-split");
 }

@@ -11,7 +11,7 @@ use crate::support::*;
 /// child.
 #[test]
 fn a_refused_node_does_not_form_its_own_cluster() {
-    needs(Rule::ShutOutWaits, |rules| {
+    needs(Rule::RefusedNodeFormsNoCluster, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         run_child(&mut cluster, A, spec("seal", ""));
         let mut options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
@@ -47,7 +47,7 @@ fn a_seed_that_has_left_is_not_awaited() {
 /// behind a firewall that passes only TCP, while a child starts on a healthy member.
 #[test]
 fn a_node_without_udp_delays_no_start() {
-    needs_one_of(Rule::DatagramsBeforeJoin, Rule::DiallersAreHeard, |rules| {
+    needs_one_of(Rule::DatagramsBeforeJoin, Rule::JoinersMustReceiveUdp, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         let newcomer = cluster.add_node("c");
         for other in [A, B] {

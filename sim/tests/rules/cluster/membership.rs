@@ -128,7 +128,7 @@ fn a_deaf_node_declares_nobody_down() {
 fn a_resumed_node_declares_nobody_down_before_it_receives_a_packet() {
     needs(Rule::DeafAccusesNobody, |rules| {
         for resume in [Resume::PacketsFirst, Resume::TimersFirst] {
-            let sabotage = rules.and(Rule::LatenessStretches);
+            let sabotage = rules.and(Rule::OverloadExtendsProbeTimeouts);
             let mut cluster = cluster_with(Options { sabotage, resume, ..Options::default() }, &FIVE);
             let others: Vec<_> = cluster.nodes().filter(|&node| node != A).collect();
             for &other in others.iter() {
@@ -159,7 +159,7 @@ fn an_unconfirmed_suspicion_lasts_longer() {
 /// declared down from then on.
 #[test]
 fn death_reports_from_the_other_side_of_a_partition_are_checked() {
-    needs(Rule::ObituariesAreChecked, |rules| {
+    needs(Rule::DeathReportsAreVerified, |rules| {
         let mut downs = 0;
         for seed in 0..5 {
             let mut cluster = cluster_with(Options { seed, sabotage: rules, ..Options::default() }, &FIVE);
@@ -252,6 +252,12 @@ fn restarts_quietly(rules: Rules, seed: u64) -> Guarantee {
         }
     }
     Ok(())
+}
+
+/// Goal: a node that is declared down many times does not mute itself. Method: it is paused every two seconds.
+#[test]
+fn repeated_downs_are_no_address_conflict() {
+    scenario_needs(Rule::FalseDownsAreNoConflict, "node-is-declared-down-again-and-again");
 }
 
 /// Goal: a process that replaces another at the same address never reports that it was declared down. Method: rolling restarts.

@@ -12,7 +12,7 @@ use crate::support::*;
 /// minute.
 #[test]
 fn an_overloaded_member_is_not_declared_down() {
-    needs(Rule::LatenessStretches, |rules| {
+    needs(Rule::OverloadExtendsProbeTimeouts, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c", "d", "e"]);
         run_child(&mut cluster, A, spec("seal", ""));
         cluster.run_for(secs(60));
@@ -65,14 +65,14 @@ fn a_batch_starts_although_members_are_busy() {
 #[test]
 #[ignore = "slow"]
 fn a_batch_starts_although_answers_arrive_too_late() {
-    needs(Rule::LateAnswersTeach, |rules| starts_a_batch(rules, 5.0, secs(60)));
+    needs(Rule::LateAnswersUpdateRoundTrip, |rules| starts_a_batch(rules, 5.0, secs(60)));
 }
 
 /// Goal: a node that lags behind its input does not start a child without permission from members whose answers it has not read. Method:
 /// the owner has lagged for a while, and lags by more than `confirm_timeout` when a child is due to start.
 #[test]
 fn a_lagging_node_considers_no_member_silent() {
-    needs(Rule::LatenessDelaysExcuses, |rules| {
+    needs(Rule::OverloadExtendsConfirmTimeout, |rules| {
         let names = ["a", "b", "c"];
         let mut cluster = cluster(rules, &names);
         let id = ids_owned(&names, "a", 1).remove(0);
@@ -137,7 +137,7 @@ fn gets_its_children_back(rules: Rules, seed: u64) -> Guarantee {
 /// removal is delayed for longer than `confirm_timeout`, as in the queue of a socket.
 #[test]
 fn an_overloaded_node_waits_longer_before_it_confirms_a_terminate() {
-    needs(Rule::LatenessDelaysExcuses, |rules| {
+    needs(Rule::OverloadExtendsConfirmTimeout, |rules| {
         let names = ["a", "b"];
         let mut cluster = cluster(rules, &names);
         let id = ids_owned(&names, "b", 1).remove(0);

@@ -53,7 +53,9 @@ fn a_suspicion_does_not_expire_during_a_pause() {
 #[test]
 fn unanswered_probes_from_before_a_pause_do_not_count() {
     // The timeouts that lag stretches would mask the rule.
-    needs(Rule::PauseRestartsDoubts, |rules| suspended_while_the_line_is_broken(rules.and(Rule::LatenessStretches)));
+    needs(Rule::PauseRestartsDoubts, |rules| {
+        suspended_while_the_line_is_broken(rules.and(Rule::OverloadExtendsProbeTimeouts))
+    });
 }
 
 /// Goal: observations from before a pause do not prove a crash after it. Method: two of three nodes can't reach the third for 0.3 s. One
@@ -61,7 +63,7 @@ fn unanswered_probes_from_before_a_pause_do_not_count() {
 /// arrives.
 #[test]
 fn a_crash_check_from_before_a_pause_is_abandoned() {
-    needs(Rule::PauseEndsLooks, |rules| {
+    needs(Rule::PauseCancelsCrashChecks, |rules| {
         with_seeds(rules, |options| {
             let mut cluster = cluster_with(options, &["a", "b", "c"]);
             cluster.run_for(SOON);

@@ -43,7 +43,7 @@ fn a_replayed_datagram_is_not_answered() {
 /// the third.
 #[test]
 fn a_replayed_instance_is_not_a_member() {
-    needs(Rule::LivesProveThemselves, |rules| {
+    needs(Rule::UnknownSendersAreChallenged, |rules| {
         let mut cluster = keyed(rules);
         let recorded = sent(&cluster);
         for node in [A, B, C] {

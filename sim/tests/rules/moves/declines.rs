@@ -51,7 +51,7 @@ fn few_children_are_taken_over_until_one_is_up() {
 /// children.
 #[test]
 fn a_child_that_has_failed_on_two_nodes_stays() {
-    needs(Rule::TroubleStays, |rules| {
+    needs(Rule::TwiceFailedChildStays, |rules| {
         let names = ["a", "b", "c", "d", "e"];
         let mut cluster = cluster(rules, &names);
         for name in names {

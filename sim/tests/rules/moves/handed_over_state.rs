@@ -41,7 +41,7 @@ fn a_child_that_moves_keeps_its_state() {
 /// gone.
 #[test]
 fn a_child_that_has_run_elsewhere_gets_no_old_state() {
-    needs(Rule::LastRunLeaves, |rules: Rules| {
+    needs(Rule::StateGoesOnlyToNextRun, |rules: Rules| {
         // The periodic reconciliation would also discard the state.
         let config = Config { sync_interval: secs(60), ..Config::default() };
         let mut cluster = cluster_with(Options { sabotage: rules, config, ..Options::default() }, &["a"]);

@@ -153,7 +153,7 @@ fn settling_takes_an_exchange() {
 /// Goal: a terminated start-up child stays terminated, even without a placeholder. Method: another 0.1.0 node joins that lists it.
 #[test]
 fn a_start_up_child_has_one_version() {
-    needs(Rule::StartupIsOneLife, |rules| {
+    needs(Rule::StartupChildHasOneVersion, |rules| {
         let mut cluster = Cluster::new(Options { sabotage: rules.and(Rule::ListsAreFollowed), ..Options::default() });
         let with_children = |cluster: &mut Cluster, name| {
             let mut options = cluster.node_options();
@@ -172,7 +172,7 @@ fn a_start_up_child_has_one_version() {
 /// Goal: a start that follows a removal survives on nodes that missed the removal. Method: c misses a removal and receives the next start.
 #[test]
 fn the_higher_logical_clock_wins() {
-    needs(Rule::HigherBirthWins, |rules| {
+    needs(Rule::HigherClockWins, |rules| {
         let mut cluster = cluster(rules, &ABC);
         let id = id_owned(&ABC, &[(3, "a")]);
         run_child(&mut cluster, A, spec(&id, "old"));
@@ -275,7 +275,7 @@ fn an_exchange_carries_removals() {
 /// Goal: a later version of a child has higher epochs, however soon it follows. Method: start, terminate and start in the same instant.
 #[test]
 fn the_logical_clock_is_not_a_wall_clock() {
-    needs(Rule::BirthIsNoClock, |rules| {
+    needs(Rule::VersionsIgnoreWallClock, |rules| {
         let mut cluster = cluster(rules, &["a"]);
         let calls =
             [cluster.start(A, spec("child", "")), cluster.terminate(A, "child"), cluster.start(A, spec("child", ""))];

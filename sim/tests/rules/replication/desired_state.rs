@@ -60,7 +60,7 @@ fn seen_serials_as_ranges_not_as_a_maximum() {
 /// removed itself. Method: b, which has written less than a, removes a's child and starts it again. The start reaches a first.
 #[test]
 fn a_logical_clock_above_every_clock_seen() {
-    needs(Rule::BirthAboveTop, |rules| {
+    needs(Rule::LogicalClockAdvances, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         for id in ["one", "two", "three", "child"] {
             run_child(&mut cluster, A, spec(id, "old"));
@@ -87,7 +87,7 @@ fn a_logical_clock_above_every_clock_seen() {
 /// which still holds the old version, rejoins. A terminate that queries a would also find that version.
 #[test]
 fn an_update_names_the_version_that_it_replaces() {
-    needs_one_of(Rule::OverReplaced, Rule::TerminateFollows, |rules| {
+    needs_one_of(Rule::RecordsNamePredecessor, Rule::TerminateFollows, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         let id = id_owned(&["a", "b", "c"], &[(3, "a")]);
         cluster.cut(A, C);
@@ -276,7 +276,7 @@ fn what_was_seen_of_a_dead_writer_is_not_forgotten() {
 #[test]
 #[ignore = "slow"]
 fn the_winner_of_two_starts_continues_the_run_numbers() {
-    scenario_needs(Rule::WinnerCountsOn, "concurrent-starts-with-one-birth");
+    scenario_needs(Rule::WinnerContinuesRunNumbers, "concurrent-starts-with-one-birth");
 }
 
 /// Goal: epochs also rise if the node that has run the loser is asked for the winner before it can merge it.

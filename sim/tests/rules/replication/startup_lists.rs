@@ -64,7 +64,7 @@ fn a_relisted_child_numbers_its_runs_above_all_earlier_ones() {
 /// Goal: nodes that list a child do not restart it after an operator has terminated it. Method: a terminate, followed by a wait.
 #[test]
 fn a_terminated_start_up_child_leaves_a_placeholder() {
-    needs(Rule::EndedHoldsItsPlace, |rules| {
+    needs(Rule::TerminatedLeavePlaceholder, |rules| {
         let mut cluster = two_listing(rules, "boot");
         let terminate = cluster.terminate(A, "boot");
         accepted(&mut cluster, terminate);

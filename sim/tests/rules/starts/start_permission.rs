@@ -107,7 +107,7 @@ fn answers_introduce_two_new_nodes_to_each_other() {
 /// and owns a's child, which completes just before b's Ask reaches a. b receives only the answer.
 #[test]
 fn answers_report_that_a_child_has_completed() {
-    needs(Rule::AnswersCarryLife, |rules| {
+    needs(Rule::AnswersCarryVersionStatus, |rules| {
         let mut cluster = cluster(rules, &["a"]);
         cluster.children().plan(Plan::ending(Range::fixed(secs(3)), Outcome::Success));
         let id = id_owned(&["a", "b"], &[(2, "b")]);
@@ -132,7 +132,7 @@ fn answers_report_that_a_child_has_completed() {
 /// a leaves.
 #[test]
 fn answers_report_earlier_runs() {
-    needs(Rule::AnswersCarryLife, |rules| {
+    needs(Rule::AnswersCarryVersionStatus, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         let id = id_owned(&["a", "b"], &[(2, "a")]);
         let about = id.clone();

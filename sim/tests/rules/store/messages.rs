@@ -21,12 +21,12 @@ fn a_message_that_has_ended_a_run_is_fetched_alone() {
 
 #[test]
 fn a_backlog_does_not_flood_the_cluster_with_wake_calls() {
-    scenario_needs(Rule::KnocksAreBounded, "messages-to-many-children");
+    scenario_needs(Rule::WakeCallsAreBounded, "messages-to-many-children");
 }
 
 #[test]
 fn an_older_node_gets_no_wake_call() {
-    scenario_needs(Rule::KnocksNeedCapability, "message-waits-for-an-upgrade");
+    scenario_needs(Rule::WakeCallsNeedCapability, "message-waits-for-an-upgrade");
 }
 
 #[test]

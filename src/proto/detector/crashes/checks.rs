@@ -282,8 +282,8 @@ impl Check {
         let ticks = if is_waited_for { TICKS_MAX + 1 } else { 2 * PROBES };
         let are_enough = missing == 0 || missing == 1 && self.witnesses.len() >= 3 && self.ticks >= ticks;
         // Otherwise a few members on a broken network would replace, one by one, all witnesses that could contradict them.
-        let may_conclude =
-            are_enough && (most_are_alive || !self.has_lost_witness || rules.lacks(Rule::MostLiveToReplace));
+        let may_conclude = are_enough
+            && (most_are_alive || !self.has_lost_witness || rules.lacks(Rule::WitnessReplacementNeedsMajority));
 
         // If there are other members, one of them must agree, or a node with a broken network would declare all others down.
         if decides_alone || rules.lacks(Rule::CrashHasTwoWitnesses) {
@@ -294,7 +294,7 @@ impl Check {
             Conclusion::Crashed
         } else if !is_over || self.waited < self.duration_max {
             Conclusion::Open
-        } else if rules.lacks(Rule::UnwellAccusesNobody) {
+        } else if rules.lacks(Rule::IsolatedNodeDeclaresNoCrash) {
             Conclusion::Crashed
         } else {
             Conclusion::Unclear

@@ -103,7 +103,7 @@ impl Delivery<'_> {
     pub(crate) fn retry_batch(&mut self, cx: &mut Context, last: Dot) {
         let Some(batch) = self.state.batches.take(last) else { return };
         // The children of a lost batch would otherwise start only after the next exchange.
-        if cx.lacks(Rule::ParcelsAreRepeated) {
+        if cx.lacks(Rule::LostBatchesAreResent) {
             return;
         }
         for (key, dot) in batch.versions {

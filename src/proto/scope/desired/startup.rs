@@ -162,7 +162,7 @@ impl Writer<'_> {
                 self.write(cx, key, Arc::new(spec));
                 self.delivery().publish(cx, key);
             }
-        } else if cx.lacks(Rule::StartupIsOneLife) {
+        } else if cx.lacks(Rule::StartupChildHasOneVersion) {
             self.write(cx, key, spec);
         } else {
             let writer = entry.writer();
@@ -374,7 +374,7 @@ impl Writer<'_> {
 
     /// Returns the list entry that needs a placeholder when this child is terminated or completes, or a list would bring it back.
     pub(super) fn placeholder_for(&self, cx: &Context, key: &ChildKey) -> Option<EntryName> {
-        if !self.follows_lists(cx) || cx.lacks(Rule::EndedHoldsItsPlace) {
+        if !self.follows_lists(cx) || cx.lacks(Rule::TerminatedLeavePlaceholder) {
             return None;
         }
         let entry = self.declarations.startup.entries.get(key);

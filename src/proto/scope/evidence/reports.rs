@@ -1,10 +1,13 @@
 //! Passes evidence on to the members that may lack it.
 //!
-//! Most members have seen the same downs, and need no message. A joining member gets everything with its first pull. A member that asks
-//! for a suspect gets the suspicion with each answer, and so can't start the child without it. The owner of a suspect that does not run
-//! there is reminded, in case it does not know that it is the owner. So are the members that run a suspect at the same time. And the member
-//! that tries a suspect reports that to all others once, because one that has noticed the crash only after the next run had begun has not
-//! accused the child.
+//! Most members have seen the same downs, and need no message. Evidence is sent on four occasions:
+//!
+//! | to | when | what | function |
+//! |---|---|---|---|
+//! | a member that joins or returns | before its first pull | everything | `inform_members` |
+//! | a member that asks for a suspect | before each answer, so that it can't start the child without knowing | that suspicion | `send_suspect` |
+//! | all members | once, when a trial begins here or a suspect is released here | that suspicion | `announce` |
+//! | the owner of a suspect, and the members that run it | at each review, unless only the owner runs it | that suspicion | `repeat_suspicions` |
 
 use super::Evidence;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -74,15 +77,15 @@ impl Evidence<'_> {
         }
     }
 
-    /// Sends one suspicion to all members.
-    pub(super) fn announce(&self, cx: &mut Context, key: &ChildKey) {
+    /// Sends suspicions to all members.
+    pub(super) fn announce(&self, cx: &mut Context, reports: &[SuspectReport]) {
         for (instance, _) in self.roster.others() {
-            self.send_suspect(cx, instance, key);
+            self.send_suspects(cx, instance, reports);
         }
     }
 
-    /// Sends all members the suspects whose trials have begun here. A member without a suspicion would compute another owner, so it
-    /// would explain the child wrongly, and might wait for a member that waits for it in turn.
+    /// Announces the suspects whose trials have begun here. A member that has noticed the crash only after the next run had begun has not
+    /// accused the child. It would compute another owner, and explain the child wrongly.
     pub(super) fn announce_trials(&mut self, cx: &mut Context) {
         if cx.lacks(Rule::TrialsAreAnnounced) {
             return;
@@ -100,66 +103,54 @@ impl Evidence<'_> {
                 reports.push(suspect.report(cx.now(), key));
             }
         }
-        for (instance, _) in self.roster.others() {
-            self.send_suspects(cx, instance, &reports);
-        }
+        self.announce(cx, &reports);
     }
 
-    /// Sends the suspicions of the children that run nowhere, or have to move, to their owners.
-    pub(super) fn remind_owners(&self, cx: &mut Context) {
-        let reminds_of_pauses = cx.fraction() < PAUSED_SHARE;
-        let mut by_owner: OrdMap<InstanceId, Vec<SuspectReport>> = OrdMap::new();
-        let mut overdue = OrdSet::new();
-        for (key, trial) in self.placement.trials() {
-            let is_paused = matches!(trial.hold, Some(Hold::Pause(_)));
-            let runs_there = self.table.claims(key).any(|(member, claim)| member == trial.owner && claim.is_live());
-            if trial.owner == self.table.me() || runs_there || is_paused && !reminds_of_pauses {
-                continue;
-            }
-            if trial.hold.is_none() && !self.placement.owners(self.table, self.roster).is_unstarted(key) {
-                overdue.insert(trial.owner);
-            }
-            let reports = by_owner.entry(trial.owner).or_default();
-            if let Some(suspect) = self.state.suspects.all.get(key)
-                && reports.len() < REMINDED_MAX
-            {
-                reports.push(suspect.report(cx.now(), key));
-            }
-        }
-        for (owner, mut reports) in by_owner {
-            // That member may lack other suspects, and so have another plan.
-            if overdue.contains(&owner) {
-                let all = self.state.suspects.all.iter().take(REMINDED_MAX);
-                reports.extend(all.map(|(key, suspect)| suspect.report(cx.now(), key)));
-            }
-            self.send_suspects(cx, owner, &reports);
-        }
-    }
-
-    /// Sends the suspicions of the children that have several runs to the members that run them.
+    /// Sends each suspicion to the owner of the child and to the members that run it, unless only the owner does.
     ///
-    /// After a partition, one of those may lack the suspicion and compute another owner. A run that is still starting ends only if the
-    /// owner asks and its member agrees that the asker is the owner, so both runs would continue.
-    pub(super) fn remind_duplicates(&self, cx: &mut Context) {
-        if cx.lacks(Rule::DuplicatesLearnOfSuspicions) {
+    /// Members with different suspicions compute different owners. Each may then wait for another to start the child, or keep its own run
+    /// of it. Every one of them reminds the member that it waits for, so the suspicion that ranks highest reaches them all.
+    pub(super) fn repeat_suspicions(&self, cx: &mut Context) {
+        if cx.lacks(Rule::SuspicionsAreRepeated) {
             return;
         }
-        let mut by_runner: OrdMap<InstanceId, Vec<SuspectReport>> = OrdMap::new();
+
+        let includes_paused = cx.fraction() < PAUSED_SHARE;
+        let owners = self.placement.owners(self.table, self.roster);
+        let mut by_member: OrdMap<InstanceId, Vec<SuspectReport>> = OrdMap::new();
+        let mut late_owners = OrdSet::new();
         for (key, suspect) in self.state.suspects.all.iter() {
-            let runs = || self.table.claims(key).filter(|(_, claim)| claim.is_live());
-            if runs().count() < 2 {
+            let trial = self.placement.trial(key);
+            let Some(owner) = trial.map(|trial| trial.owner).or_else(|| self.table.owner(key)) else { continue };
+            let runs = self.table.claims(key).filter(|(_, claim)| claim.is_live());
+            let mut concerned: OrdSet<InstanceId> = runs.map(|(member, _)| member).collect();
+            let runs_on_owner = !concerned.insert(owner);
+            let is_in_place = runs_on_owner && concerned.len() == 1;
+            let is_paused = trial.is_some_and(|trial| matches!(trial.hold, Some(Hold::Pause(_))));
+            if is_in_place || is_paused && !includes_paused {
                 continue;
             }
-            for (runner, _) in runs() {
-                let reports = by_runner.entry(runner).or_default();
+
+            let is_due = trial.is_some_and(|trial| trial.hold.is_none()) && !owners.is_unstarted(key);
+            if is_due && !runs_on_owner {
+                late_owners.insert(owner);
+            }
+            for member in concerned {
+                let reports = by_member.entry(member).or_default();
                 if reports.len() < REMINDED_MAX {
                     reports.push(suspect.report(cx.now(), key));
                 }
             }
         }
-        by_runner.remove(&self.table.me());
-        for (runner, reports) in by_runner {
-            self.send_suspects(cx, runner, &reports);
+
+        by_member.remove(&self.table.me());
+        for (member, mut reports) in by_member {
+            // An owner that does not start a suspect may lack other suspects, and so have another plan.
+            if late_owners.contains(&member) {
+                let all = self.state.suspects.all.iter().take(REMINDED_MAX);
+                reports.extend(all.map(|(key, suspect)| suspect.report(cx.now(), key)));
+            }
+            self.send_suspects(cx, member, &reports);
         }
     }
 
@@ -188,21 +179,11 @@ impl Evidence<'_> {
         }
     }
 
-    /// Merges the suspects that a member reports, and answers with the suspicions that rank higher here.
-    ///
-    /// The sender would otherwise keep its own, and might wait for this node to start a child that this node leaves to another. The
-    /// exchange ends, because each answer ranks higher than the report before it.
-    pub(crate) fn merge_suspects(&mut self, cx: &mut Context, from: InstanceId, reports: Vec<SuspectReport>) {
+    /// Merges the suspects that a member reports.
+    pub(crate) fn merge_suspects(&mut self, cx: &mut Context, reports: Vec<SuspectReport>) {
         let is_lenient = self.is_lenient();
-        let mut answers = Vec::new();
         for report in reports {
-            match self.state.suspects.outranking(&report, is_lenient) {
-                Some(known) => answers.push(known.report(cx.now(), &report.key)),
-                None => self.state.suspects.merge(cx, self.table, report, is_lenient),
-            }
-        }
-        if !cx.lacks(Rule::OutrankedReportsAreAnswered) {
-            self.send_suspects(cx, from, &answers);
+            self.state.suspects.merge(cx, self.table, report, is_lenient);
         }
     }
 }

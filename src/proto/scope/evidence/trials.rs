@@ -145,8 +145,9 @@ impl Evidence<'_> {
         let Some(suspect) = self.state.suspects.all.get_mut(key) else { return };
         if suspect.suspicion.release < release {
             suspect.suspicion.release = release;
+            let report = suspect.report(cx.now(), key);
             self.state.suspects.is_dirty = true;
-            self.announce(cx, key);
+            self.announce(cx, &[report]);
         }
     }
 
@@ -167,8 +168,7 @@ impl Evidence<'_> {
         self.state.suspects.has_timer = false;
         self.state.suspects.mark();
         self.announce_trials(cx);
-        self.remind_owners(cx);
-        self.remind_duplicates(cx);
+        self.repeat_suspicions(cx);
     }
 
     /// Clears the suspects that have passed their trials, and chooses the owners of the others.

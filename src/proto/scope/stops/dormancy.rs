@@ -97,7 +97,7 @@ impl Stops<'_> {
         let Some(run) = self.misplaced_run(key).map(Run::id) else { return false };
         // It is not stopped after all, so it will not save.
         self.state.turns.window.remove(run);
-        !self.state.leave.is_overdue && !self.defers_to_stage(cx, key)
+        !self.state.is_overdue() && !self.defers_to_stage(cx, key)
     }
 
     /// Keeps a child for a later stage of the leave, if that is where it belongs. Returns whether it has.
@@ -118,7 +118,7 @@ impl Stops<'_> {
     /// Whether the leave has run out of time, and the queue still keeps its pace. Stopping all its actors at once would hold up the calls
     /// of every member for seconds, and their owners would have to start them all, because any might have work.
     pub(super) fn keeps_pace_when_overdue(&self, cx: &Context) -> bool {
-        self.state.leave.is_overdue && !cx.lacks(Rule::LateLeavesKeepActorsDormant)
+        self.state.is_overdue() && !cx.lacks(Rule::LateLeavesKeepActorsDormant)
     }
 
     /// Queues a misplaced actor that has not been offered and may be unused, if the leave has run out of time. Returns whether it has.
@@ -154,7 +154,7 @@ impl Stops<'_> {
         // The child may have been offered or stopped since it was queued, or may belong here again.
         let Some(run) = self.misplaced_run(key).filter(|run| run.id() == id && !is_offered) else {
             self.state.misplaced.queued.remove(&id);
-            return if self.state.leave.is_overdue { UnusedTurn::StopForLeave } else { UnusedTurn::Done };
+            return if self.state.is_overdue() { UnusedTurn::StopForLeave } else { UnusedTurn::Done };
         };
         let epoch = run.epoch();
         if !self.may_stop(cx, key, Purpose::Unused) {

@@ -1,6 +1,6 @@
 //! What the leave of this node means for the stops of one scope.
 //!
-//! The node decides when a stage begins, whether it lingers and when its time is up, because those concern all of its scopes. This file
+//! The node decides the [`LeavePhase`], when a stage begins and whether it lingers, because those concern all of its scopes. This file
 //! says which runs are then to be stopped, and tells the node whether stops are still waiting.
 //!
 //! The node publishes in its member record up to which stage it is draining, so that no member asks for the other children yet. There may
@@ -20,13 +20,25 @@ use crate::proto::scope::table::{Chore, Phase};
 use crate::proto::{Output, Rule, RunId, Time, Wakeup};
 use crate::spec::{Kind, Shutdown};
 
+/// How a leave treats the runs that are still on its node. It goes through these phases in order, and may skip or finish in any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum LeavePhase {
+    /// Children move stage by stage, as their new owners ask for them.
+    #[default]
+    Draining,
+    /// No more can move, so all were told to stop. Their stops still wait for work and for the store.
+    Stopping,
+    /// The timeout has expired, and stops wait for nothing.
+    Overdue,
+}
+
 /// How far the leave of this node has come.
 #[derive(Debug, Default)]
 pub(super) struct Leave {
     /// When it began. All grace periods count from then.
     pub(super) began: Option<Time>,
-    /// Whether its timeout has expired. Stops then wait neither for work nor for the store.
-    pub(super) is_overdue: bool,
+    /// The latest phase that the node has passed down, or `None` before the leave.
+    phase: Option<LeavePhase>,
     /// The kinds that this node runs as actors, or none before the leave. An actor commits each change at once, and a plain child may keep
     /// one until its stop. So only for an actor does this node know whether anything is unsaved.
     pub(super) actors: Vec<Kind>,
@@ -35,14 +47,14 @@ pub(super) struct Leave {
 impl StopsState {
     /// Whether the leave of this node has run out of time.
     pub(crate) fn is_overdue(&self) -> bool {
-        self.leave.is_overdue
+        self.leave.phase == Some(LeavePhase::Overdue)
     }
 
     /// Whether a run was about to be stopped for the leave. If it ends by itself it must not restart, since nothing would stop it again.
     pub(crate) fn is_due_to_leave(&self, run: RunId) -> bool {
         self.turns.queued.get(&run) == Some(&Purpose::Leave)
             || self.stops.get(&run).and_then(Stop::purpose) == Some(Purpose::Leave)
-            || self.leave.is_overdue && self.is_queued_actor(run)
+            || self.is_overdue() && self.is_queued_actor(run)
     }
 
     /// Whether a stop waits for work, for its turn or for its save, so that its shutdown timeout says nothing about when it will end.
@@ -54,11 +66,23 @@ impl StopsState {
 }
 
 impl Stops<'_> {
-    /// Records that this node has begun to leave at this time, and holds back the ordinary work of all runs.
-    pub(crate) fn begin_leave(&mut self, cx: &mut Context, began: Time) {
-        if self.state.leave.began.is_some() {
-            return;
+    /// Follows the leave of this node, which began at this time, into a phase.
+    ///
+    /// A leave that has failed because of a stuck child may be requested again. The stops of the first can't be taken back, so the phase
+    /// never goes back here.
+    pub(crate) fn enter_leave_phase(&mut self, cx: &mut Context, began: Time, phase: LeavePhase) {
+        let earlier = self.state.leave.phase;
+        self.state.leave.phase = earlier.max(Some(phase));
+        if earlier.is_none() {
+            self.begin_leave(cx, began);
         }
+        if phase == LeavePhase::Overdue {
+            self.end_waits(cx);
+        }
+    }
+
+    /// Holds back the ordinary work of all runs, and lets their saves wait for the store.
+    fn begin_leave(&mut self, cx: &mut Context, began: Time) {
         self.state.leave.began = Some(began);
         if let Some(me) = self.roster.get(self.table.me()) {
             self.state.leave.actors = me.record.actor_kinds().cloned().collect();
@@ -134,8 +158,7 @@ impl Stops<'_> {
     }
 
     /// Ends all waiting, because the leave of this node has run out of time. The node then has the remaining runs stopped once more.
-    pub(crate) fn expire_leave(&mut self, cx: &mut Context) {
-        self.state.leave.is_overdue = true;
+    fn end_waits(&mut self, cx: &mut Context) {
         self.state.turns.queued.clear();
         self.state.turns.window = Window::default();
         if let Some(store) = &mut self.store {

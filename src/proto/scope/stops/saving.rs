@@ -70,7 +70,7 @@ impl Stops<'_> {
         };
         let run = run.id();
         let signal = Signal::new(cx.now(), timeout);
-        let awaits_saves = !self.state.leave.is_overdue && !cx.lacks(Rule::StopsAwaitSaves);
+        let awaits_saves = !self.state.is_overdue() && !cx.lacks(Rule::StopsAwaitSaves);
         self.state.apply(run, Input::Signalled { signal, awaits_saves });
         store.saves.set_patient(run, awaits_saves);
 
@@ -109,7 +109,7 @@ impl Stops<'_> {
     fn begin_save(&mut self, cx: &mut Context, run: RunId, bytes: usize) {
         self.advance(cx, run, Input::SaveBegan(cx.now()));
         // After the timeout of a leave, the window only paces unused actors. They must not wait for saves that may never end.
-        if !self.state.leave.is_overdue {
+        if !self.state.is_overdue() {
             self.state.turns.window.insert(run, bytes, None);
         }
         self.set_window_timer(cx);

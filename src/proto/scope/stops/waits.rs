@@ -215,7 +215,7 @@ impl Waits<'_> {
 
     /// Returns for how long a planned stop waits for the work of a run, or `None` if it does not.
     pub(super) fn grace_period(self, cx: &Context, run: &Run) -> Option<Duration> {
-        if !is_up(run) || self.state.leave.is_overdue || cx.lacks(Rule::StopsAwaitWork) {
+        if !is_up(run) || self.state.is_overdue() || cx.lacks(Rule::StopsAwaitWork) {
             return None;
         }
         self.state.work.period_of(run.id())
@@ -224,7 +224,7 @@ impl Waits<'_> {
     /// Whether the stop of a run has to wait for its turn to save.
     pub(super) fn needs_turn(self, cx: &Context, run: &Run, purpose: Purpose) -> bool {
         let Some(store) = self.store else { return false };
-        let is_paced = is_up(run) && !self.state.leave.is_overdue;
+        let is_paced = is_up(run) && !self.state.is_overdue();
         match purpose {
             // There may be so many that they keep their pace even in a leave that is overdue.
             Purpose::Unused => true,
@@ -250,7 +250,7 @@ impl Waits<'_> {
             return Some(Wait::OtherSaves);
         }
         let can_save = match purpose {
-            Purpose::Unused if self.state.leave.is_overdue => true,
+            Purpose::Unused if self.state.is_overdue() => true,
             Purpose::Idle(_) | Purpose::Unused => self.can_save(cx, Rule::IdleStopsAwaitStore),
             Purpose::Move(_) | Purpose::Leave => self.can_save(cx, Rule::MovesAwaitStore),
         };

@@ -79,8 +79,8 @@ impl Settling {
             || cx.config().settle_timeout.is_some_and(|timeout| cx.now() >= since + timeout);
         let may_hear = cx.now() < since + cx.config().settle_timeout.unwrap_or_default() + JOIN_GRACE;
         // A node that is kept out of its cluster must not settle alone, or it would run a second copy of every child.
-        let is_admitted =
-            cx.admission().standing(cx.now(), !active.is_empty()).is_let_in() || cx.lacks(Rule::ShutOutWaits);
+        let is_admitted = cx.admission().standing(cx.now(), !active.is_empty()).is_let_in()
+            || cx.lacks(Rule::RefusedNodeFormsNoCluster);
         let awaits_seed = || may_hear && cx.links().is_joining() || misses_seed(cx, has_store);
         is_admitted && has_waited && self.answers.len() == active.len() && !awaits_seed()
     }

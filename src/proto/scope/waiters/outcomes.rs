@@ -43,7 +43,7 @@ impl Outcomes {
     /// Drops the outcome of a child that has a newer version.
     pub(crate) fn forget(&mut self, rules: Rules, key: &ChildKey) {
         // If the newer version is terminated, a watcher would otherwise get the outcome of the earlier one.
-        if rules.lacks(Rule::NewLifeEndsOutcome) {
+        if rules.lacks(Rule::NewVersionClearsOutcome) {
             return;
         }
         if let Some(kept) = self.kept.remove(key) {

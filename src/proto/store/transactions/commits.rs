@@ -520,7 +520,7 @@ impl<T: Tables> Transaction<'_, T> {
         for (key, wake) in &mut wakes {
             wake.at = now + micros(WAKE.nth(wake.polls));
             wake.polls = wake.polls.saturating_add(1);
-            let postponed = if self.rules.lacks(Rule::ClaimsOnlyPostpone) { None } else { Some(&*wake) };
+            let postponed = if self.rules.lacks(Rule::PollsOnlyPostpone) { None } else { Some(&*wake) };
             self.tables.set_wake(key, postponed)?;
         }
 

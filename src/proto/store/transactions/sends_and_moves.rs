@@ -56,7 +56,7 @@ impl<T: Tables> Transaction<'_, T> {
             return Ok(OutsideStatus::Closed);
         }
         let waiting = first(|visit| self.tables.outside_rows(0, visit))?;
-        let is_waiting = waiting.is_some() && !self.rules.lacks(Rule::ClaimsReportOutside);
+        let is_waiting = waiting.is_some() && !self.rules.lacks(Rule::PollsReportOutsideMessages);
         Ok(if is_waiting { OutsideStatus::Waiting } else { OutsideStatus::Empty })
     }
 

@@ -20,6 +20,10 @@ use crate::invariants::{Cases, Checked, Evidence};
 /// The period in which crashes are counted, and how many it may have beside 50 children. One of them is spent on ruling out a deploy.
 const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
 const CRASHES_MAX: usize = 11;
+/// What each other crash or leave may add. It can cut a trial short, or take a conviction back.
+const CRASHES_PER_OTHER_END: usize = 1;
+/// How long a child may take to end its process, with the time to notice that another has ended.
+const FATAL_RUN_MAX: Duration = Duration::from_secs(25);
 /// How long a suspect waits while a deploy may be the cause.
 pub(super) const PATIENCE: Duration = Duration::from_secs(12);
 /// The longest time between two crashes that makes suspects, with the time to notice the first.
@@ -79,6 +83,12 @@ fn nodes_at(view: &View<'_>, at: Time) -> usize {
     latest.values().filter(|life| life.to.is_none_or(|to| to > at) || is_killed(view, life)).count()
 }
 
+/// Returns when each process began to end and when it had ended, if no child has ended it.
+fn other_ends(view: &View<'_>) -> Vec<(Time, Time)> {
+    let others = view.history.lives.iter().filter(|life| !is_killed(view, life));
+    others.filter_map(|life| began_to_end(&view.history, life).zip(life.to)).collect()
+}
+
 /// Checks that, with three nodes or more, a child that ends its process never ends the last one, and only a few in any five minutes. At
 /// each crash, it counts the live processes and the crashes of the last five minutes.
 pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> Checked {
@@ -99,15 +109,8 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
     crashed.sort_unstable();
     let has_moved_back = crashed.windows(3).any(|series| series.iter().all(|(_, node)| *node == series[0].1));
     let allowed = CRASHES_MAX + for_size + usize::from(has_moved_back) + down_for.div_duration_f64(PATIENCE) as usize;
-    let mut trouble = Disturbances::without_crashes(view.cluster, evidence.bounds);
-    for life in &view.history.lives {
-        let (Some(began), Some(ended)) = (began_to_end(&view.history, life), life.to) else { continue };
-        // Other crashes and leaves take away a node on which suspects are kept apart, and a crash adds suspects of its own. The evidence
-        // is two crashes, and a third node must survive both.
-        if !is_killed(view, life) || nodes_at(view, ended) < 3 {
-            trouble.add(began, ended + TRIAL_MAX);
-        }
-    }
+    let faults = Disturbances::without_crashes(view.cluster, evidence.bounds);
+    let other_ends = other_ends(view);
 
     let mut cases = Cases::default();
     for (life, at) in crashes(view).filter(|(life, _)| is_killed(view, life)) {
@@ -116,10 +119,20 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
         let killers: BTreeSet<&ChildId> = recent_runs.map(|run| &run.id).collect();
         let Some(killer) = killers.first() else { continue };
         // The bound is for one culprit, and for processes that are back before it is tried on the last one.
-        if !cases.judges(killers.len() > 1 || down_for >= second_node_wait(view) || trouble.affect(since, at)) {
+        let has_excuse = killers.len() > 1 || down_for >= second_node_wait(view) || faults.affect(since, at);
+        let is_recent = |(life, other): &(&Life, Time)| is_killed(view, life) && (since..=at).contains(other);
+        let recent: Vec<Time> = crashes(view).filter(is_recent).map(|(_, other)| other).collect();
+        // The evidence is two crashes, and a third node must survive both.
+        let lacked_nodes = recent.iter().any(|crash| nodes_at(view, *crash) < 3);
+        let ends_since = |from: Time| other_ends.iter().filter(|(began, ended)| *began <= at && *ended >= from).count();
+        // A run that has begun is not stopped when the node that was kept free goes.
+        let has_lost_survivor = live_at(view, at) == 0 && ends_since(at - FATAL_RUN_MAX) > 0;
+        if !cases.judges(has_excuse || lacked_nodes || has_lost_survivor) {
             continue;
         }
-        let recent = crashes(view).filter(|(_, other)| *other <= at && at.since(*other) < CRASH_WINDOW).count();
+
+        let recent = recent.len();
+        let allowed = allowed + CRASHES_PER_OTHER_END * ends_since(since - TRIAL_MAX);
         let detail = if live_at(view, at) == 0 {
             format!("{killer} has ended the last process")
         } else if recent > allowed {

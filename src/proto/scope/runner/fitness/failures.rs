@@ -178,7 +178,7 @@ impl Kinds<'_> {
                 self.roster.get(member).is_some_and(|member| member.record.host_blame(kind) == HostBlame::Confirmed);
             !is_blamed && !share_new_version(self.roster, [self.table.me(), member], &failure.spec)
         };
-        if cx.lacks(Rule::TroubleStays) {
+        if cx.lacks(Rule::TwiceFailedChildStays) {
             return false;
         }
         let record = self.state.fitness.of(kind);

@@ -454,7 +454,7 @@ impl Permissions<'_> {
         let is_late = until <= cx.now();
         // A late answer is measured too, or Asks would be repeated faster than the members can answer them. But if others have
         // answered in time, the load is not the cause, and their permissions must be renewed before they expire.
-        if !is_late || round.frees_len() == 0 && !cx.lacks(Rule::LateAnswersTeach) {
+        if !is_late || round.frees_len() == 0 && !cx.lacks(Rule::LateAnswersUpdateRoundTrip) {
             cx.note_round_trip(sent);
         }
         if is_late {

@@ -98,7 +98,7 @@ impl WakeCalls {
     /// Returns how many more wake calls a group may open.
     pub(super) fn room(&self, cx: &Context, group: &WakeGroup) -> usize {
         // Without a bound, a backlog of messages would flood the cluster with wake calls.
-        if cx.lacks(Rule::KnocksAreBounded) {
+        if cx.lacks(Rule::WakeCallsAreBounded) {
             return limit(group);
         }
         let taken = self.groups.get(group).map_or(0, |calls| calls.taken);
