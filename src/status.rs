@@ -504,7 +504,7 @@ pub enum Event {
         epoch: Epoch,
     },
     /// This node is starting a child without permission from some members. They did not answer within `confirm_timeout` and were not known
-    /// to be running it. If one of them is, the child runs twice until that member responds again or is declared down.
+    /// to be running it. If one of them is, the child runs twice until the two nodes reach each other again, or one process ends.
     StartedUnconfirmed {
         /// The child's id.
         id: ChildId,
