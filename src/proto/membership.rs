@@ -449,6 +449,10 @@ impl Membership {
     /// Announces this node to the sender of a packet that is addressed to another instance or bump at this address.
     fn announce_if_misaddressed(&mut self, now: Time, src: Identity, dst: Identity, stats: &mut Stats) {
         let me = self.me();
+        if dst.addr == me.addr && dst.instance != me.instance {
+            self.renewals.note_rival(now, dst);
+        }
+
         let is_due = self.nudged.is_none_or(|last| now.since(last) >= NUDGE_INTERVAL);
         if dst.addr == me.addr && dst != me && src.addr != me.addr && is_due {
             self.nudged = Some(now);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Change;
 use crate::config::Profile;
 use crate::proto::base::backoff::Backoff;
-use crate::proto::{Rule, Rules, Time};
+use crate::proto::{Identity, Rule, Rules, Time};
 
 /// How many renewals within [`WINDOW`] an earlier process at this address can explain. More mean that a live one uses it.
 const RENEWALS_MAX: usize = 5;
@@ -16,12 +16,21 @@ const WINDOW: Duration = Duration::from_secs(10);
 /// out for about as long again, and one that lasts disturbs the other process once a minute.
 const PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(60) };
 
+#[derive(Debug)]
+struct Renewal {
+    at: Time,
+    /// Whether a false suspicion may be its cause.
+    is_explained: bool,
+}
+
 /// The recent identity changes of this node.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
-    /// The renewals that no false suspicion explains.
-    unexplained: VecDeque<Time>,
-    latest: Option<Time>,
+    recent: VecDeque<Renewal>,
+    /// The latest identity of another process at this address that a member has sent a packet to.
+    rival: Option<Identity>,
+    /// When that process was last seen to have taken a new identity. An earlier process can't do that any more.
+    rival_renewed: Option<Time>,
     rules: Rules,
     /// When another node first treated this process as a member.
     accepted: Option<Time>,
@@ -49,6 +58,17 @@ impl Renewals {
         self.is_for_predecessor = is_predecessor;
     }
 
+    /// Notes a packet for another process at this address.
+    pub(super) fn note_rival(&mut self, now: Time, rival: Identity) {
+        let known = self.rival.filter(|known| known.instance == rival.instance);
+        match known {
+            Some(known) if known.bump >= rival.bump => return,
+            Some(_) => self.rival_renewed = Some(now),
+            None => {}
+        }
+        self.rival = Some(rival);
+    }
+
     /// Records a new identity, and returns what it means.
     pub(super) fn note(&mut self, now: Time) -> Change {
         // Members that joined later do not remember the earlier process, and accept this one. The others reject it with the same message as
@@ -60,17 +80,16 @@ impl Renewals {
         let was_declared_down = may_be_down && !is_for_predecessor;
 
         // Each new identity can be declared down again, if this node keeps stalling. But that takes a whole suspicion.
-        let is_explained = was_declared_down && self.latest.is_none_or(is_long_ago);
-        self.latest = Some(now);
-        if !is_explained || self.rules.lacks(Rule::FalseDownsAreNoConflict) {
-            self.unexplained.push_back(now);
-        }
-        while self.unexplained.front().is_some_and(|first| now.since(*first) > WINDOW) {
-            self.unexplained.pop_front();
-        }
+        let is_explained = was_declared_down && self.recent.back().is_none_or(|last| is_long_ago(last.at));
+        self.recent.push_back(Renewal { at: now, is_explained });
+        self.recent.retain(|renewal| now.since(renewal.at) <= WINDOW);
 
-        if self.unexplained.len() > RENEWALS_MAX {
-            self.unexplained.clear();
+        // On slow links, two live processes take their turns as slowly as suspicions end.
+        let has_live_rival = self.rival_renewed.is_some_and(|at| now.since(at) <= WINDOW);
+        let counts_all = has_live_rival || self.rules.lacks(Rule::FalseDownsAreNoConflict);
+        let counted = self.recent.iter().filter(|renewal| counts_all || !renewal.is_explained).count();
+        if counted > RENEWALS_MAX {
+            self.recent.clear();
             let is_same = self.muted_until.is_some_and(|until| now.since(until) < PAUSE.max);
             self.pause = if is_same { PAUSE.after(self.pause) } else { PAUSE.min };
             self.muted_until = Some(now + self.pause);

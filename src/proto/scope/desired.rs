@@ -132,7 +132,7 @@ impl Writer<'_> {
         if let Some(old) = old {
             self.continue_run_numbers(cx, key, old);
             self.use_up_serial(cx, key, old);
-            self.states.record_changed(self.table, key, old);
+            self.states.record_changed(cx, self.table, key, old);
         }
         self.delivery().record_changed(cx, key);
 

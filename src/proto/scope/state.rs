@@ -87,12 +87,21 @@ impl States {
     }
 
     /// Drops the state of a child after a terminate, and after most updates.
-    pub(super) fn record_changed(&mut self, table: &mut Table, key: &ChildKey, old: &Record<Desired>) {
+    pub(super) fn record_changed(&mut self, cx: &Context, table: &mut Table, key: &ChildKey, old: &Record<Desired>) {
         if !table.live(key).is_some_and(|new| keeps_state(old, new)) {
             self.forget(key);
             if let Some(run) = table.run_mut(key) {
                 run.discard_state();
             }
+        }
+        // A start-up child that is resumed under a new list entry would number its runs from 1 again. A copy of this state would then
+        // pass for newer than theirs.
+        let is_resumed = old.value.spec.is_suspended() && !table.is_suspended(key);
+        if is_resumed
+            && !cx.lacks(Rule::ResumedRunsFollowTheirState)
+            && let Some(held) = self.held.get(key)
+        {
+            count_run(table, key, held.epoch);
         }
     }
 
@@ -121,6 +130,16 @@ fn keeps_state(old: &Record<Desired>, new: &Record<Desired>) -> bool {
     let is_listed = old.is_declared() && new.is_declared();
     let is_kept_update = new.over.is_some() && (old_spec.keeps_state() || new_spec.keeps_state());
     is_listed || is_kept_update || new_spec.is_same(old_spec)
+}
+
+/// Records the run of a state. The state proves that this run has happened, so the next one is numbered above it. A Temporary child is left
+/// out, because it would count as done although the run may be of its previous spec.
+fn count_run(table: &mut Table, key: &ChildKey, epoch: Epoch) {
+    let counts =
+        |record: &Record<Desired>| record.birth == epoch.birth && record.value.spec.restart != Restart::Temporary;
+    if table.live(key).is_some_and(counts) {
+        table.raise_run(key, epoch.run);
+    }
 }
 
 fn count_loss(cx: &mut Context, scope: ScopeId, key: &ChildKey, reason: &'static str) {
@@ -152,16 +171,6 @@ impl Transfers<'_> {
         is_last || cx.lacks(Rule::StateGoesOnlyToNextRun)
     }
 
-    /// Records the run of a state. The state proves that this run has happened, so the next one is numbered above it. A Temporary child is
-    /// left out, because it would count as done although the run may be of its previous spec.
-    fn count_run(&mut self, key: &ChildKey, epoch: Epoch) {
-        let counts =
-            |record: &Record<Desired>| record.birth == epoch.birth && record.value.spec.restart != Restart::Temporary;
-        if self.table.live(key).is_some_and(counts) {
-            self.table.raise_run(key, epoch.run);
-        }
-    }
-
     /// Call before a run stops or ends. If a duplicate with a higher epoch has come and gone meanwhile, this run still has the newest
     /// state.
     pub(super) fn note_survivor(&mut self, cx: &Context, key: &ChildKey) {
@@ -191,7 +200,7 @@ impl Transfers<'_> {
             let outlived = run.past().and_then(|history| history.outlived_run);
             let epoch = Epoch { run: outlived.map_or(run.epoch().run, |last| last.saturating_add(1)), ..run.epoch() };
             self.states.hold(key, epoch, Content::State(state), None);
-            self.count_run(key, epoch);
+            count_run(self.table, key, epoch);
             self.drop_outdated_state(cx, key);
         }
     }

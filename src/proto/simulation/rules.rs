@@ -1283,6 +1283,23 @@ pub enum Rule {
     /// - Test: `sim/tests/rules/moves/overrides.rs` `a_suspend_and_a_concurrent_update_are_combined`
     SuspensionsSurviveOtherWrites,
 
+    /// A node combines a suspend or resume with a concurrent update before it replaces either of them in the store.
+    ///
+    /// Without it: An acknowledged update is missing from the store until its writer learns of the suspend, and is lost if that node
+    /// crashes first.
+    ///
+    /// - Code: `src/proto/scope/desired/suspensions.rs` `combine_with_stored`
+    /// - Test: `sim/tests/rules/moves/overrides.rs` `a_suspend_does_not_undo_a_stored_update`
+    StoredChangesAreCombined,
+
+    /// The runs of a resumed start-up child are numbered above the run whose state is kept for it.
+    ///
+    /// Without it: After its list entry has changed, a copy of that state passes for the newest, and a later run starts from it.
+    ///
+    /// - Code: `src/proto/scope/state.rs` `record_changed`
+    /// - Test: `sim/tests/rules/moves/overrides.rs` `a_kept_state_does_not_replace_a_newer_one`
+    ResumedRunsFollowTheirState,
+
     /// The state of a suspended child is kept on two members that stay.
     ///
     /// Without it: A deploy loses the state of a suspended child.
@@ -1584,7 +1601,8 @@ pub enum Rule {
     /// - Test: `sim/tests/rules/cluster/membership.rs` `a_restart_on_the_same_address_raises_no_alarm`
     RestartsRaiseNoAlarm,
 
-    /// A new identity that a false suspicion can explain does not count as a sign of a second process at this address.
+    /// A new identity that a false suspicion can explain is no sign of a second process at this address, unless that process is seen to
+    /// take new identities too.
     ///
     /// Without it: A node that is declared down six times in 10 s reports an address conflict, and mutes itself for up to a minute.
     ///

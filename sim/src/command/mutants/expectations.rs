@@ -159,6 +159,11 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     ),
     (Rule::SuspicionsAreRepeated, include_str!("../../../regressions/suspect-starts-on-both-sides-of-a-split.toml")),
     (Rule::FalseDownsAreNoConflict, include_str!("../../../regressions/node-is-declared-down-again-and-again.toml")),
+    (Rule::StoredChangesAreCombined, include_str!("../../../regressions/suspend-wins-against-a-stored-update.toml")),
+    (
+        Rule::ResumedRunsFollowTheirState,
+        include_str!("../../../regressions/suspended-start-up-child-gets-other-arguments.toml"),
+    ),
     (Rule::LateDownsMakeNoReserve, include_str!("../../../regressions/node-learns-late-of-its-downs.toml")),
     (Rule::RelistAfterSync, include_str!("../../../regressions/removal-is-pulled-without-its-placeholder.toml")),
     (

@@ -287,6 +287,8 @@ const OVERRIDES: &[Rule] = &[
     Rule::ResumesEndSuspensions,
     Rule::UpdatesKeepSuspensions,
     Rule::SuspensionsSurviveOtherWrites,
+    Rule::StoredChangesAreCombined,
+    Rule::ResumedRunsFollowTheirState,
     Rule::SuspendedStatesAreCopied,
     Rule::PreferencesAreFollowed,
     Rule::PreferencesEndWithTheirChild,

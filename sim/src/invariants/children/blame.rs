@@ -1,8 +1,8 @@
 //! Checks that one faulty child or host harms nothing else.
 //!
 //! Nodes infer what is to blame from the pattern of failures. A child that was on two crashed processes is a *suspect*, and is cleared by a
-//! *trial*: a run that lasts. A node that keeps going down is a *reserve*, and gets no children for a while. These invariants judge only
-//! the periods in which the faulty child or host is the only trouble, because any other fault may add evidence or hide it.
+//! *trial*: a run that lasts. A node that keeps going down is a *reserve*, and gets no children for a while. Most of these invariants
+//! judge only the periods in which the faulty child or host is the only trouble, because any other fault may add evidence or hide it.
 
 pub(in crate::invariants) mod failing;
 pub(in crate::invariants) mod flapping;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use haulout::proto::{Rule, Rules};
 use haulout::{Key, Security};
-use haulout_sim::{Cluster, Link, NodeIdx, Options, PacketClass, Range, Resume};
+use haulout_sim::{Cluster, Link, NodeIdx, Options, PacketClass, Range, Resume, Scenario};
 
 use crate::support::*;
 
@@ -258,6 +258,22 @@ fn restarts_quietly(rules: Rules, seed: u64) -> Guarantee {
 #[test]
 fn repeated_downs_are_no_address_conflict() {
     scenario_needs(Rule::FalseDownsAreNoConflict, "node-is-declared-down-again-and-again");
+}
+
+/// Goal: two processes at one address are found although each renewal could be a false suspicion. Method: round trips of a second.
+#[test]
+fn an_address_conflict_is_found_on_slow_links() {
+    let text = "duration = '35s'
+        events = [{ at = '20s', do = 'twin', node = 'node-1', for = '15s' }]
+        cluster = { count = 3 }
+        config = { profile = 'lan' }
+        network = { delay = '400ms..600ms' }
+        end = { heal = false }";
+    let mut scenario: Scenario = text.parse().expect("a scenario");
+    for seed in 0..6 {
+        scenario.seed = seed;
+        assert!(scenario.run().tally.coverage.0["address_conflicts"] > 0, "seed {seed}");
+    }
 }
 
 /// Goal: a process that replaces another at the same address never reports that it was declared down. Method: rolling restarts.

@@ -84,6 +84,18 @@ fn a_suspend_and_a_concurrent_update_are_combined() {
     }
 }
 
+/// Goal: an acknowledged update stays in the store. Method: a concurrent suspend that wins against it reaches the store later.
+#[test]
+fn a_suspend_does_not_undo_a_stored_update() {
+    scenario_needs(Rule::StoredChangesAreCombined, "suspend-wins-against-a-stored-update");
+}
+
+/// Goal: a resumed child gets the state of its last run. Method: its list entry changes during the first of two suspensions.
+#[test]
+fn a_kept_state_does_not_replace_a_newer_one() {
+    scenario_needs(Rule::ResumedRunsFollowTheirState, "suspended-start-up-child-gets-other-arguments");
+}
+
 /// Goal: the commands are refused with the reason while an older member is present, and that member ends no suspension.
 #[test]
 fn an_older_member_is_named_and_ends_no_suspension() {

@@ -1,7 +1,9 @@
 //! Suspends and resumes children, and keeps that apart from updates, although both write the same record.
 //!
 //! Of two concurrent writes only one survives. If one has changed the spec and the other the suspension, the writer of the loser combines
-//! them in a third. A member of an older version drops the suspension in any update, and the first member that knows better restores it.
+//! them in a third. So does a node that would otherwise replace the loser in the store, because that writer may crash first.
+//!
+//! A member of an older version drops the suspension in any update, and the first member that knows better restores it.
 
 use std::sync::Arc;
 
@@ -18,6 +20,8 @@ use crate::spec::{Spec, Suspension};
 pub(super) struct Toggles {
     /// The current versions with which this node has suspended or resumed a child.
     written: OrdMap<ChildKey, Dot>,
+    /// The current versions, from any node, that differ from their predecessors only in the suspension.
+    seen: OrdMap<ChildKey, Dot>,
     /// The specs to write over a version. That is done after the merge that has found them, and before any child is reconciled.
     repairs: OrdMap<ChildKey, (Dot, Spec)>,
 }
@@ -75,13 +79,18 @@ impl Writer<'_> {
 
     /// Queues a repair if the record that has replaced `old` undoes a change that it did not mean to. Returns whether it has.
     pub(super) fn check_suspension(&mut self, cx: &Context, key: &ChildKey, old: &Record<Desired>) -> bool {
-        let written = &mut self.declarations.toggles.written;
+        let Toggles { written, seen, .. } = &mut self.declarations.toggles;
         let is_own_toggle = !written.is_empty() && written.remove(key) == Some(old.dot);
+        seen.remove(key);
         let Some(new) = self.table.live(key) else { return false };
         let old_spec = &old.value.spec;
         let new_spec = &new.value.spec;
         if old_spec.is_suspended() == new_spec.is_suspended() || cx.lacks(Rule::SuspensionsSurviveOtherWrites) {
             return false;
+        }
+
+        if new.over == Some(old.dot) && old_spec.is_same(new_spec) {
+            seen.insert(key.clone(), new.dot);
         }
 
         let is_concurrent = new.over.is_some() && new.over == old.over;
@@ -96,6 +105,32 @@ impl Writer<'_> {
         };
         self.declarations.toggles.repairs.insert(key.clone(), (new.dot, repaired));
         true
+    }
+
+    /// Combines the version that this node holds with a concurrent one from the store that has lost against it, if one has changed the spec
+    /// and the other the suspension. The stored one may have been acknowledged, so the store must not be without its change at any time.
+    pub(crate) fn combine_with_stored(&mut self, cx: &mut Context, key: &ChildKey, stored: &Record<Desired>) {
+        let Some(held) = self.table.live(key) else { return };
+        let held_spec = &held.value.spec;
+        let stored_spec = &stored.value.spec;
+        let is_concurrent = held.dot != stored.dot && held.over.is_some() && held.over == stored.over;
+        let differs_in_both = held_spec.is_suspended() != stored_spec.is_suspended() && !held_spec.is_same(stored_spec);
+        if !is_concurrent || !differs_in_both || stored.is_ended() || cx.lacks(Rule::StoredChangesAreCombined) {
+            return;
+        }
+
+        let is_toggle = self.declarations.toggles.seen.get(key) == Some(&held.dot);
+        // The update of an older member looks like a resume.
+        let is_own_update = held.dot.writer == self.table.me() && self.roster.capabilities().has(Capability::Overrides);
+        let combined = if is_toggle {
+            combine(stored_spec, held_spec)
+        } else if is_own_update {
+            combine(held_spec, stored_spec)
+        } else {
+            return;
+        };
+        self.declarations.toggles.repairs.insert(key.clone(), (held.dot, combined));
+        self.repair_suspensions(cx);
     }
 
     /// Whether a record is from an older member, and this node is the one that restores suspensions. Every start needs its permission,

@@ -47,7 +47,7 @@ impl Durability<'_> {
     ) -> Merged {
         let before = self.held(key);
         let stored = row.as_ref().map(|row| row.record.dot);
-        let new = row.map(|row| row.record).filter(|record| !self.table.has_seen(record.dot));
+        let new = row.as_ref().map(|row| &row.record).filter(|record| !self.table.has_seen(record.dot)).cloned();
         // While a pull is open, the table ignores versions that the pull may bring. Such a row has to be merged afterwards.
         if new.as_ref().is_some_and(|record| self.table.desired().is_left_to_pull(record.dot)) {
             return Merged::Later;
@@ -69,6 +69,9 @@ impl Durability<'_> {
             }
         }
         self.drop_ended(cx, key, ended);
+        if let Some(row) = &row {
+            self.writer().combine_with_stored(cx, key, &row.record);
+        }
 
         let held = self.held(key);
         // If this node's version has lost to the row, the store has to remember its removal too, or a late write could bring it back.

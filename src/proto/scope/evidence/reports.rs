@@ -22,8 +22,8 @@ use crate::proto::{InstanceId, Rule};
 const SUSPECTS_PER_MESSAGE: usize = 128;
 /// The most suspects of which one member is reminded at a time. It starts those, and the next ones follow.
 const REMINDED_MAX: usize = 1_024;
-/// The probability that a review reminds the owner of a suspect that pauses. A pause may last half an hour, and is not urgent.
-const PAUSED_SHARE: f64 = 0.1;
+/// The probability that a review repeats a suspicion that is not urgent. Such a one may last for half an hour.
+const NOT_URGENT_SHARE: f64 = 0.1;
 
 impl Evidence<'_> {
     /// Handles the beginning of a member's pull. If it is joining, it gets the evidence first, on the same connection.
@@ -115,7 +115,7 @@ impl Evidence<'_> {
             return;
         }
 
-        let includes_paused = cx.fraction() < PAUSED_SHARE;
+        let includes_all = cx.fraction() < NOT_URGENT_SHARE;
         let owners = self.placement.owners(self.table, self.roster);
         let mut by_member: OrdMap<InstanceId, Vec<SuspectReport>> = OrdMap::new();
         let mut late_owners = OrdSet::new();
@@ -127,11 +127,14 @@ impl Evidence<'_> {
             let runs_on_owner = !concerned.insert(owner);
             let is_in_place = runs_on_owner && concerned.len() == 1;
             let is_paused = trial.is_some_and(|trial| matches!(trial.hold, Some(Hold::Pause(_))));
-            if is_in_place || is_paused && !includes_paused {
+            // An exempt child has no trial. While it is dormant, nobody waits for its owner.
+            let is_dormant = owners.is_unstarted(key);
+            let is_urgent = !is_paused && (trial.is_some() || !is_dormant);
+            if is_in_place || !is_urgent && !includes_all {
                 continue;
             }
 
-            let is_due = trial.is_some_and(|trial| trial.hold.is_none()) && !owners.is_unstarted(key);
+            let is_due = trial.is_some_and(|trial| trial.hold.is_none()) && !is_dormant;
             if is_due && !runs_on_owner {
                 late_owners.insert(owner);
             }

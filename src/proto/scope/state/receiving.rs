@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{States, Transfers, count_loss};
+use super::{States, Transfers, count_loss, count_run};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
@@ -63,7 +63,7 @@ impl Transfers<'_> {
             return Receipt::Complete;
         }
 
-        self.count_run(key, epoch);
+        count_run(self.table, key, epoch);
         // A state from before a pause of this node is replaced by that of a later run, which has not had it.
         self.drop_outdated_state(cx, key);
         let new = || Partial { epoch, incoming: Incoming::default(), heard: cx.now() };

@@ -144,3 +144,17 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
     }
     Ok(cases)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::judged;
+
+    /// Goal: another crash does not end the check. Method: a node crashes and returns just before the child starts.
+    #[test]
+    fn a_killer_is_judged_after_another_crash() {
+        let crash = "{ at = '8s', do = 'down', how = 'crash', node = 'node-2', for = '1s' }";
+        let spec = "{ args = 'ends-process:1000 down-for:10000' }";
+        let start = format!("{{ at = '15s', do = 'start', id = 'odd', on = 'node-0', spec = {spec} }}");
+        assert!(judged("killers-are-contained", "60s", &format!("{crash}, {start}")) >= 2);
+    }
+}

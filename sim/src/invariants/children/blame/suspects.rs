@@ -114,10 +114,19 @@ fn wait_max(view: &View<'_>, outage: &Outage<'_>, at: Time) -> Option<(Duration,
     // Any crash without a suspect may have taken the place of the first.
     let previous = crashes(view).map(|(_, other)| other).filter(|other| *other < outage.began).max()?;
     let is_new = |life: &Life| life.from > previous + NOTICED_WITHIN && downs_of(view, life.node, at) < 3;
-    if has_two && at == outage.began && survivors().any(is_new) {
+    // One survivor is kept free, and a suspect of earlier crashes may take the other.
+    let has_place = survivors().count() >= 2 + usize::from(has_older_suspect(view, outage));
+    if has_place && at == outage.began && survivors().any(is_new) {
         return Some((Duration::ZERO, "a new process can take it"));
     }
     Some((second_node_wait(view) + PATIENCE, "no other node has come"))
+}
+
+/// Whether the crash that began an outage has also hit a child that had been in a crash before the first one of this child.
+fn has_older_suspect(view: &View<'_>, outage: &Outage<'_>) -> bool {
+    let is_cut = |run: &&Run| run.ending == Some(Ending::Killed);
+    let mut cut_together = view.journal.runs().iter().filter(is_cut).filter(|run| run.ended == Some(outage.began));
+    cut_together.any(|run| view.journal.of(&run.id).filter(is_cut).any(|earlier| earlier.ended < outage.cut[0].ended))
 }
 
 /// Returns how many processes have crashed during an outage. Returns `None` if another child has been in a crash, and may explain them.
