@@ -607,7 +607,7 @@ impl Scope {
     fn remove_member(&mut self, cx: &mut Context, instance: InstanceId, has_released_runs: bool) {
         self.delivery.forget(instance);
         if let Some(member) = self.roster.remove(cx, instance, has_released_runs) {
-            self.placement.note_absence(cx.now(), member);
+            self.placement.note_absence(cx.now(), &self.roster, member);
         }
     }
 

@@ -332,7 +332,7 @@ pub enum ScopeMessage {
     StateHeld(ChildKey, Epoch),
     /// The sender is about to leave, and asks the receiver to take its place. Sent only to members that are waiting for a place.
     Succeed,
-    /// A member is gone, and children may be waiting for it. Sent only to members that have not settled and that know child options.
+    /// A member is gone, and children may be waiting for it. Sent only to members that know child options, and that may have missed it.
     Absent {
         /// Its last member record.
         record: Arc<MemberRecord>,

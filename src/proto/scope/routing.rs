@@ -110,9 +110,7 @@ impl Scope {
             }
             ScopeMessage::StateReceipt(key, epoch, receipt) => self.handle_receipt(cx, sender, &key, epoch, receipt),
             ScopeMessage::Succeed => self.roster.succeed(cx, &mut self.table, sender),
-            // A settled node has seen the absences itself.
-            ScopeMessage::Absent { .. } if self.is_settled() => {}
-            ScopeMessage::Absent { record, ago } => self.placement.merge_absence(cx.now(), record, ago),
+            ScopeMessage::Absent { record, ago } => self.placement.merge_absence(cx.now(), &self.roster, record, ago),
             ScopeMessage::Inquiry(token, key) => self.api().answer_inquiry(cx, from, token, key),
             ScopeMessage::Report(token, key, report) => self.api().handle_report(cx, sender, token, &key, report),
             ScopeMessage::Wanted(key, level) => {

@@ -884,6 +884,15 @@ pub enum Rule {
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `new_nodes_learn_which_nodes_are_absent`
     AbsencesAreTold,
 
+    /// A member that is asked for a child that waits for its node reports the absence first, if the asker had not settled when the node
+    /// went.
+    ///
+    /// Without it: A node leaves while another one joins. The new node has never known it, and starts the children that wait for it.
+    ///
+    /// - Code: `src/proto/scope/placement/node_wait.rs` `absence_for`
+    /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_node_that_leaves_during_a_join_is_awaited`
+    AnswersCarryAbsences,
+
     /// A child waits for the node of its last run, also on a member that has seen only an earlier one.
     ///
     /// Without it: A child does not wait if its next owner has missed its last run, and knows of an earlier one on a member that is still

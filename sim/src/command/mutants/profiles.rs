@@ -118,6 +118,7 @@ const SWARM: &[Rule] = &[
     Rule::OlderRunsAreSilent,
     Rule::NodesAreAwaited,
     Rule::AbsencesAreTold,
+    Rule::AnswersCarryAbsences,
     Rule::LastRunIsAwaited,
     Rule::ClaimsWakeWatchers,
     Rule::WaitersFollowClaims,

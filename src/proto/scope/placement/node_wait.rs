@@ -4,8 +4,8 @@
 //! holds the child back, and later permits the start to whichever member owns it then: usually the node that came back. So the safety of a
 //! start never depends on what is remembered here.
 //!
-//! Each member records absences by itself, and a joining node gets them with the state of the scope. These children are placed by member
-//! names and not by places, because a name comes back while its place may have gone to another node.
+//! Each member records absences by itself. A joining node gets them with the state of the scope, and with the answers to its Asks. These
+//! children are placed by member names and not by places, because a name comes back while its place may have gone to another node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,8 @@ struct Absent {
     record: Arc<MemberRecord>,
     candidate: Candidate,
     since: Past,
+    /// The members that were settled when this node learned of the absence. They knew the absent node, so they need not be told.
+    observers: OrdSet<InstanceId>,
 }
 
 /// The wait of a child that this node holds back.
@@ -55,10 +57,12 @@ pub(super) struct NodeWaits {
 }
 
 impl NodeWaits {
-    fn add_absent(&mut self, now: Time, record: Arc<MemberRecord>, before: Duration) {
+    fn add_absent(&mut self, now: Time, roster: &Roster, record: Arc<MemberRecord>, before: Duration) {
         self.absent.retain(|_, other| other.since.age(now) < NODE_WAIT_MAX);
-        self.absent
-            .insert(record.name.clone(), Absent { candidate: by_name(&record), record, since: Past::ago(now, before) });
+        let settled = roster.iter().filter(|(_, member)| member.record.settled);
+        let observers = settled.map(|(instance, _)| instance).collect();
+        let absent = Absent { candidate: by_name(&record), record, since: Past::ago(now, before), observers };
+        self.absent.insert(absent.record.name.clone(), absent);
         if self.absent.len() > ABSENT_MAX {
             let oldest =
                 self.absent.iter().max_by_key(|(_, absent)| absent.since.age(now)).map(|(name, _)| name.clone());
@@ -183,6 +187,23 @@ impl<'a> Owners<'a> {
             }
         }
     }
+
+    /// Returns the absence that a child waits for, if the member that asks for the child may have missed it. A node that goes while
+    /// another one joins is neither among the members of the joining node, nor among the absences that came with its pull.
+    pub(crate) fn absence_for(self, cx: &Context, key: &ChildKey, asker: InstanceId) -> Option<ScopeMessage> {
+        let absences = &self.placement.node_waits.absent;
+        if absences.is_empty() || cx.lacks(Rule::AnswersCarryAbsences) {
+            return None;
+        }
+
+        let (name, _) = self.awaited(cx.now(), key)?;
+        let absent = absences.get(&name)?;
+        let can_read = self.roster.get(asker)?.capabilities.knows_options();
+        if !can_read || absent.observers.contains(&asker) {
+            return None;
+        }
+        Some(ScopeMessage::Absent { record: absent.record.clone(), ago: absent.since.age(cx.now()) })
+    }
 }
 
 impl Placement {
@@ -202,16 +223,18 @@ impl Placement {
     }
 
     /// Records that a member is gone.
-    pub(crate) fn note_absence(&mut self, now: Time, member: Member) {
+    pub(crate) fn note_absence(&mut self, now: Time, roster: &Roster, member: Member) {
         if member.record.settled && !member.is_shadowed && !self.node_waits.children.is_empty() {
-            self.node_waits.add_absent(now, member.record, Duration::ZERO);
+            self.node_waits.add_absent(now, roster, member.record, Duration::ZERO);
         }
     }
 
-    /// Records an absence that a settled member reports, unless this node has seen it itself.
-    pub(crate) fn merge_absence(&mut self, now: Time, record: Arc<MemberRecord>, ago: Duration) {
-        if !self.node_waits.absent.contains_key(&record.name) && ago < NODE_WAIT_MAX && !record.is_too_large() {
-            self.node_waits.add_absent(now, record, ago);
+    /// Records an absence that a member reports, unless this node knows of a later absence of that name.
+    pub(crate) fn merge_absence(&mut self, now: Time, roster: &Roster, record: Arc<MemberRecord>, ago: Duration) {
+        let known = self.node_waits.absent.get(&record.name);
+        let is_latest = known.is_none_or(|known| ago < known.since.age(now));
+        if is_latest && ago < NODE_WAIT_MAX && !record.is_too_large() {
+            self.node_waits.add_absent(now, roster, record, ago);
         }
     }
 

@@ -141,6 +141,10 @@ impl Permissions<'_> {
         if let Some(other) = other.cloned() {
             self.send_other_version(cx, to, asker, key, other);
         }
+        let owners = self.placement.owners(self.table, self.roster);
+        if let Some(absence) = owners.absence_for(cx, key, to.instance) {
+            cx.send_scoped(to, self.table.scope(), absence);
+        }
         let Asker { round, attempt, asked, .. } = *asker;
         let answer = Answer { key: key.clone(), to: to.instance, round, attempt, verdict, asked, fate, run };
         match asker.via {
