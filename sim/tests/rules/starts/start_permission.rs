@@ -508,10 +508,10 @@ fn new_nodes_learn_which_nodes_are_absent() {
     });
 }
 
-/// Goal: a new node does not start children that wait for a node that it has never known. Method: that node leaves while the new one pulls.
+/// Goal: a new node does not start children that wait for a node that went during its join. Method: that node crashes during a slow pull.
 #[test]
 fn a_node_that_leaves_during_a_join_is_awaited() {
-    scenario_needs(Rule::AnswersCarryAbsences, "awaited-node-leaves-during-a-join");
+    scenario_needs(Rule::AnswersCarryAbsences, "awaited-node-goes-during-a-join");
 }
 
 /// Goal: a new node lets a child wait for the node of its last run, and not for one that has declined it before. Method: it joins while
