@@ -121,6 +121,13 @@ impl<'a> Facts<'a> {
         log.time_in_saves(*entry, run.ended.unwrap_or(self.now)) + timeout.mul_f64(slowness / (1.0 - slowness))
     }
 
+    /// Returns the rate of the fastest clock, where 1 is real time.
+    pub(super) fn clock_rate_max(&self) -> f64 {
+        let Some(cluster) = self.cluster else { return 1.0 };
+        let drift_ppm = cluster.nodes().map(|node| cluster.drift_ppm(node)).max().unwrap_or(0);
+        1.0 + f64::from(drift_ppm) / 1e6
+    }
+
     pub(super) fn has_store(&self) -> bool {
         self.cluster.is_some_and(Cluster::has_store)
     }

@@ -103,10 +103,7 @@ pub(super) const HARMLESS: &[(Rule, &str)] = &[
         "as without DatagramsBeforeJoin; a node that visits its seeds first does not need it",
     ),
     (Rule::FewAreTried, "a host that can start no child briefly interrupts more of them when it joins"),
-    (
-        Rule::AbsencesAreTold,
-        "of two nodes that are restarted at once, the first to return may start a child of the other, which costs one more move",
-    ),
+    (Rule::AbsencesAreTold, "AnswersCarryAbsences covers it, except for nodes before 0.1.7"),
     (Rule::RetriesYield, "a new child waits longer for a start slot"),
     (Rule::SuccessorsAreOfAnotherVersion, "children move more often in a rollback"),
     (Rule::PlacesAreAnnounced, "children move more often if several nodes of a large cluster leave at once"),

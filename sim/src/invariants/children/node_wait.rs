@@ -66,14 +66,14 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Returns until when a child waits for the node of its last run, or `None` if it does not wait, as after a drain. Allows for
-/// fast clocks.
+/// Returns until when a child waits for the node of its last run, or `None` if it does not wait, as after a drain.
 fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
     let wait = run.spec.waits_for_node()?;
     if !has_home(&run.spec) {
         return None;
     }
-    let wait = wait.mul_f64(0.98);
+    // A new node takes over the age of an absence from another member, so any clock may have measured a part of the wait.
+    let wait = wait.div_f64(facts.clock_rate_max());
 
     let is_same = before.instance != run.instance && before.spec == run.spec && before.epoch.birth == run.epoch.birth;
     let ended = before.ended?;

@@ -493,7 +493,7 @@ fn a_child_waits_for_its_node() {
 /// and the second returns first.
 #[test]
 fn new_nodes_learn_which_nodes_are_absent() {
-    needs(Rule::AbsencesAreTold, |rules| {
+    needs_one_of(Rule::AbsencesAreTold, Rule::AnswersCarryAbsences, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         let id = id_owned(&["a", "c", "b"], &[(2, "c"), (3, "b")]);
         run_child(&mut cluster, A, spec(&id, "").wait_for_node(secs(60)).expect("room for it"));

@@ -22,6 +22,8 @@ const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
 const CRASHES_MAX: usize = 11;
 /// What each other crash or leave may add. It can cut a trial short, or take a conviction back.
 const CRASHES_PER_OTHER_END: usize = 1;
+/// Crashes that are this close and hit half of the nodes have one cause for the library, so they count against no node.
+const TOGETHER_WITHIN: Duration = Duration::from_secs(10);
 /// How long a child may take to end its process, with the time to notice that another has ended.
 const FATAL_RUN_MAX: Duration = Duration::from_secs(25);
 /// How long a suspect waits while a deploy may be the cause.
@@ -89,6 +91,17 @@ fn other_ends(view: &View<'_>) -> Vec<(Time, Time)> {
     others.filter_map(|life| began_to_end(&view.history, life).zip(life.to)).collect()
 }
 
+/// Whether a crash at `at` is so close to one that no child has caused that half of the nodes seem to share a cause.
+fn seems_shared(view: &View<'_>, at: Time) -> bool {
+    let period = at - TOGETHER_WITHIN..=at + TOGETHER_WITHIN;
+    let close = crashes(view).filter(|(_, other)| period.contains(other));
+    let has_other_cause = close.clone().any(|(life, _)| !is_killed(view, life));
+    let hit: BTreeSet<NodeIdx> = close.map(|(life, _)| life.node).collect();
+    let live = view.history.lives.iter().filter(|life| life.from <= at && life.to.is_none_or(|to| to > at));
+    let unhit = live.filter(|life| !hit.contains(&life.node)).count();
+    has_other_cause && hit.len() >= unhit
+}
+
 /// Checks that, with three nodes or more, a child that ends its process never ends the last one, and only a few in any five minutes. At
 /// each crash, it counts the live processes and the crashes of the last five minutes.
 pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> Checked {
@@ -131,7 +144,7 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
             continue;
         }
 
-        let recent = recent.len();
+        let recent = recent.iter().filter(|crash| !seems_shared(view, **crash)).count();
         let allowed = allowed + CRASHES_PER_OTHER_END * ends_since(since - TRIAL_MAX);
         let detail = if live_at(view, at) == 0 {
             format!("{killer} has ended the last process")
