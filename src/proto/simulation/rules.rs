@@ -887,10 +887,10 @@ pub enum Rule {
     /// A member that is asked for a child that waits for its node reports the absence first, if the asker had not settled when the node
     /// went.
     ///
-    /// Without it: A node leaves while another one joins. The new node has never known it, and starts the children that wait for it.
+    /// Without it: A node goes while another one pulls the state. The new node records no absence, and starts the children that wait.
     ///
     /// - Code: `src/proto/scope/placement/node_wait.rs` `absence_for`
-    /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_node_that_leaves_during_a_join_is_awaited`
+    /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_node_that_goes_during_a_join_is_awaited`
     AnswersCarryAbsences,
 
     /// A child waits for the node of its last run, also on a member that has seen only an earlier one.

@@ -510,7 +510,7 @@ fn new_nodes_learn_which_nodes_are_absent() {
 
 /// Goal: a new node does not start children that wait for a node that went during its join. Method: that node crashes during a slow pull.
 #[test]
-fn a_node_that_leaves_during_a_join_is_awaited() {
+fn a_node_that_goes_during_a_join_is_awaited() {
     scenario_needs(Rule::AnswersCarryAbsences, "awaited-node-goes-during-a-join");
 }
 

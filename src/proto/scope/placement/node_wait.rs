@@ -188,8 +188,8 @@ impl<'a> Owners<'a> {
         }
     }
 
-    /// Returns the absence that a child waits for, if the member that asks for the child may have missed it. A node that goes while
-    /// another one joins is neither among the members of the joining node, nor among the absences that came with its pull.
+    /// Returns the absence that a child waits for, if the member that asks for the child may have missed it. A node may go after
+    /// the answer to a pull was sent, and before the joining node knows that any child waits for it.
     pub(crate) fn absence_for(self, cx: &Context, key: &ChildKey, asker: InstanceId) -> Option<ScopeMessage> {
         let absences = &self.placement.node_waits.absent;
         if absences.is_empty() || cx.lacks(Rule::AnswersCarryAbsences) {
