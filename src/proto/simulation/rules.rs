@@ -878,7 +878,8 @@ pub enum Rule {
 
     /// A joining node learns which nodes are absent.
     ///
-    /// Without it: Two nodes restart at once, and the first to return starts the children of the other.
+    /// Without it: Two nodes restart at once, and the first to return asks for the children of the other. If it is older than 0.1.7, it
+    /// ignores the absences that come with the answers, and starts those children.
     ///
     /// - Code: `src/proto/scope/placement/node_wait.rs` `send_absences`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `new_nodes_learn_which_nodes_are_absent`
