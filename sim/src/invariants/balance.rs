@@ -18,6 +18,8 @@ const REST: Duration = Duration::from_secs(590);
 const AFTERMATH: Duration = Duration::from_secs(45);
 /// How long the loads and the members must be unchanged until nothing may hold the balancer up: a rest, and five minutes.
 const BALANCED_AFTER: Duration = Duration::from_secs(900);
+/// How long a node takes to pass on light children after it was handed a heavy one: until its load shows, and has lasted for a minute.
+const RELIEVED_AFTER: Duration = Duration::from_secs(180);
 
 /// Returns the periods in which children may move for other reasons than their loads.
 fn other_causes(evidence: &Evidence<'_>) -> Disturbances {
@@ -87,6 +89,11 @@ pub(super) fn loads_are_balanced(evidence: &Evidence<'_>) -> Checked {
     let fits = |child: &f64| nodes.iter().any(|(_, load, weight)| load + child <= 1.05 * mean * weight);
 
     for &(node, load, weight) in &nodes {
+        // A heavy child moves as soon as its rest has ended, which may be long after the last change.
+        let is_new = |run: &Run| run.node == node && now.since(run.began) < RELIEVED_AFTER;
+        if view.journal.alive().any(is_new) {
+            continue;
+        }
         let runs = view.journal.alive().filter(|run| run.node == node).filter(may_move);
         let could_go: f64 = runs.filter_map(|run| cluster.loads.of.get(&run.id).copied()).filter(fits).sum();
         let share = mean * weight;

@@ -896,7 +896,8 @@ pub(super) const ROWS: &[Row] = &[
         "operators",
         "loads-are-balanced",
         balance::loads_are_balanced,
-        "15 minutes after the last change, no node has over 1.2 times its share of the load while its children would fit elsewhere",
+        "15 minutes after the last change, no node has over 1.2 times its share of the load while its children would fit elsewhere, \
+         unless it has just been handed a child",
     ),
     row!(
         Safety,

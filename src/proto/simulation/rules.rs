@@ -312,6 +312,14 @@ pub enum Rule {
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `settling_takes_an_exchange`
     SettleByExchange,
 
+    /// A node of a large cluster that has taken a new identity before it settles needs no pulls beyond the one with which it settles.
+    ///
+    /// Without it: On a node that restarts at once at the same address, exclusive children start up to 3 s late.
+    ///
+    /// - Code: `src/proto/scope/sync/settling.rs` `end_settling`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_quick_restart_delays_no_exclusive_child`
+    SettlingEndsResync,
+
     // Joining the cluster
     // Explained in: rules.md#joining-the-cluster
 

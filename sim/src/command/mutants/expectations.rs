@@ -272,6 +272,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     ),
     (Rule::DrainedNodesDoNotFlap, include_str!("../../../regressions/drained-node-keeps-restarting.toml")),
     (Rule::AnswersCarryAbsences, include_str!("../../../regressions/awaited-node-goes-during-a-join.toml")),
+    (Rule::SettlingEndsResync, include_str!("../../../regressions/node-restarts-at-once-in-a-large-cluster.toml")),
     (Rule::LastRunIsAwaited, include_str!("../../../regressions/node-joins-while-declined-children-wait.toml")),
     (Rule::NewcomersKeepTrials, include_str!("../../../regressions/node-joins-during-a-trial.toml")),
     (Rule::TrialsEndTogether, include_str!("../../../regressions/suspects-move-when-their-trials-end.toml")),

@@ -178,6 +178,7 @@ const SWARM: &[Rule] = &[
 
 /// Rules that have an effect only with a store.
 const STORE: &[Rule] = &[
+    Rule::SettlingEndsResync,
     Rule::StoreRemembersRemovals,
     Rule::RefusedChangesRemoveNothing,
     Rule::WrittenVersionsAreJournaled,

@@ -43,6 +43,12 @@ fn a_seed_that_has_left_is_not_awaited() {
     scenario_needs(Rule::GoneSeedsAreNotAwaited, "store-only-member-leaves-during-a-cold-start");
 }
 
+/// Goal: the exclusive children of a node that is back at once do not wait for pulls. Method: two nodes of a large cluster restart.
+#[test]
+fn a_quick_restart_delays_no_exclusive_child() {
+    scenario_needs(Rule::SettlingEndsResync, "node-restarts-at-once-in-a-large-cluster");
+}
+
 /// Goal: a node whose datagrams are lost never becomes a member, because all members would wait for its answers. Method: a new node is
 /// behind a firewall that passes only TCP, while a child starts on a healthy member.
 #[test]

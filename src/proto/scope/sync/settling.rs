@@ -263,6 +263,11 @@ impl Syncer<'_> {
         if !cx.is_small() {
             // The other settled members need not be pulled from any more.
             self.state.queue.clear();
+            // A node that replaces a process at its address takes a new identity while it joins. It has no run that a member could have
+            // taken over, so its starts must not wait for the pulls that were just dropped.
+            if !cx.lacks(Rule::SettlingEndsResync) {
+                self.state.resync.clear();
+            }
         }
         true
     }

@@ -251,7 +251,9 @@ fn is_as_late_as_on_reserve(view: &View<'_>, run: &Run, back: Time) -> bool {
         .runs()
         .iter()
         .any(|other| has_failed_or_declined(other) && is_alive_between(other, back, run.began));
-    !is_commanded && !may_follow_store && !has_other_failure
+    // Children that prefer other places do not come back by themselves, so the balancer may be the first to send one.
+    let may_be_balanced = view.cluster.loads.of.contains_key(&run.id);
+    !is_commanded && !may_follow_store && !has_other_failure && !may_be_balanced
 }
 
 #[cfg(test)]
