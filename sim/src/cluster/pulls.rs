@@ -43,7 +43,10 @@ impl Cluster {
         }
         let Some(instance) = self.instance(to) else { return };
         for scope in scopes_with(&self.observer, frame, |step| matches!(step, Exchange::Spans { last: true, .. })) {
-            if let Some(&(from, knew)) = self.asked.get(&(sender.node, to, scope)) {
+            // If the request was missed, the one on record may have gone to an earlier process of the sender.
+            if let Some(&(from, knew)) = self.asked.get(&(sender.node, to, scope))
+                && self.instance(sender.node) == Some(from)
+            {
                 self.history.pulls.push(Pull { scope, from, knew, to: instance, at: self.now });
             }
         }

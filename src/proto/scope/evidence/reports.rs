@@ -5,9 +5,9 @@
 //! | to | when | what | function |
 //! |---|---|---|---|
 //! | a member that joins or returns | before its first pull | everything | `inform_members` |
-//! | a member that asks for a suspect | before each answer, so that it can't start the child without knowing | that suspicion | `send_suspect` |
+//! | a member that asks for a suspect | before each answer, so that no start precedes it | that suspicion | `send_suspect` |
 //! | all members | once, when a trial begins here or a suspect is released here | that suspicion | `announce` |
-//! | the owner of a suspect, and the members that run it | at each review, unless only the owner runs it | that suspicion | `repeat_suspicions` |
+//! | the owner and the runners of a suspect | at each review, unless only the owner runs it | that suspicion | `repeat_suspicions` |
 
 use super::Evidence;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
