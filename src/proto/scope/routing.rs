@@ -132,7 +132,7 @@ impl Scope {
                 let is_settled = self.is_settled();
                 self.evidence().merge_downs(cx, reports, is_settled);
             }
-            ScopeMessage::Suspects(reports) => self.evidence().merge_suspects(cx, reports),
+            ScopeMessage::Suspects(reports) => self.evidence().merge_suspects(cx, sender, reports),
             ScopeMessage::Preferences { token, reports } => {
                 for report in reports {
                     self.placement.merge_preference(cx, &mut self.table, &self.roster, report);

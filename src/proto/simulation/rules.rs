@@ -1068,7 +1068,15 @@ pub enum Rule {
     /// - Code: `src/proto/scope/evidence/reports.rs` `repeat_suspicions`
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_member_that_has_missed_an_exemption_is_told`,
     ///   `members_that_run_a_suspect_twice_agree_on_its_owner`
-    SuspicionsAreRepeated = DuplicatesLearnOfSuspicions = OutrankedReportsAreAnswered,
+    SuspicionsAreRepeated = DuplicatesLearnOfSuspicions,
+
+    /// A node answers the report of a suspect with its own suspicion, if that ranks higher.
+    ///
+    /// Without it: In a quick series of crashes the members keep different evidence, and finding the culprit takes several crashes more.
+    ///
+    /// - Code: `src/proto/scope/evidence/reports.rs` `merge_suspects`
+    /// - Test: `sim/tests/rules/cluster/evidence.rs` `members_agree_between_quick_crashes`
+    OutrankedReportsAreAnswered,
 
     /// The end of a drained node that has no run does not count as a down.
     ///

@@ -154,6 +154,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         Rule::SavesOutlastLateRenewals,
         include_str!("../../../regressions/store-renewal-is-late-during-a-last-save.toml"),
     ),
+    (Rule::OutrankedReportsAreAnswered, include_str!("../../../regressions/killer-in-a-group-strikes-at-once.toml")),
     (Rule::SuspicionsAreRepeated, include_str!("../../../regressions/suspect-starts-on-both-sides-of-a-split.toml")),
     (Rule::FalseDownsAreNoConflict, include_str!("../../../regressions/node-is-declared-down-again-and-again.toml")),
     (Rule::StoredChangesAreCombined, include_str!("../../../regressions/suspend-wins-against-a-stored-update.toml")),

@@ -321,6 +321,7 @@ const FAULTY: &[Rule] = &[
     Rule::StoppedTrialsBeginAgain,
     Rule::StoppedSuspectsAreMerged,
     Rule::SuspicionsAreRepeated,
+    Rule::OutrankedReportsAreAnswered,
     Rule::FalseDownsAreNoConflict,
     Rule::DrainedNodesDoNotFlap,
     Rule::LateDownsMakeNoReserve,

@@ -151,3 +151,9 @@ fn a_member_that_has_missed_an_exemption_is_told() {
 fn members_that_run_a_suspect_twice_agree_on_its_owner() {
     scenario_needs(Rule::SuspicionsAreRepeated, "suspect-starts-on-both-sides-of-a-split");
 }
+
+/// Goal: a child that ends its process at once is found within the bound. Method: it is in a group, so each crash moves other children too.
+#[test]
+fn members_agree_between_quick_crashes() {
+    scenario_needs(Rule::OutrankedReportsAreAnswered, "killer-in-a-group-strikes-at-once");
+}

@@ -1,6 +1,6 @@
 //! Passes evidence on to the members that may lack it.
 //!
-//! Most members have seen the same downs, and need no message. Evidence is sent on four occasions:
+//! Most members have seen the same downs, and need no message. Evidence is sent on five occasions:
 //!
 //! | to | when | what | function |
 //! |---|---|---|---|
@@ -8,6 +8,7 @@
 //! | a member that asks for a suspect | before each answer, so that no start precedes it | that suspicion | `send_suspect` |
 //! | all members | once, when a trial begins here or a suspect is released here | that suspicion | `announce` |
 //! | the owner and the runners of a suspect | at each review, unless only the owner runs it | that suspicion | `repeat_suspicions` |
+//! | a member that reports a suspicion | at once, if the one here ranks higher | the higher one | `merge_suspects` |
 
 use super::Evidence;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
@@ -182,11 +183,21 @@ impl Evidence<'_> {
         }
     }
 
-    /// Merges the suspects that a member reports.
-    pub(crate) fn merge_suspects(&mut self, cx: &mut Context, reports: Vec<SuspectReport>) {
+    /// Merges the suspects that a member reports, and answers with the suspicions that rank higher here.
+    ///
+    /// The next repetition may come after the next crash, which the sender would then judge by outdated evidence. The exchange ends,
+    /// because each answer ranks higher than the report before it.
+    pub(crate) fn merge_suspects(&mut self, cx: &mut Context, from: InstanceId, reports: Vec<SuspectReport>) {
         let is_lenient = self.is_lenient();
+        let mut answers = Vec::new();
         for report in reports {
-            self.state.suspects.merge(cx, self.table, report, is_lenient);
+            match self.state.suspects.outranking(&report, is_lenient) {
+                Some(known) => answers.push(known.report(cx.now(), &report.key)),
+                None => self.state.suspects.merge(cx, self.table, report, is_lenient),
+            }
+        }
+        if !cx.lacks(Rule::OutrankedReportsAreAnswered) {
+            self.send_suspects(cx, from, &answers);
         }
     }
 }

@@ -152,6 +152,12 @@ impl Suspects {
         self.is_dirty = true;
     }
 
+    /// Returns what is known about a reported child, if that ranks higher than the report.
+    pub(super) fn outranking(&self, report: &SuspectReport, is_lenient: bool) -> Option<&Suspect> {
+        let known = self.all.get(&report.key)?;
+        (rank(&known.suspicion, is_lenient) > rank(&report.suspicion, is_lenient)).then_some(known)
+    }
+
     /// Merges what another member reports. Both keep the suspicion that ranks higher, so they agree once each has had the other's.
     pub(super) fn merge(&mut self, cx: &mut Context, table: &Table, report: SuspectReport, is_lenient: bool) {
         let SuspectReport { key, mut suspicion, crashed_ago, tried } = report;
@@ -179,7 +185,7 @@ impl Suspects {
 /// Orders the suspicions of one child. It covers all that decides the owner, so that no two members keep different ones.
 ///
 /// Of two that know of the same crashes of the child, the one that knows of a later crash without it wins. 0.1.6 prefers more convictions
-/// instead. Beside it the order must be the same, or two members would each keep the suspicion that the other has dropped.
+/// instead. Beside it the order must be the same, or two members would answer each other's reports without end.
 fn rank(suspicion: &Suspicion, is_lenient: bool) -> impl Ord {
     let Suspicion { crashes, release, convictions, is_confirmed, batch, first_clock, names, version, services, .. } =
         suspicion;
