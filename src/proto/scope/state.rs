@@ -25,7 +25,7 @@ use self::receiving::Partials;
 use self::sending::Routes;
 use super::placement::Placement;
 use super::roster::Roster;
-use super::table::{Phase, Table, has_run};
+use super::table::{Phase, RUNS_PER_STARTUP_VERSION, Table, has_run};
 use crate::logging::line;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
@@ -101,7 +101,10 @@ impl States {
             && !cx.lacks(Rule::ResumedRunsFollowTheirState)
             && let Some(held) = self.held.get(key)
         {
-            count_run(table, key, held.epoch);
+            // The number at which a version begins says that it has had no run yet, so that its first run starts as resumed.
+            let next_version = u64::from(held.epoch.run).next_multiple_of(RUNS_PER_STARTUP_VERSION);
+            let run = u32::try_from(next_version).unwrap_or(held.epoch.run);
+            count_run(table, key, Epoch { run, ..held.epoch });
         }
     }
 
