@@ -5,6 +5,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -78,7 +79,15 @@ impl Handle<Count> for Runs {
 }
 
 #[tokio::main]
-pub(crate) async fn main() -> Result<(), BoxError> {
+pub(crate) async fn main() -> ExitCode {
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), BoxError> {
     tracing_subscriber::fmt().with_ansi(false).with_writer(io::stderr).init();
     // Install the handler first: PID 1 in a container ignores SIGTERM until it has one.
     let shutdown = haulout::shutdown_signal()?;

@@ -8,6 +8,7 @@
 
 mod account;
 
+use std::process::ExitCode;
 use std::time::Duration;
 
 use account::{Account, Month, Open, Transfer};
@@ -56,7 +57,15 @@ async fn serve(node: &Node, flags: Flags) -> Result<(), BoxError> {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), BoxError> {
+async fn main() -> ExitCode {
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), BoxError> {
     let shutdown = haulout::shutdown_signal()?; // first, so that no SIGTERM or Ctrl-C is missed
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false).with_writer(std::io::stderr).init();
     let flags = Flags::parse();

@@ -33,7 +33,7 @@ pub(crate) struct Pod {
 fn a_pod() {
     #[allow(clippy::disallowed_methods, reason = "the test harness allows no other way to pass parameters")]
     if std::env::var(VARIABLE).is_ok() {
-        crate::jobs::main().expect("it starts and leaves");
+        assert_eq!(crate::jobs::main(), std::process::ExitCode::SUCCESS, "it starts and leaves");
         // The harness would print "ok" and the newline separately, so another pod's line could be appended to it.
         std::process::exit(0);
     }
