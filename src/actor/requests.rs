@@ -56,7 +56,7 @@ mod private {
     /// A position in a tuple.
     pub struct At<const N: usize>;
 
-    /// The same, for a request that is wrapped in `ReadOnly`.
+    /// Like [`At`], for a request that is wrapped in `ReadOnly`.
     pub struct ReadAt<const N: usize>;
 
     /// A request that nobody can make, and its position.

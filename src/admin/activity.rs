@@ -25,7 +25,7 @@ pub struct Minute {
     pub at: SystemTime,
     /// The calls, sends and subscriptions of nodes and clients that have ended.
     pub calls: u64,
-    /// Those of them that have failed.
+    /// How many of `calls` have failed.
     pub errors: u64,
     /// The sum of their durations. Divide it by `calls` for the mean latency.
     pub call_time: Duration,
@@ -39,14 +39,14 @@ pub struct Minute {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BusyChildren {
-    /// Those that take the most requests, the busiest first. Children that take none are left out.
+    /// The children that take the most requests, the busiest first. Children that take none are left out.
     pub by_rate: Vec<ChildLoad>,
-    /// Those with the largest inboxes, the largest first. Empty inboxes are left out.
+    /// The children with the largest inboxes, the largest first. Empty inboxes are left out.
     pub by_inbox: Vec<ChildLoad>,
     /// The members whose children are missing, because they are older than 0.1.3 or have not answered.
     pub missing: Vec<Arc<str>>,
-    /// Those with the highest [loads](crate::manual::placement#balancing-by-load), the heaviest first. Children that report none are left
-    /// out.
+    /// The children with the highest [loads](crate::manual::placement#balancing-by-load), the heaviest first. Children that report none are
+    /// left out.
     #[serde(default)]
     pub by_load: Vec<HeavyChild>,
     /// The loads of all members that are later than 0.1.6, by name. Empty if no child has a load.

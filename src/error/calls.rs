@@ -21,7 +21,7 @@ pub(crate) const OWN_REFUSAL: &str = "haulout: ";
 pub(crate) const KEY_CONFLICT: &str = "haulout: a request with this key was processed, and this one differs from it and had no effect: \
                                        if it was meant as a repeat, do not send it again under a new key";
 
-/// The same from a node of 0.1.4.
+/// The text with which a node of 0.1.4 refuses a key that was used for another request.
 const KEY_CONFLICT_0_1_4: &str = "haulout: its key was used for another request: give each request a key of its own";
 
 /// The refusal of a call that is only for an existing actor. The caller's handle turns it into [`Undelivered::NotFound`].

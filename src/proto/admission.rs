@@ -48,7 +48,7 @@ pub enum Lookup {
     FoundWithLocal {
         /// All that were found.
         addrs: Vec<SocketAddr>,
-        /// Those of the other IP version that belong to this host, have this node's port, and are not used by another process.
+        /// The addresses of the other IP version that belong to this host, have this node's port, and are not used by another process.
         local: Vec<SocketAddr>,
     },
     /// The name does not exist. It may appear later, as the names of containers do.

@@ -19,7 +19,7 @@ const DRAINED: &str = "drained,";
 const STORE: &str = "store=";
 /// The part with one hexadecimal digit for every four of the member's kinds, whose bits say which of them use the store.
 const LOADS: &str = "loads=";
-/// The same for the kinds that it registers as actors. It is missing if there are none.
+/// The part with the kinds that a member registers as actors, in the form of [`LOADS`]. It is missing if there are none.
 const ACTORS: &str = "actors=";
 /// The part that says that the member's kinds are different types, except for pairs of positions like `3:1;4:1`.
 const TYPES: &str = "types=";
@@ -29,7 +29,7 @@ const LINGERS: &str = "lingers=";
 const FLAPS: &str = "flaps=";
 /// The part with the kinds for which a member blames its own host, in the form of [`LOADS`].
 const BLAMED: &str = "blamed=";
-/// The same for those of them of which a child has failed on the member and then worked on another.
+/// The part with the blamed kinds of which a child has failed on the member and then worked on another, in the form of [`LOADS`].
 const CONFIRMED: &str = "confirmed=";
 /// The part with the logical clock at which the member's service version appeared in the scope, in hexadecimal.
 const APPEARED: &str = "appeared=";

@@ -115,7 +115,7 @@ pub(crate) struct Losses {
 pub(crate) struct CrashCauses {
     /// The processes that are known to have ended without a leave.
     crashed: OrdSet<InstanceId>,
-    /// Those of them that have run a suspect.
+    /// The crashed processes that have run a suspect.
     with_suspects: OrdSet<InstanceId>,
     /// The processes whose crashes are blamed on children and not on their nodes. Some may have crashed earlier.
     blamed_on_children: Vec<InstanceId>,

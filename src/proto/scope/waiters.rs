@@ -26,7 +26,7 @@ pub(crate) struct Waiters {
     commands: OrdMap<RequestId, ChildKey>,
     /// The commands that wait for a child to run.
     for_run: BucketMap<ChildKey, Vec<RequestId>>,
-    /// Those of them that look up where calls go, each with the run that has refused them.
+    /// The commands in `for_run` that look up where calls go, each with the run that has refused them.
     lookups: OrdMap<RequestId, Lookup>,
     /// The commands that watch a child, each with the status that it knows.
     watchers: OrdMap<ChildKey, OrdMap<RequestId, Option<ChildStatus>>>,

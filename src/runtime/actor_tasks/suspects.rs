@@ -25,7 +25,7 @@ struct Turns {
     arrivals: u64,
     /// For each count of crashes.
     sizes: OrdMap<u32, Size>,
-    /// Those that have a turn. All have the same count of crashes.
+    /// The suspects that have a turn. All have the same count of crashes.
     holders: OrdMap<Rank, IsAlone>,
 }
 

@@ -9,7 +9,7 @@ const LENGTH_BYTES: usize = 4;
 /// The size of one read, and the most that is reserved for a frame before its bytes arrive.
 pub(crate) const READ_BYTES: usize = 64 * 1024;
 
-/// The same, before the peer has completed the handshake.
+/// The limit that replaces [`READ_BYTES`] until the peer has completed the handshake.
 const UNTRUSTED_READ_BYTES: usize = LENGTH_BYTES + HELLO_BYTES_MAX;
 
 /// Splits received bytes into frames.

@@ -53,7 +53,7 @@ pub(crate) struct OperatorLog {
 struct Counts {
     waiting: AtomicU64,
     left_out: AtomicU64,
-    /// Those of them that no warning has mentioned yet.
+    /// How many of `left_out` no warning has mentioned yet.
     unreported: AtomicU64,
 }
 

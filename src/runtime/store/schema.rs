@@ -65,7 +65,7 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
 /// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.
 pub(super) const PROBE_BLOCK: &str = include_str!("postgres/sql/states/probe-block.sql");
 
-/// The same for the function `erase_states`.
+/// Like [`PROBE_BLOCK`], for the function `erase_states`.
 pub(super) const ERASE_BLOCK: &str = include_str!("postgres/sql/states/erase-block.sql");
 
 /// The settings of each function that a node calls.

@@ -106,7 +106,7 @@ pub(crate) struct Head {
     pub(crate) created: u64,
     /// The attempts that have begun. A first one that is expected to begin at once counts from the commit that creates the task.
     pub(crate) attempts: u32,
-    /// Those of them that have failed.
+    /// The attempts that have failed.
     pub(crate) failures: u32,
     /// Whether an attempt may be under way. A run that finds this set follows a crash.
     pub(crate) is_open: bool,

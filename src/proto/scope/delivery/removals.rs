@@ -117,7 +117,7 @@ struct Conflict {
 /// The removals that this node has queued or sent, and that not every member has acknowledged.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
-    /// Those that go out with the next packets.
+    /// The removals that go out with the next packets.
     queued: Vec<Removal>,
     sent: OrdMap<u64, Group>,
     /// The number of removals in `sent`.

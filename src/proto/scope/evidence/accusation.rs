@@ -46,7 +46,7 @@ struct Crash {
 /// The children that a crash counts against.
 #[derive(Default)]
 struct Accused {
-    /// Those that were suspects already.
+    /// The children that were suspects already.
     known: Vec<ChildKey>,
     /// The others, each with its first suspicion and the process that has ended before.
     new: Vec<(ChildKey, Suspicion, InstanceId)>,

@@ -33,7 +33,7 @@ const ENDS_EARLIER_BY: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(12);
 /// How long a suspect that is not quarantined waits for a second node. A killed process is usually back by then, and a lost host is not.
 const SECOND_NODE_WAIT: Duration = Duration::from_secs(120);
-/// The same if a crash of the last process would lose no child. It would still lose the evidence.
+/// The wait for a second node if a crash of the last process would lose no child. That crash would still lose the evidence.
 const SECOND_NODE_WAIT_WITHOUT_LOSS: Duration = Duration::from_secs(40);
 /// How long after it has settled a node can rely on having watch connections.
 const WATCHED_AFTER: Duration = Duration::from_millis(500);

@@ -25,7 +25,7 @@ const ASKS_MISSED_MAX: u32 = 3;
 pub(super) struct Work {
     /// The grace period of each run that can have work.
     periods: OrdMap<RunId, Duration>,
-    /// Those that have work, and the ones among them whose work is [active](Workload::Active).
+    /// The runs that have work, and the ones among them whose work is [active](Workload::Active).
     with_work: OrdSet<RunId>,
     active: OrdSet<RunId>,
     has_timer: bool,

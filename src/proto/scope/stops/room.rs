@@ -65,7 +65,7 @@ struct Limit {
     stopping: usize,
     /// The children that wait for room, the longest wait first.
     waiting: OrdSet<(Time, ChildKey)>,
-    /// Those of them that callers wait for, the highest level first, and some that no longer wait.
+    /// The children in `waiting` that callers wait for, the highest level first, and some that no longer wait.
     awaited: OrdSet<(Reverse<u8>, Time, ChildKey)>,
     /// How many of those in a row have overtaken the child that has waited longest.
     overtakes: u32,

@@ -25,9 +25,9 @@ const PUBLISH_AFTER: Duration = Duration::from_millis(500);
 /// The children that have ended without their last save.
 #[derive(Debug, Default)]
 pub(super) struct Losses {
-    /// Those that are not logged yet. One line reports all that a tick of the timer has collected.
+    /// The children whose loss is not logged yet. One line reports all that a tick of the timer has collected.
     unlogged: Vec<ChildId>,
-    /// Those that the result of this node's leave has to name.
+    /// The children that the result of this node's leave has to name.
     in_leave: OrdSet<ChildId>,
 }
 

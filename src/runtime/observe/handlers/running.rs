@@ -52,7 +52,7 @@ struct Handler {
 /// The slots that may have a handler.
 #[derive(Default)]
 pub(crate) struct Running {
-    /// Those that were listed since the last check.
+    /// The slots that were listed since the last check.
     new: Mutex<Vec<Arc<Slot>>>,
     checked: Mutex<Checked>,
 }

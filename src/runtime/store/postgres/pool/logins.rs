@@ -29,7 +29,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The longest pause while the server refuses logins, each of which costs it a process and a log line.
 const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// The same if the URL has several hosts, another of which may be promoted meanwhile.
+/// The limit that replaces [`REFUSED_PAUSE_MAX`] if the URL has several hosts, another of which may be promoted meanwhile.
 const SEVERAL_HOSTS_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// A login that the server has not answered for this long gets a further attempt. After an outage of 4 s, a lease of 10 s has 2 s left.

@@ -54,7 +54,7 @@ impl Class {
 /// Requests that wait in line, in the order of priority.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Group {
-    /// These share a transaction. A repeat may wait for the row lock of its session's earlier renewal, so it must not join the others.
+    /// Renewals share a transaction. A repeat may wait for the row lock of its session's earlier renewal, so it must not join the others.
     Renewals {
         class: Class,
         is_repeat: bool,
