@@ -1,6 +1,6 @@
 //! Checks that the quarantine holds a child no longer than the evidence against it justifies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use haulout::proto::{Command, Time};
@@ -32,6 +32,8 @@ struct Outage<'a> {
     cut: Vec<&'a Run>,
     began: Time,
     ended: Time,
+    /// Whether that crash has also hit a child that had been in a crash before the first one of this child.
+    has_older_suspect: bool,
 }
 
 /// Checks that a child that was in several crashes runs again in time. A case is such an outage, which counts from the last crash of any
@@ -78,6 +80,7 @@ pub(in crate::invariants) fn suspects_wait_briefly(evidence: &Evidence<'_>) -> C
 
 /// Returns the outages after the second and later crashes of each child that only the quarantine can keep from starting.
 fn outages<'a>(view: &'a View<'_>) -> Vec<Outage<'a>> {
+    let earliest_crashes = earliest_crashes(view);
     let mut cut_runs: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
     let mut outages = Vec::new();
     for run in view.journal.runs().iter().filter(|run| run.ending == Some(Ending::Killed)) {
@@ -91,7 +94,8 @@ fn outages<'a>(view: &'a View<'_>) -> Vec<Outage<'a>> {
         }
         let next = view.journal.of(&run.id).find(|next| next.began > run.began);
         let ended = next.map_or(view.cluster.now(), |next| next.began);
-        outages.push(Outage { cut: cut.clone(), began, ended });
+        let has_older_suspect = Some(earliest_crashes[&began]) < cut[0].ended;
+        outages.push(Outage { cut: cut.clone(), began, ended, has_older_suspect });
     }
     outages
 }
@@ -115,18 +119,25 @@ fn wait_max(view: &View<'_>, outage: &Outage<'_>, at: Time) -> Option<(Duration,
     let previous = crashes(view).map(|(_, other)| other).filter(|other| *other < outage.began).max()?;
     let is_new = |life: &Life| life.from > previous + NOTICED_WITHIN && downs_of(view, life.node, at) < 3;
     // One survivor is kept free, and a suspect of earlier crashes may take the other.
-    let has_place = survivors().count() >= 2 + usize::from(has_older_suspect(view, outage));
+    let has_place = survivors().count() >= 2 + usize::from(outage.has_older_suspect);
     if has_place && at == outage.began && survivors().any(is_new) {
         return Some((Duration::ZERO, "a new process can take it"));
     }
     Some((second_node_wait(view) + PATIENCE, "no other node has come"))
 }
 
-/// Whether the crash that began an outage has also hit a child that had been in a crash before the first one of this child.
-fn has_older_suspect(view: &View<'_>, outage: &Outage<'_>) -> bool {
-    let is_cut = |run: &&Run| run.ending == Some(Ending::Killed);
-    let mut cut_together = view.journal.runs().iter().filter(is_cut).filter(|run| run.ended == Some(outage.began));
-    cut_together.any(|run| view.journal.of(&run.id).filter(is_cut).any(|earlier| earlier.ended < outage.cut[0].ended))
+/// Returns, for the time of each crash, the earliest crash of any child that it has hit.
+fn earliest_crashes(view: &View<'_>) -> BTreeMap<Time, Time> {
+    let cut = view.journal.runs().iter().filter(|run| run.ending == Some(Ending::Killed));
+    let in_order: BTreeSet<(Time, &ChildId)> = cut.filter_map(|run| Some((run.ended?, &run.id))).collect();
+    let mut first_crashes = BTreeMap::new();
+    let mut earliest = BTreeMap::new();
+    for (crashed, child) in in_order {
+        let first = *first_crashes.entry(child).or_insert(crashed);
+        let known = earliest.entry(crashed).or_insert(first);
+        *known = first.min(*known);
+    }
+    earliest
 }
 
 /// Returns how many processes have crashed during an outage. Returns `None` if another child has been in a crash, and may explain them.
