@@ -175,7 +175,7 @@ impl Transfers<'_> {
     }
 
     /// Call before a run stops or ends. If a duplicate with a higher epoch has come and gone meanwhile, this run still has the newest
-    /// state.
+    /// state. So it has if the keeper of an older state has raised the run number, because it has learnt late that the child was resumed.
     pub(super) fn note_survivor(&mut self, cx: &Context, key: &ChildKey) {
         let (Some(run), Some(record)) = (self.table.run(key), self.table.live(key)) else { return };
         let last = record.value.run;
@@ -184,7 +184,7 @@ impl Transfers<'_> {
         if is_only
             && record.dot == run.version()
             && record.birth == run.epoch().birth
-            && !self.is_last_run(cx, key, run.epoch())
+            && last > run.epoch().run
             && !cx.lacks(Rule::SurvivorHasNewestState)
             && let Some(run) = self.table.run_mut(key)
         {
