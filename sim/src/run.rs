@@ -477,7 +477,8 @@ impl<'a> Runner<'a> {
         let expect = &self.scenario.expect;
         let listing = self.converged.as_ref().and_then(|listings| listings.get(&self.cluster.scope()));
         let children = listing.map(Vec::as_slice).unwrap_or_default();
-        let ids: BTreeSet<String> = children.iter().map(|child| child.id.to_string()).collect();
+        let running = children.iter().filter(|child| !matches!(child.state, ChildState::Suspended(_)));
+        let ids: BTreeSet<String> = running.map(|child| child.id.to_string()).collect();
         let duplicate = duplicate_time(&self.cluster);
         let orphan = orphan_time(&self.cluster);
         let longer = |limit: Option<Duration>, is: Duration| limit.is_some_and(|limit| is > limit);

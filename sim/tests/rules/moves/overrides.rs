@@ -90,6 +90,12 @@ fn a_suspend_does_not_undo_a_stored_update() {
     scenario_needs(Rule::StoredChangesAreCombined, "suspend-wins-against-a-stored-update");
 }
 
+/// Goal: an acknowledged suspend stays in the store. Method: a third node stores the concurrent update, after both writers have crashed.
+#[test]
+fn an_update_does_not_undo_a_stored_suspend() {
+    scenario_needs(Rule::StoredChangesAreCombined, "update-wins-against-a-stored-suspend");
+}
+
 /// Goal: a resumed child gets the state of its last run. Method: its list entry changes during the first of two suspensions.
 #[test]
 fn a_kept_state_does_not_replace_a_newer_one() {

@@ -22,6 +22,8 @@ pub(super) struct Toggles {
     written: OrdMap<ChildKey, Dot>,
     /// The current versions, from any node, that differ from their predecessors only in the suspension.
     seen: OrdMap<ChildKey, Dot>,
+    /// In a scope with a store: the current versions, from any node, that have kept the suspension of their predecessors.
+    updates: OrdMap<ChildKey, Dot>,
     /// The specs to write over a version. That is done after the merge that has found them, and before any child is reconciled.
     repairs: OrdMap<ChildKey, (Dot, Spec)>,
 }
@@ -79,13 +81,20 @@ impl Writer<'_> {
 
     /// Queues a repair if the record that has replaced `old` undoes a change that it did not mean to. Returns whether it has.
     pub(super) fn check_suspension(&mut self, cx: &Context, key: &ChildKey, old: &Record<Desired>) -> bool {
-        let Toggles { written, seen, .. } = &mut self.declarations.toggles;
+        let Toggles { written, seen, updates, .. } = &mut self.declarations.toggles;
         let is_own_toggle = !written.is_empty() && written.remove(key) == Some(old.dot);
         seen.remove(key);
+        updates.remove(key);
         let Some(new) = self.table.live(key) else { return false };
         let old_spec = &old.value.spec;
         let new_spec = &new.value.spec;
-        if old_spec.is_suspended() == new_spec.is_suspended() || cx.lacks(Rule::SuspensionsSurviveOtherWrites) {
+        if old_spec.is_suspended() == new_spec.is_suspended() {
+            if new.over == Some(old.dot) && self.table.has_store() {
+                updates.insert(key.clone(), new.dot);
+            }
+            return false;
+        }
+        if cx.lacks(Rule::SuspensionsSurviveOtherWrites) {
             return false;
         }
 
@@ -120,11 +129,12 @@ impl Writer<'_> {
         }
 
         let is_toggle = self.declarations.toggles.seen.get(key) == Some(&held.dot);
+        let is_update = self.declarations.toggles.updates.get(key) == Some(&held.dot);
         // The update of an older member looks like a resume.
-        let is_own_update = held.dot.writer == self.table.me() && self.roster.capabilities().has(Capability::Overrides);
+        let has_no_older_member = self.roster.capabilities().has(Capability::Overrides);
         let combined = if is_toggle {
             combine(stored_spec, held_spec)
-        } else if is_own_update {
+        } else if is_update && has_no_older_member {
             combine(held_spec, stored_spec)
         } else {
             return;
