@@ -1015,6 +1015,15 @@ pub enum Rule {
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `an_ask_counts_for_a_crash_that_is_noticed_late`
     AsksCountFromHangUp,
 
+    /// A suspect that a crashed process had only asked for, and that was on trial elsewhere before the crash, prevents no conviction.
+    ///
+    /// Without it: Members take the run of that suspect for a sign that they have noticed the crash late. They convict nobody, so the
+    /// culprit ends one more process.
+    ///
+    /// - Code: `src/proto/scope/evidence/accusation.rs` `was_tried_elsewhere`
+    /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_suspect_that_ran_elsewhere_prevents_no_conviction`
+    EarlierTrialsHideNoCulprit,
+
     /// The member that tries a suspect sends the suspicion to all others.
     ///
     /// Without it: A member that has noticed a crash late computes another owner for a suspect, which delays a drain and makes `explain`
@@ -1311,7 +1320,7 @@ pub enum Rule {
 
     /// A node combines a suspend or resume with a concurrent update before it replaces either of them in the store.
     ///
-    /// Without it: An acknowledged update is missing from the store until its writer learns of the suspend, and is lost if that node
+    /// Without it: An acknowledged change is missing from the store until its writer learns of the other one, and is lost if that node
     /// crashes first.
     ///
     /// - Code: `src/proto/scope/desired/suspensions.rs` `combine_with_stored`

@@ -283,6 +283,10 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::EndedRunsAreNoDuplicates, include_str!("../../../regressions/late-claim-meets-a-temporary-start.toml")),
     (Rule::RecordedStartsStayUnconfirmed, include_str!("../../../regressions/temporary-start-waits-into-a-leave.toml")),
     (Rule::AsksAreEvidence, include_str!("../../../regressions/child-ends-its-process.toml")),
+    (
+        Rule::EarlierTrialsHideNoCulprit,
+        include_str!("../../../regressions/crashed-node-had-asked-for-another-suspect.toml"),
+    ),
     (Rule::AsksCountFromHangUp, include_str!("../../../regressions/second-crash-is-noticed-late.toml")),
     (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::EvidenceIsPassedOn, include_str!("../../../regressions/child-ends-its-process.toml")),

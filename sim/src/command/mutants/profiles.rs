@@ -315,6 +315,7 @@ const FAULTY: &[Rule] = &[
     Rule::KillersAreQuarantined,
     Rule::AsksAreEvidence,
     Rule::AsksCountFromHangUp,
+    Rule::EarlierTrialsHideNoCulprit,
     Rule::TrialsAreAnnounced,
     Rule::NewcomersKeepTrials,
     Rule::TrialsEndTogether,

@@ -24,7 +24,13 @@ fn an_ask_counts_for_a_crash_that_is_noticed_late() {
     scenario_needs(Rule::AsksCountFromHangUp, "second-crash-is-noticed-late");
 }
 
-/// Goal: it does not end the last process. Method: as above.
+/// Goal: each trial that ends a process convicts the culprit. Method: its node has just asked for a suspect that then started elsewhere.
+#[test]
+fn a_suspect_that_ran_elsewhere_prevents_no_conviction() {
+    scenario_needs(Rule::EarlierTrialsHideNoCulprit, "crashed-node-had-asked-for-another-suspect");
+}
+
+/// Goal: the culprit does not end the last process. Method: three nodes, and a child that ends its process in its `init`.
 #[test]
 fn suspects_wait_for_a_second_node() {
     scenario_needs(Rule::LoneSurvivorsWait, "child-ends-its-process");

@@ -245,7 +245,8 @@ impl Evidence<'_> {
             let runs_elsewhere = entry.claims().any(|(_, claim)| claim.is_live());
             let suspect = self.state.suspects.all.get(key);
             // If this node notices the crash late, some suspects have started again.
-            accused.is_reported |= runs_elsewhere && suspect.is_some();
+            accused.is_reported |=
+                runs_elsewhere && suspect.is_some_and(|suspect| !was_tried_elsewhere(cx, suspect, crash));
             if runs_elsewhere || record.value.spec.restart == Restart::Temporary {
                 continue;
             }
@@ -326,6 +327,17 @@ impl Evidence<'_> {
             self.state.suspects.insert(cx, self.table, &key, Suspect::new(suspicion, Past::at(cx.now())));
         }
     }
+}
+
+/// Whether a suspect was on trial on another member well before a crash. The crashed process has then only asked for it, so its run does
+/// not mean that another member has judged the crash.
+fn was_tried_elsewhere(cx: &Context, suspect: &Suspect, crash: &Crash) -> bool {
+    let crashed = crash.down.instance;
+    if suspect.suspicion.batch.crashed == crashed || cx.lacks(Rule::EarlierTrialsHideNoCulprit) {
+        return false;
+    }
+    let (Some(attempt), Some(hung_up)) = (suspect.attempt, cx.hung_up_at(crashed)) else { return false };
+    attempt.on != crashed && attempt.since.after(NOTICED_WITHIN) <= hung_up
 }
 
 /// Makes a hash the latest of a list.
