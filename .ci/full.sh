@@ -386,10 +386,11 @@ step_seeds() {
   # Random runs seldom have commands about one durable child that race this closely.
   timeout 600 target/simulation/haulout-sim batch --scenario sim/regressions/store-terminate-overtakes-an-update.toml \
     --from "$first" --seeds 500 --out target/failed-seeds/racing-commands || status=$?
-  # They also seldom have a job in a long outage, an awaited job in a leave, a backlog of several fetches, or an unused actor in a move.
+  # They also seldom have a job in a long outage, an awaited job in a leave, a backlog of several fetches, an unused actor in a move,
+  # or a lost commit that has to be reported.
   local -a rare=(on-demand-job-outlasts-an-outage on-demand-job-is-cut-off-from-the-store
     on-demand-jobs-meet-the-leave-of-all-nodes alarm-is-behind-a-backlog actors-meet-a-leave actor-with-work-loses-its-new-owner
-    actor-leaves-in-an-outage)
+    actor-leaves-in-an-outage store-loses-commits-in-a-long-failover)
   for scenario in "${rare[@]}"; do
     timeout 600 target/simulation/haulout-sim batch --scenario "sim/regressions/$scenario.toml" --from "$first" --seeds 20 \
       --out "target/failed-seeds/$scenario" | tee "target/failed-seeds/$scenario.log" || status=$?

@@ -7,6 +7,7 @@ use super::store::pick;
 use super::workload::{GROUP, NODE_WAIT, STAYS};
 use super::{Draw, Profile, round};
 use crate::base::random::{Random, Range};
+use crate::network::Link;
 use crate::scenario::{Act, Action, Scenario, SpecPlan};
 
 /// How many children the operators start for themselves.
@@ -16,7 +17,7 @@ const STARTED_AT: Duration = Duration::from_secs(4);
 impl Draw {
     /// Generates a scenario in which operators suspend, resume, move, update and terminate children. A quarter of the seeds have the faults
     /// of [`scenario`](Self::scenario), and a quarter those of [`store_scenario`](Self::store_scenario). The others are gentle, some with
-    /// crashes.
+    /// crashes, and half of those have a good local network.
     ///
     /// ```
     /// use haulout_sim::scenario::Draw;
@@ -35,6 +36,10 @@ impl Draw {
             1 => (self.store_scenario(), true),
             _ => (gentle.scenario(), false),
         };
+        // The delays of a gentle network count as a fault for the whole run, which excuses nearly every check of suspensions and moves.
+        if self.seed % 4 == 2 && self.faults.is_empty() {
+            scenario.network = Link { loss: scenario.network.loss.min(0.01), ..Link::default() };
+        }
 
         let nodes: Vec<String> = scenario.nodes().into_iter().map(|node| node.name).collect();
         let option =
