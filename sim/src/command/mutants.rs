@@ -105,7 +105,7 @@ impl Mutants {
             return QUICK.iter().map(|&rule| vec![rule]).collect();
         }
         if self.only_rare {
-            return RARE.iter().map(|&(rule, _)| vec![rule]).collect();
+            return RARE.iter().map(|&(rule, _)| with_partner(rule)).collect();
         }
         let alone =
             Rule::ALL.iter().filter(|rule| !self.only_necessary || excuse(**rule).is_none()).map(|&rule| vec![rule]);
@@ -137,10 +137,10 @@ impl Mutants {
         })?;
 
         if findings.seeds.is_empty()
-            && let Some((rule, text)) = RARE.iter().find(|(rule, _)| without == [*rule])
+            && let Some((_, text)) = RARE.iter().find(|(rule, _)| without == with_partner(*rule))
         {
             let mut scenario: Scenario = text.parse()?;
-            scenario.cluster.without.push(format!("{rule:?}"));
+            scenario.cluster.without.extend(without.iter().map(|rule| format!("{rule:?}")));
             findings.add(scenario.seed, &scenario.run().verdict, clean);
         }
         findings.took = began.elapsed();
@@ -155,6 +155,14 @@ fn excuse(rule: Rule) -> Option<String> {
     }
     let (_, other, why) = TOGETHER.iter().find(|(one, ..)| *one == rule)?;
     Some(format!("{other:?} upholds the invariant too: {why}"))
+}
+
+/// Returns a rule, followed by the other one that upholds the same promise, if there is one.
+fn with_partner(rule: Rule) -> Vec<Rule> {
+    match TOGETHER.iter().find(|(one, ..)| *one == rule) {
+        Some(&(_, other, _)) => vec![rule, other],
+        None => vec![rule],
+    }
 }
 
 impl Findings {

@@ -1021,8 +1021,17 @@ pub enum Rule {
     /// culprit ends one more process.
     ///
     /// - Code: `src/proto/scope/evidence/accusation.rs` `was_tried_elsewhere`
-    /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_suspect_that_ran_elsewhere_prevents_no_conviction`
+    /// - Test: `sim/tests/rules/cluster/evidence.rs` `harmless_suspects_do_not_delay_a_conviction`
     EarlierTrialsHideNoCulprit,
+
+    /// A suspect that has been in more crashes than all others of its last crash gets a batch of its own.
+    ///
+    /// Without it: Children that have missed only one of its crashes keep sharing its batch. Among thousands of children, the culprit ends
+    /// about two more processes.
+    ///
+    /// - Code: `src/proto/scope/evidence/accusation.rs` `divide`
+    /// - Test: `sim/tests/rules/cluster/evidence.rs` `harmless_suspects_do_not_delay_a_conviction`
+    LikeliestSuspectIsTriedAlone,
 
     /// The member that tries a suspect sends the suspicion to all others.
     ///

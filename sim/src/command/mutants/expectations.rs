@@ -129,6 +129,8 @@ pub(super) const TOGETHER: &[(Rule, Rule, &str)] = &[
         Rule::PauseVoidsRounds,
         "a paused node discards its permissions, and a run on a cut-off node is a duplicate that the partition excuses",
     ),
+    (Rule::EarlierTrialsHideNoCulprit, Rule::LikeliestSuspectIsTriedAlone, "the bound has room for one wasted crash"),
+    (Rule::LikeliestSuspectIsTriedAlone, Rule::EarlierTrialsHideNoCulprit, "halving alone stays within the bound"),
     (Rule::PauseVoidsRounds, Rule::FreeExpires, "permissions expire before any node may take over"),
     (
         Rule::RejoinVoidsRounds,
@@ -287,6 +289,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
         Rule::EarlierTrialsHideNoCulprit,
         include_str!("../../../regressions/crashed-node-had-asked-for-another-suspect.toml"),
     ),
+    (Rule::SuspendedStatesAreCopied, include_str!("../../../regressions/operators-suspend-and-move.toml")),
     (Rule::AsksCountFromHangUp, include_str!("../../../regressions/second-crash-is-noticed-late.toml")),
     (Rule::LoneSurvivorsWait, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::EvidenceIsPassedOn, include_str!("../../../regressions/child-ends-its-process.toml")),

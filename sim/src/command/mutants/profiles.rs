@@ -316,6 +316,7 @@ const FAULTY: &[Rule] = &[
     Rule::AsksAreEvidence,
     Rule::AsksCountFromHangUp,
     Rule::EarlierTrialsHideNoCulprit,
+    Rule::LikeliestSuspectIsTriedAlone,
     Rule::TrialsAreAnnounced,
     Rule::NewcomersKeepTrials,
     Rule::TrialsEndTogether,

@@ -24,10 +24,13 @@ fn an_ask_counts_for_a_crash_that_is_noticed_late() {
     scenario_needs(Rule::AsksCountFromHangUp, "second-crash-is-noticed-late");
 }
 
-/// Goal: each trial that ends a process convicts the culprit. Method: its node has just asked for a suspect that then started elsewhere.
+/// Goal: the bound on crashes holds. Method: other suspects have been in all crashes of the culprit but one, and its node asks for a
+/// suspect that then starts elsewhere.
 #[test]
-fn a_suspect_that_ran_elsewhere_prevents_no_conviction() {
-    scenario_needs(Rule::EarlierTrialsHideNoCulprit, "crashed-node-had-asked-for-another-suspect");
+fn harmless_suspects_do_not_delay_a_conviction() {
+    needs_one_of(Rule::EarlierTrialsHideNoCulprit, Rule::LikeliestSuspectIsTriedAlone, |rules| {
+        run_scenario("crashed-node-had-asked-for-another-suspect", rules)
+    });
 }
 
 /// Goal: the culprit does not end the last process. Method: three nodes, and a child that ends its process in its `init`.

@@ -313,11 +313,20 @@ impl Evidence<'_> {
             )
         );
 
+        // The culprit has been in every crash. If only one suspect has, halving the others beside it would waste crashes.
+        let is_first_ahead = matches!(&accused[..], [(_, first), (_, second), ..] if first.crashes > second.crashes);
+        let is_first_alone = is_first_ahead && self.is_lenient() && !cx.lacks(Rule::LikeliestSuspectIsTriedAlone);
         for (position, (key, mut suspicion)) in accused.into_iter().enumerate() {
             suspicion.crashes = suspicion.crashes.saturating_add(1);
             suspicion.release = Release::None;
             // A convicted child takes no other with it any more.
-            let index = if suspicion.convictions > 0 { batches + position } else { position % batches };
+            let index = if suspicion.convictions > 0 {
+                batches + position
+            } else if is_first_alone && position > 0 {
+                1 + (position - 1) % (batches - 1)
+            } else {
+                position % batches
+            };
             suspicion.batch = Batch { crashed: crash.down.instance, index: index.try_into().unwrap_or(u16::MAX) };
             put_first(&mut suspicion.names, crash.down.name);
             if let Some(record) = self.table.record(&key) {
