@@ -352,12 +352,17 @@ pub(super) const QUICK: &[Rule] = &[
 mod tests {
     use super::*;
 
+    /// A rule may be both redundant and rare. Its scenario is then run without both rules of the pair.
     #[test]
-    fn no_rule_is_listed_twice() {
-        let alone = HARMLESS.iter().chain(RARE).map(|(rule, _)| rule).chain(QUICK);
-        let listed: Vec<&Rule> = alone.chain(TOGETHER.iter().map(|(rule, ..)| rule)).collect();
-        for (index, rule) in listed.iter().enumerate() {
-            assert!(!listed[..index].contains(rule), "{rule:?}");
+    fn no_rule_has_conflicting_expectations() {
+        let rare: Vec<&Rule> = RARE.iter().map(|(rule, _)| rule).collect();
+        let redundant: Vec<&Rule> = TOGETHER.iter().map(|(rule, ..)| rule).collect();
+        for mut listed in [rare, redundant] {
+            listed.extend(HARMLESS.iter().map(|(rule, _)| rule));
+            listed.extend(QUICK);
+            for (index, rule) in listed.iter().enumerate() {
+                assert!(!listed[..index].contains(rule), "{rule:?}");
+            }
         }
     }
 }
