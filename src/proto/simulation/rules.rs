@@ -1138,6 +1138,7 @@ pub enum Rule {
     DeploysHoldNoSuspect,
 
     /// A crash that no suspect explains takes back one conviction of each quarantined child, and postpones the first of any other.
+    /// After several such crashes, suspects that are not convicted wait only briefly to be tried apart.
     ///
     /// Without it: Crashes of random nodes quarantine a harmless child for minutes.
     ///

@@ -174,6 +174,7 @@ impl Evidence<'_> {
 
         // The time since an earlier crash includes the waits of the culprit, so what is known about it is the better estimate.
         let known_trial = known.iter().map(|key| self.state.suspects.all[key].suspicion.trial).min();
+        let other_crashes = self.other_crashes(cx, crash.down.service);
         let mut accused = Vec::with_capacity(known.len() + new.len());
         for key in known {
             let mut suspicion = self.state.suspects.all[&key].suspicion.clone();
@@ -183,7 +184,7 @@ impl Evidence<'_> {
                 is_process_newer: crash.joined > suspicion.first_clock,
                 has_other_cause: has_exempt || self.may_be_replaced(cx, crash, &key),
                 is_blamed_alone: verdict.blames_leader && leader.as_ref() == Some(&key),
-                may_be_chance: self.may_be_chance(cx, &suspicion, crash.down.service),
+                may_be_chance: suspicion.convictions == 0 && other_crashes.may_be_chance(suspicion.crashes),
             };
             let verdict = facts.verdict();
             suspicion.is_confirmed = verdict != SuspectVerdict::Unconfirmed;

@@ -11,7 +11,7 @@ use super::accusation::NOTICED_WITHIN;
 use crate::logging::line;
 use crate::proto::base::time::Past;
 use crate::proto::context::Context;
-use crate::proto::wire::evidence::{DownCause, Suspicion};
+use crate::proto::wire::evidence::DownCause;
 use crate::proto::{InstanceId, Rule};
 
 /// For how long a crash without a suspect speaks for later suspects.
@@ -22,6 +22,25 @@ const UNCOUNTED_CRASHES: usize = 2;
 const OTHER_CRASHES_MAX: usize = 6;
 /// The crashes that make a child a suspect.
 const CRASHES_OF_SUSPECT: usize = 2;
+
+/// The recent crashes that show how often something else ends processes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct OtherCrashes {
+    /// The crashes without any suspect.
+    unexplained: usize,
+    /// The crashes with suspects, if no child is convicted. With few nodes, most random crashes hit some suspect.
+    unproven: usize,
+}
+
+impl OtherCrashes {
+    /// Whether chance may explain one more crash of a suspect that has been in `own` crashes.
+    pub(super) fn may_be_chance(self, own: u16) -> bool {
+        let own = usize::from(own);
+        let without_suspect = self.unexplained + self.unproven.saturating_sub(own);
+        let counted = without_suspect.saturating_sub(UNCOUNTED_CRASHES).min(OTHER_CRASHES_MAX);
+        own < CRASHES_OF_SUSPECT + counted
+    }
+}
 
 impl Evidence<'_> {
     /// Whether this node would know if a process that has just crashed had started a suspect. A child that ends its process at once
@@ -51,16 +70,25 @@ impl Evidence<'_> {
         }
     }
 
-    /// Whether chance may explain the latest crash of a suspect that is not convicted, because processes of that service version have
-    /// also crashed without any suspect. `suspicion` does not count the latest crash yet.
-    pub(super) fn may_be_chance(&self, cx: &Context, suspicion: &Suspicion, service: u64) -> bool {
-        if suspicion.convictions > 0 || cx.lacks(Rule::OtherCrashesAcquit) {
-            return false;
+    /// Returns the recent crashes of a service version that may speak for its suspects.
+    pub(super) fn other_crashes(&self, cx: &Context, service: u64) -> OtherCrashes {
+        if !self.has_other_crashes(cx, service) {
+            return OtherCrashes::default();
         }
+        let has_culprit = self.state.suspects.all.values().any(|suspect| suspect.suspicion.convictions > 0);
+        let counts_unproven = !has_culprit && self.is_lenient();
+        let unproven = if counts_unproven { self.count_crashes(cx, service, DownCause::Child) } else { 0 };
+        OtherCrashes { unexplained: self.count_crashes(cx, service, DownCause::Node), unproven }
+    }
+
+    /// Whether more processes of a service version have lately crashed without a suspect than a culprit accounts for.
+    pub(super) fn has_other_crashes(&self, cx: &Context, service: u64) -> bool {
+        !cx.lacks(Rule::OtherCrashesAcquit) && self.count_crashes(cx, service, DownCause::Node) > UNCOUNTED_CRASHES
+    }
+
+    fn count_crashes(&self, cx: &Context, service: u64, cause: DownCause) -> usize {
         let recent = self.state.downs.iter().filter(|noted| noted.at.age(cx.now()) <= OTHER_CRASHES_WITHIN);
-        let unexplained = recent.filter(|noted| noted.down.cause == DownCause::Node && noted.down.service == service);
-        let counted = unexplained.skip(UNCOUNTED_CRASHES).take(OTHER_CRASHES_MAX).count();
-        usize::from(suspicion.crashes) < CRASHES_OF_SUSPECT + counted
+        recent.filter(|noted| noted.down.cause == cause && noted.down.service == service).count()
     }
 
     /// Takes one conviction back from each child, after a crash that no suspect of any scope explains. A real culprit then gets one more
@@ -100,6 +128,25 @@ impl Evidence<'_> {
                     )
                 );
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_other_crash_from_the_third_postpones_a_conviction_up_to_the_ninth_crash() {
+        // `unexplained`, the crashes with other suspects only, and the crash of the suspect that convicts it.
+        let cases = [(0, 0, 3), (2, 0, 3), (3, 0, 4), (5, 0, 6), (3, 2, 6), (100, 0, 9), (3, 100, 9)];
+        for (unexplained, with_others, expected) in cases {
+            let convicts = |crash: &u16| {
+                let own = crash - 1;
+                let others = OtherCrashes { unexplained, unproven: with_others + usize::from(own) };
+                !others.may_be_chance(own)
+            };
+            assert_eq!((1..20).find(convicts), Some(expected), "{unexplained} and {with_others}");
         }
     }
 }

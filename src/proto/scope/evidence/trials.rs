@@ -28,8 +28,8 @@ use crate::proto::{InstanceId, Rule, Time, Wakeup};
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 /// How much earlier another member may end a trial: it has learnt of the run a little sooner, and reviews at other times.
 const ENDS_EARLIER_BY: Duration = Duration::from_secs(2);
-/// How long a suspect waits for a suitable process while a deploy may be the cause. Orchestrators usually restart a process within
-/// 10 s, and with the interval above no child is down for 15 s.
+/// How long a suspect waits for a suitable process while a deploy or chance may be the cause. Orchestrators usually restart a process
+/// within 10 s, and with the interval above no child is down for 15 s.
 const PATIENCE: Duration = Duration::from_secs(12);
 /// How long a suspect that is not quarantined waits for a second node. A killed process is usually back by then, and a lost host is not.
 const SECOND_NODE_WAIT: Duration = Duration::from_secs(120);
@@ -395,13 +395,27 @@ impl Evidence<'_> {
         let has_other_scope =
             owner == self.table.me() && cx.trying_scope().is_some_and(|scope| scope != self.table.scope());
         if room != Room::Free || has_other_scope {
-            // Once a deploy is ruled out, sharing a process would only waste the next crash.
-            let is_no_deploy = suspicion.is_confirmed && !plan.has_several_versions;
-            return waited < if is_no_deploy || suspicion.convictions > 1 { WAIT_MAX } else { PATIENCE };
+            return waited < self.wait_for_free_member(cx, plan, suspicion, room);
         }
         // While a deploy may be the cause, further crashes of old processes say nothing, and would leave few members.
         let is_conclusive = suspicion.is_confirmed || is_fresh(suspicion, member) || is_untried(suspicion, member);
         let is_worth_trying = suspicion.crashes <= 2 || is_conclusive;
         !is_worth_trying && waited < PATIENCE
+    }
+
+    /// Returns how long a suspect waits for a member without other suspects, before it takes the `room` that its owner has.
+    fn wait_for_free_member(&self, cx: &Context, plan: &Plan, suspicion: &Suspicion, room: Room) -> Duration {
+        let may_be_deploy = !suspicion.is_confirmed || plan.has_several_versions;
+        if may_be_deploy && suspicion.convictions <= 1 {
+            return PATIENCE;
+        }
+        // Random crashes form new batches faster than a few members can try them apart.
+        let may_share = plan.is_lenient && room != Room::Last && suspicion.convictions == 0;
+        let last_service = suspicion.services.first();
+        if may_share && last_service.is_some_and(|service| self.has_other_crashes(cx, *service)) {
+            return PATIENCE;
+        }
+        // Sharing a process would only waste the next crash.
+        WAIT_MAX
     }
 }

@@ -63,7 +63,7 @@ pub(super) struct SuspectFacts {
     pub(super) has_other_cause: bool,
     /// The crash is [blamed](CrashVerdict::blames_leader) on it alone.
     pub(super) is_blamed_alone: bool,
-    /// So many processes have crashed without any suspect that its own crashes may be chance.
+    /// So many processes have crashed without it that its own crashes may be chance.
     pub(super) may_be_chance: bool,
 }
 
