@@ -1,7 +1,6 @@
 //! The span and the memory of an idle actor. This is a separate test binary because the subscriber and the memory are global.
 
 use std::ops::Range;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use haulout::actor::{
@@ -91,16 +90,13 @@ impl Finish<Greet> for Cart {
     }
 }
 
-/// Starts a node whose store is in a new folder.
-async fn start(test: &str) -> Result<(Node, Supervisor, PathBuf), BoxError> {
-    let folder = std::env::temp_dir().join(format!("haulout-idle-actors-{test}-{}", std::process::id()));
-    std::fs::create_dir_all(&folder)?;
-    let store = Store::connect(format!("sqlite:{}", folder.join("store.db").display())).await?;
+async fn start(store_url: &str) -> Result<(Node, Supervisor), BoxError> {
+    let store = Store::connect(store_url).await?;
     let node = Node::builder(Config { settle_timeout: Some(Duration::ZERO), ..Config::default() }).start().await?;
     let options = ActorOptions::default().idle_timeout(Duration::from_secs(3_600));
     let supervisor = node.scope("shop").store(store).actor_with::<Cart>(options).join().await?;
     supervisor.ready().await?;
-    Ok((node, supervisor, folder))
+    Ok((node, supervisor))
 }
 
 /// Goal: an idle actor costs the subscriber no memory, and its handlers still log in its span.
@@ -108,7 +104,7 @@ async fn start(test: &str) -> Result<(Node, Supervisor, PathBuf), BoxError> {
 async fn the_span_of_an_idle_actor_is_closed_until_its_next_request() -> Result<(), BoxError> {
     let (sender, mut closed) = mpsc::unbounded_channel();
     tracing_subscriber::registry().with(LevelFilter::WARN).with(Closed(sender)).init();
-    let (node, supervisor, folder) = start("spans").await?;
+    let (node, supervisor) = start("sqlite::memory:").await?;
 
     for visits in 1..=2 {
         let reply = supervisor.actor::<Cart>("a").call(Visit).await?;
@@ -116,7 +112,7 @@ async fn the_span_of_an_idle_actor_is_closed_until_its_next_request() -> Result<
         timeout(Duration::from_secs(30), closed.recv()).await?;
     }
     node.leave().await?;
-    Ok(std::fs::remove_dir_all(folder)?)
+    Ok(())
 }
 
 /// Subscribes to each of these actors and calls it once, and waits for the task that this starts.
@@ -154,7 +150,10 @@ async fn an_idle_actor_takes_less_than_3_kb() -> Result<(), BoxError> {
         println!("skipped: the resident size is read from /proc");
         return Ok(());
     }
-    let (node, supervisor, folder) = start("memory").await?;
+    // A database in memory would count towards the size.
+    let folder = std::env::temp_dir().join(format!("haulout-idle-actors-{}", std::process::id()));
+    std::fs::create_dir_all(&folder)?;
+    let (node, supervisor) = start(&format!("sqlite:{}", folder.join("store.db").display())).await?;
     visit_each(&supervisor, 0..10_000).await?;
     let before = resident_bytes()?;
     visit_each(&supervisor, 10_000..20_000).await?;
