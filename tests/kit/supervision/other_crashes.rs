@@ -239,7 +239,8 @@ fn random_crashes_hold_no_child_for_long() {
             with_quarantine.set(with_quarantine.get() + u64::from(has_quarantined));
             orchestrator.run_for(secs(15)).await;
             println!("{nodes} nodes: quarantine {has_quarantined}, down for {:?} at most", orchestrator.outage_max);
-            assert!(orchestrator.outage_max <= secs(45), "a child was down for {:?}", orchestrator.outage_max);
+            // Suspects share a node after 12 s, so each child is back at about the time of the next crash.
+            assert!(orchestrator.outage_max <= secs(16), "a child was down for {:?}", orchestrator.outage_max);
             assert_eq!((fleet.connected(), any(&cluster).stats().await?.children_quarantined), (children, 0));
             Ok(())
         });
