@@ -253,7 +253,19 @@ fn is_as_late_as_on_reserve(view: &View<'_>, run: &Run, back: Time) -> bool {
         .any(|other| has_failed_or_declined(other) && is_alive_between(other, back, run.began));
     // Children that prefer other places do not come back by themselves, so the balancer may be the first to send one.
     let may_be_balanced = view.cluster.loads.of.contains_key(&run.id);
-    !is_commanded && !may_follow_store && !has_other_failure && !may_be_balanced
+    !is_commanded && !may_follow_store && !has_other_failure && !may_be_balanced && !has_awaited_trial(view, run, back)
+}
+
+/// Whether the child was in two crashes, and has run nowhere from `back` until this run. A reserve can't cause that, because its share
+/// runs on the other nodes.
+fn has_awaited_trial(view: &View<'_>, run: &Run, back: Time) -> bool {
+    let earlier: Vec<&Run> = view.journal.of(&run.id).filter(|other| other.began < run.began).collect();
+    let has_run = earlier.iter().any(|other| is_alive_between(other, back, run.began));
+    let was_on = |life: &Life, at: Time| {
+        earlier.iter().any(|other| other.instance == life.instance && is_alive_between(other, at, at))
+    };
+    let its_crashes = crashes(view).filter(|(life, at)| was_on(life, *at)).count();
+    !has_run && its_crashes >= 2
 }
 
 #[cfg(test)]
