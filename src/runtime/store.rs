@@ -3,20 +3,20 @@
 //! A [`Store`] is the sending end of a queue of [requests](Request). A back end works through that queue on a thread of its own.
 
 mod builder;
-#[cfg(any(feature = "postgres", feature = "sqlite"))]
+#[cfg(any(feature = "postgres-no-provider", feature = "sqlite"))]
 mod columns;
 mod export;
 pub(crate) mod messages_and_keys;
 mod password;
 mod pending_messages;
-#[cfg(feature = "postgres")]
+#[cfg(feature = "postgres-no-provider")]
 mod postgres;
 mod saved_states;
 mod schema;
 pub(crate) mod send_queue;
-#[cfg(any(feature = "postgres", feature = "sqlite"))]
+#[cfg(any(feature = "postgres-no-provider", feature = "sqlite"))]
 mod snapshot;
-#[cfg(any(feature = "postgres", feature = "sqlite"))]
+#[cfg(any(feature = "postgres-no-provider", feature = "sqlite"))]
 mod splitting;
 #[cfg(feature = "sqlite")]
 mod sqlite;
@@ -24,7 +24,7 @@ mod stored_rows;
 pub(crate) mod task_rows;
 #[cfg(test)]
 mod tests;
-#[cfg(any(feature = "postgres", feature = "sqlite"))]
+#[cfg(any(feature = "postgres-no-provider", feature = "sqlite"))]
 mod worker;
 
 use std::fmt;
@@ -64,7 +64,10 @@ pub(crate) struct ScopeName {
 }
 
 /// An operation on its way to the back end, with its timeout and the callbacks that report on it.
-#[cfg_attr(not(any(feature = "postgres", feature = "sqlite")), allow(dead_code, reason = "only back ends read it"))]
+#[cfg_attr(
+    not(any(feature = "postgres-no-provider", feature = "sqlite")),
+    allow(dead_code, reason = "only back ends read it")
+)]
 pub(crate) struct Request {
     pub(crate) scope: Arc<ScopeName>,
     pub(crate) operation: Operation,

@@ -7,7 +7,7 @@
 ///
 /// Other members may still have one. The code that deals with them, their actors and their messages must not depend on this.
 pub(crate) const CAN_HAVE_STORE: bool =
-    cfg!(any(test, feature = "postgres", feature = "sqlite", feature = "simulation", feature = "testing"));
+    cfg!(any(test, feature = "postgres-no-provider", feature = "sqlite", feature = "simulation", feature = "testing"));
 
 /// States that the rest of a function is only reached in a scope with a store, and leaves it out of a build that can't have one.
 ///

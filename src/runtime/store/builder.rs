@@ -222,10 +222,10 @@ mod sqlite {
     }
 }
 
-#[cfg(feature = "postgres")]
+#[cfg(feature = "postgres-no-provider")]
 use super::postgres;
 
-#[cfg(not(feature = "postgres"))]
+#[cfg(not(feature = "postgres-no-provider"))]
 mod postgres {
     use super::{Opening, Password, StoreError, invalid};
     use crate::runtime::store::Started;

@@ -11,7 +11,7 @@ type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<String, BoxError>>>>
 
 /// The function that was passed to [`StoreBuilder::password`](super::StoreBuilder::password).
 #[derive(Clone)]
-#[cfg_attr(not(feature = "postgres"), allow(dead_code, reason = "only PostgreSQL has logins"))]
+#[cfg_attr(not(feature = "postgres-no-provider"), allow(dead_code, reason = "only PostgreSQL has logins"))]
 pub(super) struct Password {
     fetch: Arc<Fetch>,
     /// The runtime in which the store was opened.
@@ -32,7 +32,7 @@ impl Password {
     }
 
     /// Polls the function on a thread of its own, in the context of the user's runtime. So it may block, and it needs no free worker.
-    #[cfg(feature = "postgres")]
+    #[cfg(feature = "postgres-no-provider")]
     pub(super) async fn fetch(&self, patience: std::time::Duration) -> Result<String, Arc<str>> {
         let Password { fetch, runtime } = self.clone();
         let (mut sender, password) = tokio::sync::oneshot::channel();

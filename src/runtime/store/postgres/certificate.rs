@@ -4,9 +4,9 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use ring::digest::{self, SHA256, SHA384, SHA512};
 use rustls::CertificateError;
 use rustls::pki_types::{ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
+use sha2::{Digest, Sha256, Sha384, Sha512};
 
 type Algorithms = [&'static dyn SignatureVerificationAlgorithm];
 
@@ -26,14 +26,13 @@ pub(super) fn end_point_hash(certificate: &[u8]) -> Option<Vec<u8>> {
     let (_, after_signed) = split(fields)?;
     let (algorithm, _) = split(after_signed)?;
     let (identifier, _) = split(algorithm)?;
-    let hash = match (identifier.strip_prefix(RSA), identifier.strip_prefix(ECDSA)) {
+    match (identifier.strip_prefix(RSA), identifier.strip_prefix(ECDSA)) {
         // SHA-256 also stands in for MD5 and SHA-1.
-        (Some([4 | 5 | 11]), _) | (_, Some([2])) => &SHA256,
-        (Some([12]), _) | (_, Some([3])) => &SHA384,
-        (Some([13]), _) | (_, Some([4])) => &SHA512,
-        _ => return None,
-    };
-    Some(digest::digest(hash, certificate).as_ref().to_vec())
+        (Some([4 | 5 | 11]), _) | (_, Some([2])) => Some(Sha256::digest(certificate).to_vec()),
+        (Some([12]), _) | (_, Some([3])) => Some(Sha384::digest(certificate).to_vec()),
+        (Some([13]), _) | (_, Some([4])) => Some(Sha512::digest(certificate).to_vec()),
+        _ => None,
+    }
 }
 
 /// Returns the encoded SubjectPublicKeyInfo.

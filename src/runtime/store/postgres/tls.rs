@@ -30,8 +30,7 @@ use crate::runtime::store::invalid;
 
 /// Reads the certificates that the settings name. Each login calls this, so that it uses the files as they are then.
 pub(super) fn configure(settings: &Settings) -> Result<ClientConfig, StoreError> {
-    #[allow(deprecated, reason = "the alternative with post-quantum key exchange, aws-lc, takes far longer to build")]
-    let provider = Arc::new(crypto::ring::default_provider());
+    let provider = provider()?;
     let trusted = match &settings.roots {
         Roots::None => Vec::new(),
         Roots::System => rustls_native_certs::load_native_certs().certs,
@@ -63,6 +62,20 @@ pub(super) fn configure(settings: &Settings) -> Result<ClientConfig, StoreError>
     };
     config.alpn_protocols = vec![b"postgresql".to_vec()];
     Ok(config)
+}
+
+#[cfg(feature = "postgres")]
+#[allow(deprecated, reason = "the alternative with post-quantum key exchange, aws-lc, takes far longer to build")]
+fn provider() -> Result<Arc<CryptoProvider>, StoreError> {
+    Ok(Arc::new(crypto::ring::default_provider()))
+}
+
+/// Doesn't let rustls choose by its features. That can panic, and it installs the choice, so the program's own `install_default` would fail.
+#[cfg(not(feature = "postgres"))]
+fn provider() -> Result<Arc<CryptoProvider>, StoreError> {
+    const MISSING: &str = "the feature `postgres-no-provider` needs a provider of rustls: call \
+        `rustls::crypto::aws_lc_rs::default_provider().install_default()` first, or use the feature `postgres`";
+    CryptoProvider::get_default().cloned().ok_or_else(|| invalid(MISSING))
 }
 
 /// Compares the keys itself, because rustls would reject a certificate of version 1 when it does.
