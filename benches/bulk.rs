@@ -87,6 +87,7 @@ impl Trio {
                 actors: Vec::new(),
                 has_quarantine: true,
                 may_be_reserve: true,
+                has_shedding: true,
                 load_min: None,
                 members_min: 1,
             };

@@ -63,6 +63,7 @@ impl Pair {
                 actors: Vec::new(),
                 has_quarantine: true,
                 may_be_reserve: true,
+                has_shedding: true,
                 load_min: None,
                 members_min: 1,
             };

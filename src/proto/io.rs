@@ -342,6 +342,8 @@ pub struct ScopeSetup {
     pub has_quarantine: bool,
     /// Whether this node becomes a reserve if it keeps going down.
     pub may_be_reserve: bool,
+    /// Whether this node refuses the excess of an overload.
+    pub has_shedding: bool,
     /// If this node balances: the load below which it is not worth relieving.
     pub load_min: Option<f64>,
 }

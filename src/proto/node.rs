@@ -608,6 +608,11 @@ impl Node {
         self.scopes.get(&scope).map(|scope| scope.roster().kinds().others().clone()).unwrap_or_default()
     }
 
+    /// Whether this node refuses the excess of an overload in a scope.
+    pub fn has_shedding(&self, scope: ScopeId) -> bool {
+        self.scopes.get(&scope).is_none_or(|scope| !scope.waiters().first_calls().refuses_none)
+    }
+
     /// Returns the kind of a child's run on this node.
     pub fn own_kind(&self, scope: ScopeId, id: &ChildId) -> Option<Kind> {
         let run = self.scopes.get(&scope)?.table().run(&ChildKey::new(id.clone()))?;

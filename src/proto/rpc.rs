@@ -413,6 +413,14 @@ impl<C, W> Calls<C, W> {
         self.inboxes.set_kind(to, kind);
     }
 
+    /// Sets whether the overloaded children of a scope refuse calls, from [`Node::has_shedding`](super::Node::has_shedding).
+    pub fn set_shedding(&mut self, scope: ScopeId, is_on: bool) {
+        self.conns.without_shedding.retain(|other| *other != scope);
+        if !is_on {
+            self.conns.without_shedding.push(scope);
+        }
+    }
+
     /// Sets which kinds of a scope are different types, from [`Node::other_kinds`](super::Node::other_kinds).
     pub fn set_other_kinds(&mut self, scope: ScopeId, kinds: Arc<OtherKinds>) {
         if kinds.is_empty() {

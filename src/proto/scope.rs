@@ -337,6 +337,7 @@ impl Scope {
             has_backlog_timer: false,
             audited: 0,
         };
+        scope.waiters.first_calls_mut().refuses_none = !setup.has_shedding;
         if let Some(store) = store {
             record.set_store(StoreLabel { id: store.id, has_lease: false, is_backfilling: false, is_failing: false });
             scope.table.log_changes();

@@ -24,7 +24,11 @@ struct Poll {
     millis: u64,
 }
 
-haulout::impl_request! { Work as "work" => u64; Poll as "poll" => u64; }
+/// Has the actor `hot` do the work.
+#[derive(Serialize, Deserialize)]
+struct Forward(Work);
+
+haulout::impl_request! { Forward as "forward" => u64; Work as "work" => u64; Poll as "poll" => u64; }
 
 #[derive(Serialize, Deserialize)]
 struct Worker {}
@@ -58,7 +62,7 @@ struct Counter {
 
 impl Actor for Counter {
     const KIND: &'static str = "counter";
-    type Requests = (Work,);
+    type Requests = (Work, Forward);
 }
 
 impl Handle<Work> for Counter {
@@ -66,6 +70,12 @@ impl Handle<Work> for Counter {
         sleep(millis(cost)).await;
         self.handled += 1;
         Ok(self.handled)
+    }
+}
+
+impl Handle<Forward> for Counter {
+    async fn handle(&mut self, Forward(work): Forward, ctx: &mut ActorContext<Self>) -> Result<u64, BoxError> {
+        Ok(ctx.actor::<Counter>("hot").call(work).await?)
     }
 }
 
@@ -310,16 +320,86 @@ fn callers_that_drop_their_calls_are_answered_too() {
     });
 }
 
-/// Goal: a caller with a short timeout gets no other refused. Method: it probes a child whose pool of callers keeps a queue of 4.5 s.
+/// Goal: a caller with a shorter timeout gets no other refused. Method: it probes a child whose pool of callers keeps a queue of 4.5 s.
 #[test]
 #[ignore = "slow"]
 fn an_impatient_caller_harms_no_other() {
-    seeds(1, async |cluster| {
-        let hot = worker(&cluster).await?.child("hot");
-        let probes = load(secs(1), secs(20), |_| hot.call(Work { millis: 0 }).within(millis(500)));
-        let (errors, probes) = tokio::join!(pool(&hot, 45, 100, secs(20)), probes);
-        assert!(probes.iter().filter(|probe| probe.result.is_err()).count() >= 15);
-        assert_eq!(errors, []);
-        Ok(())
-    });
+    for timeout in [millis(500), secs(3), secs(4)] {
+        seeds(1, async |cluster| {
+            let hot = worker(&cluster).await?.child("hot");
+            let probes = load(secs(1), secs(20), |_| hot.call(Work { millis: 0 }).within(timeout));
+            let (errors, probes) = tokio::join!(pool(&hot, 45, 100, secs(20)), probes);
+            assert!(probes.iter().filter(|probe| probe.result.is_err()).count() >= 15);
+            assert_eq!(errors, []);
+            Ok(())
+        });
+    }
+}
+
+/// Goal: cheap calls behind a costly batch are not judged by its pace. Method: a batch takes 4.2 s of every 10, and a dashboard gives up after
+/// 3 s, by its timeout or by dropping its calls.
+#[test]
+fn calls_behind_a_batch_are_answered() {
+    for declared in [secs(3), secs(5)] {
+        seeds(1, async |cluster| {
+            let hot = worker(&cluster).await?.child("hot");
+            let reads = load(millis(100), secs(20), |number| {
+                if number % 100 == 0 {
+                    for _ in 0..21 {
+                        tokio::spawn(hot.call(Work { millis: 200 }).into_future());
+                    }
+                }
+                let dashboard = hot.call(Work { millis: 0 }).within(declared);
+                tokio::spawn(tokio::time::timeout(secs(3), dashboard));
+                hot.call(Work { millis: 0 })
+            });
+            assert_eq!(reads.await.iter().filter(|call| call.result.is_err()).count(), 0);
+            Ok(())
+        });
+    }
+}
+
+/// Goal: the capacity of an actor is also answered through others that call it. Method: 10 or 50 of them pass on three times as much.
+#[test]
+#[ignore = "slow"]
+fn a_chain_of_actors_is_answered_too() {
+    for fronts in [10, 50] {
+        seeds(1, async |cluster| {
+            let supervisor = cluster.start(2, service).await?[0].supervisor();
+            let front = |number| supervisor.actor::<Counter>(format!("front-{}", number % fronts));
+            let calls = load(millis(33), secs(60), |number| front(number).call(Forward(Work { millis: 100 }))).await;
+            let answered = calls.iter().filter(|call| call.made >= secs(30) && call.result.is_ok()).count();
+            assert!(answered >= 240, "{answered} of 300 possible calls are answered through {fronts} actors");
+            Ok(())
+        });
+    }
+}
+
+/// Goal: with shedding off, no queue refuses a call. Method: the same overloads with it on and off, through a client: of an inbox, of a
+/// node's room, and of the lanes in front of a full inbox.
+#[test]
+#[ignore = "slow"]
+fn shedding_can_be_turned_off() {
+    for is_on in [true, false] {
+        seeds(1, async |cluster| {
+            let service = async move |host: Host| {
+                Ok(host.scope("s").await?.kind::<Worker>().on_demand_max("worker", ROOM).shedding(is_on).join().await?)
+            };
+            cluster.start(1, service).await?;
+            let client = cluster.client("s").await?;
+            client.start_child(ChildSpec::new("hot", &Worker {})?).await?;
+            let hot = client.child("hot");
+            let first = |number| client.on_demand(ChildSpec::new(format!("w/{number}"), &Worker {}).unwrap());
+            let overloads = [
+                load(millis(66), LOAD, |_| hot.call(Work { millis: 200 })).await,
+                load(millis(33), LOAD, |number| first(number).call(Work { millis: 400 })).await,
+                load(millis(1), LOAD, |_| hot.call(Work { millis: 4 })).await,
+            ];
+            for calls in overloads {
+                assert!(calls.iter().any(|call| call.result.is_err()));
+                assert_eq!(calls.iter().any(|call| call.result == Err(Undelivered::Overloaded.into())), is_on);
+            }
+            Ok(())
+        });
+    }
 }

@@ -66,6 +66,7 @@ impl Cluster {
                 actors: actors.clone().unwrap_or_default(),
                 has_quarantine: true,
                 may_be_reserve: true,
+                has_shedding: true,
                 load_min,
                 members_min: 1,
             };

@@ -88,11 +88,13 @@ pub enum Capability {
     Followers,
     /// Knows suspended children, and follows the preferences of moved ones.
     Overrides,
+    /// Refuses no calls in front of a full inbox whose node has shedding off.
+    OptionalShedding,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::Overrides;
+    const LAST: Capability = Capability::OptionalShedding;
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];

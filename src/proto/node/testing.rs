@@ -91,6 +91,7 @@ pub(crate) fn setup(name: &str) -> ScopeSetup {
         actors: Vec::new(),
         has_quarantine: true,
         may_be_reserve: true,
+        has_shedding: true,
         load_min: None,
     }
 }

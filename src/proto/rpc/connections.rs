@@ -8,12 +8,12 @@ use super::Metadata;
 use super::framing::{Outgoing, Sequence};
 use super::keepalive::{Keepalive, Usage};
 use super::load::ShedLog;
-use super::wire::{Answer, CallNo, Ended, Question, Request};
+use super::wire::{Answer, CallNo, Ended, Question, Request, Returned};
 use crate::error::{CallError, Undelivered};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{Capabilities, Capability};
 use crate::proto::wire::values::{EXTENDED, to_plain};
-use crate::proto::{ConnId, InstanceId, Rule, Rules};
+use crate::proto::{ConnId, InstanceId, Rule, Rules, ScopeId};
 use crate::status::NotRunning;
 
 /// A choked connection is closed once this many bytes other than replies were queued on it, because its peer keeps sending without reading.
@@ -38,6 +38,8 @@ pub(super) struct Connections<W> {
     /// Whether this is a client, whose node starts children for it.
     pub(super) is_client: bool,
     pub(super) shed: ShedLog,
+    /// The scopes in which this node has shedding off.
+    pub(super) without_shedding: Vec<ScopeId>,
     pub(super) rules: Rules,
 }
 
@@ -87,8 +89,19 @@ impl<W> Connections<W> {
             choked_bytes,
             is_client: false,
             shed: ShedLog::default(),
+            without_shedding: Vec::new(),
             rules,
         }
+    }
+
+    pub(super) fn may_shed(&self, to: &Target) -> bool {
+        !self.without_shedding.contains(&to.scope())
+    }
+
+    /// Returns how a caller is told that there is no room for its request.
+    pub(super) fn full(&self, conn: ConnId, to: &Target) -> Returned {
+        let knows_option = conn == ConnId::LOCAL || self.can(conn, Capability::OptionalShedding);
+        if knows_option && !self.may_shed(to) { Returned::FullWithoutShedding } else { Returned::Full }
     }
 
     pub(super) fn ask(&mut self, conn: ConnId, mut question: Question) {

@@ -371,7 +371,7 @@ impl<W> Inboxes<W> {
             return None;
         }
         if inbox.is_full() {
-            self.return_request(conn, call, &to, Returned::Full, conns);
+            self.return_request(conn, call, &to, conns.full(conn, &to), conns);
             return None;
         }
         inbox.bytes += waiting.request.body.len();
@@ -468,7 +468,7 @@ impl<W> Inboxes<W> {
         let blocked = std::mem::take(&mut inbox.blocked);
         inbox.bytes = 0;
         for Waiting { conn, call, .. } in held {
-            self.return_request(conn, call, to, Returned::Full, conns);
+            self.return_request(conn, call, to, conns.full(conn, to), conns);
         }
         for conn in blocked {
             conns.answer(conn, Answer::Go { to: to.clone() });

@@ -74,6 +74,8 @@ struct Lane {
     behind: OrdMap<ConnId, u32>,
     /// `None` unless calls have expired in it lately.
     overload: Option<Box<Overload>>,
+    /// Whether the node that has last returned a request was full, and has shedding on.
+    may_shed: bool,
 }
 
 impl Lane {
@@ -611,10 +613,12 @@ impl<C, W> Calling<'_, C, W> {
         let Some(call) = self.state.calls.get(&no).filter(|call| call.sent == Some(conn)) else { return };
         let Some(lane) = self.state.lanes.get_mut(&call.to) else { return };
         let (next, reason) = match (why, lane.route) {
-            (Returned::Full, Route::To(host)) => (Next::Same(host), Undelivered::InboxFull),
+            (Returned::Full | Returned::FullWithoutShedding, Route::To(host)) => {
+                (Next::Same(host), Undelivered::InboxFull)
+            }
             (Returned::Closed(epoch), _) => (Next::Seek(Some(epoch)), Undelivered::NotReached),
             (Returned::NoInbox, _) => (Next::Seek(None), Undelivered::NoInbox),
-            (Returned::Full | Returned::Behind | Returned::AfterReturned, _) => {
+            (Returned::Full | Returned::FullWithoutShedding | Returned::Behind | Returned::AfterReturned, _) => {
                 (Next::Seek(None), Undelivered::NotReached)
             }
         };
@@ -625,6 +629,10 @@ impl<C, W> Calling<'_, C, W> {
                 lane.tries += 1;
             }
             lane.why = Some(reason);
+            lane.may_shed = why == Returned::Full;
+            if why == Returned::FullWithoutShedding {
+                lane.overload = None;
+            }
             self.conns.ask(conn, Question::Again { to: call.to.clone() });
         }
 

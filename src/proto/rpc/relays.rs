@@ -82,7 +82,7 @@ impl Client {
     }
 
     /// Returns why a request must be returned, if it must.
-    fn refusal(&mut self, to: &Target, is_choked: bool, rules: Rules) -> Option<Returned> {
+    fn refusal(&mut self, to: &Target, is_choked: bool, full: Returned, rules: Rules) -> Option<Returned> {
         // This request would overtake an earlier one that the client has yet to send again.
         if self.returning.contains(to) && !rules.lacks(Rule::ReturnsKeepOrder) {
             return Some(Returned::AfterReturned);
@@ -92,7 +92,7 @@ impl Client {
             return None;
         }
         self.returning.insert(to.clone());
-        Some(Returned::Full)
+        Some(full)
     }
 
     /// Gives the client's mark to the lane. The lane is shared with other callers, so it takes only marks that this node can confirm.
@@ -233,7 +233,7 @@ impl<C, W> Calls<C, W> {
                 conns.answer(conn, Answer::Ended { call, how });
             }
             Question::Ask { call, to, left_ms, seen, request } => {
-                if let Some(why) = client.refusal(&to, conns.is_choked(conn), relays.rules) {
+                if let Some(why) = client.refusal(&to, conns.is_choked(conn), conns.full(conn, &to), relays.rules) {
                     conns.answer(conn, Answer::Returned { call, why });
                     return;
                 }
@@ -317,7 +317,8 @@ impl<C, W> Calls<C, W> {
             }
             Err(CallError::Undelivered(NotTaken | NotReached | NoInbox | InboxFull)) if relay.is_recalled => {
                 client.returning.insert(relay.to.clone());
-                self.conns.answer(conn, Answer::Returned { call, why: Returned::Full });
+                let why = self.conns.full(conn, &relay.to);
+                self.conns.answer(conn, Answer::Returned { call, why });
             }
             Err(error) => {
                 if is_to_child {

@@ -430,6 +430,8 @@ pub enum Returned {
     Behind,
     /// Earlier requests were returned, and this one must not overtake them.
     AfterReturned,
+    /// Like `Full`, in a scope that has shedding off, so the caller must refuse nothing either. It needs `Capability::OptionalShedding`.
+    FullWithoutShedding,
 }
 
 /// How a request ended without a reply.

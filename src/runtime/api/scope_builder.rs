@@ -66,6 +66,7 @@ impl ScopeBuilder {
             // The test kit can't tell a test that crashes the node of one child again and again from a child that ends its process.
             has_quarantine: simulation::current().is_none(),
             may_be_reserve: true,
+            has_shedding: true,
             load_min: None,
         };
         ScopeBuilder {
@@ -450,6 +451,25 @@ impl ScopeBuilder {
     #[doc(alias = "flapping")]
     pub fn reserves(mut self, is_on: bool) -> Self {
         self.setup.may_be_reserve = is_on;
+        self
+    }
+
+    /// Sets whether the excess of an [overload](crate::manual::calls#overload) is refused with
+    /// [`Overloaded`](crate::Undelivered::Overloaded). Default: `true`.
+    ///
+    /// Without shedding, every call waits until it is taken or times out. No call is then refused on a wrong estimate, but a child that
+    /// stays overloaded may answer none in time. Each node decides this for its own children and clients, so set it on all of them.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(node: haulout::Node) -> Result<(), haulout::JoinScopeError> {
+    /// let supervisor = node.scope("reports").shedding(false).join().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[doc(alias = "overload", alias = "load_shedding")]
+    pub fn shedding(mut self, is_on: bool) -> Self {
+        self.setup.has_shedding = is_on;
         self
     }
 

@@ -241,7 +241,11 @@ impl Driver {
             let members = self.node.read().members(scope);
             parts.members.replace(members);
             let kinds = self.node.read().other_kinds(scope);
-            self.dispatcher.with(|calls, _| calls.set_other_kinds(scope, kinds));
+            let has_shedding = self.node.read().has_shedding(scope);
+            self.dispatcher.with(|calls, _| {
+                calls.set_other_kinds(scope, kinds);
+                calls.set_shedding(scope, has_shedding);
+            });
         }
     }
 

@@ -56,6 +56,7 @@ fn add_one_of_three(cluster: &mut Cluster, name: &str) {
         actors: Vec::new(),
         has_quarantine: true,
         may_be_reserve: true,
+        has_shedding: true,
         load_min: None,
         members_min: 3,
     };

@@ -83,6 +83,7 @@ fn answers() -> Vec<(&'static str, Answer)> {
         ("Returned::Full", returned(Returned::Full)),
         ("Returned::Behind", returned(Returned::Behind)),
         ("Returned::AfterReturned", returned(Returned::AfterReturned)),
+        ("Returned::FullWithoutShedding", returned(Returned::FullWithoutShedding)),
         ("Ended::TimeUp", ended(Ended::TimeUp)),
         ("Ended::Unknown", ended(Ended::Unknown)),
         ("Ended::Unreadable", ended(Ended::Unreadable("why".into()))),

@@ -66,9 +66,10 @@ impl Queue {
     fn call(&mut self) {
         self.overload.take_if(|overload| overload.is_over(at(self.now), self.waiting.is_empty()));
         self.shed(0, 1);
-        let is_limited = self.overload.as_mut().is_some_and(|overload| overload.note_arrival(at(self.now)));
+        let is_empty = self.waiting.is_empty();
+        let is_stricter = self.overload.as_mut().is_some_and(|overload| overload.note_arrival(at(self.now), is_empty));
         self.waiting.push_back(self.now);
-        self.shed(if is_limited { 0 } else { self.waiting.len() - 1 }, usize::MAX);
+        self.shed(if is_stricter { 0 } else { self.waiting.len() - 1 }, usize::MAX);
     }
 
     /// Lets a millisecond pass. A request that begins in it takes `cost`.
@@ -78,10 +79,7 @@ impl Queue {
             && let Some(made) = self.waiting.pop_front()
         {
             self.end(made, End::Expired);
-            let has_begun = self.overload.get_or_insert(Overload::new(now)).note_expired(now, stay(made));
-            if has_begun {
-                self.shed(0, usize::MAX);
-            }
+            self.overload.get_or_insert(Overload::new(now)).note_expired(now, stay(made));
         }
         if let Some((made, served, _)) = self.serving.take_if(|(.., done)| *done <= self.now) {
             let is_awaited = self.now <= made + TIMEOUT;
@@ -217,7 +215,7 @@ fn impatient_callers_get_no_patient_one_refused() {
         overload.note_expired(at(made + 500), Stay { since: at(made), until: at(made + 500) });
     }
     let admits = |timeout: u64| overload.admits(at(3_500), Stay { since: at(3_500), until: at(3_500 + timeout) }, 100);
-    assert_eq!([admits(500), admits(5_000)], [false, true]);
+    assert_eq!([admits(500), admits(600), admits(5_000)], [false, true, true]);
 }
 
 /// Goal: calls with long timeouts leave the queue short enough for sends. Method: a send with a timeout of 1 s expires in an overload.

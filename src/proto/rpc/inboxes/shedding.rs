@@ -30,8 +30,8 @@ impl<W> Inbox<W> {
         self.overload.take_if(|overload| overload.is_over(now, self.waiting.is_empty()));
         let Some(overload) = &mut self.overload else { return true };
 
-        let is_limited = overload.note_arrival(now);
-        self.shed(now, if is_limited { usize::MAX } else { 1 }, to, conns);
+        let is_stricter = overload.note_arrival(now, self.waiting.is_empty());
+        self.shed(now, if is_stricter { usize::MAX } else { 1 }, to, conns);
         let is_admitted = self.overload.as_ref().is_none_or(|known| new.is_admitted(now, known, self.waiting.len()));
         if !is_admitted {
             self.refuse(now, new, to, conns);
@@ -69,12 +69,12 @@ impl<W> Inbox<W> {
         let is_missed = has_expired || stay.is_given_up(now, self.waiting.front().map(Waiting::stay));
         // A request from a choked connection has waited for its own caller, and not for the child.
         let has_waited_for_child = to.node().is_none() && !conns.is_choked(untaken.conn);
-        let counts = is_missed && has_waited_for_child && !conns.rules.lacks(Rule::OverloadIsShed);
-        let mut has_begun = false;
+        let may_shed = conns.may_shed(to) && !conns.rules.lacks(Rule::OverloadIsShed);
+        let counts = is_missed && has_waited_for_child && may_shed;
         if counts {
             self.overload.take_if(|overload| overload.is_over(now, false));
             let overload = self.overload.get_or_insert_with(|| Box::new(Overload::new(now)));
-            has_begun = overload.note_expired(now, stay);
+            overload.note_expired(now, stay);
             if !untaken.request.wants_reply {
                 overload.note_expired_send(stay);
             }
@@ -85,9 +85,6 @@ impl<W> Inbox<W> {
             self.refuse(now, untaken, to, conns);
         } else {
             conns.answer(untaken.conn, Answer::Ended { call: untaken.call, how: Ended::TimeUp });
-        }
-        if has_begun {
-            self.shed(now, usize::MAX, to, conns);
         }
     }
 

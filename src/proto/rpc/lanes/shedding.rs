@@ -15,7 +15,7 @@ impl Lane {
         self.overload.take_if(|overload| overload.is_over(now, self.calls == 0));
         let Some(overload) = &mut self.overload else { return true };
 
-        overload.note_arrival(now);
+        overload.note_arrival(now, self.calls == 0);
         let stay = Stay { since: now, until: call.until };
         let is_admitted = !call.request.wants_reply || overload.admits(now, stay, self.waiting.len());
         if !is_admitted {
@@ -42,7 +42,7 @@ impl<C, W> Calling<'_, C, W> {
         let stay = Stay { since: call.since, until: call.until };
         let is_untaken = matches!(error, CallError::Undelivered(InboxFull | NotTaken | Overloaded));
         let counts = is_untaken && lane.why == Some(InboxFull) && stay.has_expired(now);
-        if !counts || self.state.rules.lacks(Rule::OverloadIsShed) {
+        if !counts || !lane.may_shed || self.state.rules.lacks(Rule::OverloadIsShed) {
             return error;
         }
 

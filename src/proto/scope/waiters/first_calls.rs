@@ -61,6 +61,8 @@ pub(crate) struct FirstCalls {
     expiries: OrdSet<(Time, ChildKey)>,
     arrivals: u64,
     pub(crate) has_timer: bool,
+    /// Whether the user has turned shedding off. No child is tracked then.
+    pub(crate) refuses_none: bool,
 }
 
 impl FirstCalls {
@@ -74,6 +76,9 @@ impl FirstCalls {
 
     /// Adds a child that has to wait, or updates its callers.
     pub(super) fn insert(&mut self, now: Time, key: &ChildKey, kind: &Kind, callers: Callers) {
+        if self.refuses_none {
+            return;
+        }
         if let Some(child) = self.children.get_mut(key) {
             if callers.until > child.callers.until && callers.until > now {
                 self.expiries.remove(&(child.expires_at(), key.clone()));
@@ -87,7 +92,7 @@ impl FirstCalls {
         let queue = self.queues.entry(kind.clone()).or_default();
         queue.overload.take_if(|overload| overload.is_over(now, queue.order.is_empty()));
         if let Some(overload) = &mut queue.overload {
-            overload.note_arrival(now);
+            overload.note_arrival(now, queue.order.is_empty());
         }
         self.arrivals += 1;
         queue.order.insert(self.arrivals, key.clone());
