@@ -333,7 +333,7 @@ pub mod rates {
 /// See [`manual::tasks`].
 #[cfg(feature = "runtime")]
 pub mod tasks {
-    pub use crate::actor::tasks::{TaskFailure, TaskLimits};
+    pub use crate::actor::tasks::{PreparedCopy, TaskFailure, TaskLimits};
 }
 
 /// The optional database of a scope: durable children and saved state, in PostgreSQL or SQLite.

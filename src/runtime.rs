@@ -55,6 +55,7 @@ pub(crate) mod for_actors {
     pub(crate) use super::child::inbox::Conditions;
     pub(crate) use super::child::state_codec::StateType;
     pub(crate) use super::child::task_monitor::TaskMonitor;
+    pub(crate) use super::child::time_share::{Side, TimeShare};
     pub(crate) use super::child::work::{Awake, Urgency, Working};
     #[cfg(feature = "json")]
     pub(crate) use super::codec::jsonb;

@@ -21,7 +21,7 @@ use super::state::{Snapshot, Write};
 use super::streams::Subscribers;
 use super::tables::Tables;
 use super::tasks::{TaskRequest, TaskStep, TaskTable};
-use crate::for_actors::store_only;
+use crate::for_actors::{Side, TimeShare, store_only};
 use crate::messages::{Commit, Delivery};
 use crate::{BoxError, ChildContext, Inbox, Received, SaveError};
 
@@ -62,8 +62,8 @@ pub(super) struct Commits {
     /// `None` unless the actor has types of task, or was asked about tasks. It is here because its rows are committed while a handler
     /// awaits (K9).
     pub(super) tasks: Option<Box<TaskTable>>,
-    /// Whether the last handler was that of a task, so that a request goes next.
-    is_requests_turn: bool,
+    /// Shares the actor's time between its inbox and the handlers of its tasks.
+    share: TimeShare,
 }
 
 /// What an actor handles next.
@@ -87,7 +87,7 @@ impl Commits {
             subscribers,
             tables,
             tasks: None,
-            is_requests_turn: false,
+            share: TimeShare::default(),
         }
     }
 
@@ -180,27 +180,52 @@ impl Commits {
     /// Awaits a request or the outcome of a task, and commits meanwhile. A commit begins only when there is neither, so that queued
     /// requests share it.
     ///
-    /// If there are both, they take turns. An outcome often starts the next task, so outcomes may never run out.
+    /// If there are both, they share the actor's time. An outcome often starts the next task, so outcomes may never run out.
     pub(super) async fn next(&mut self, inbox: &mut Inbox) -> Result<Next, SaveError> {
+        // An actor without tasks is spared reading the clock.
+        let has_tasks = self.tasks.is_some();
+        if has_tasks {
+            self.share.note_ready(inbox.now());
+        }
+        let next = loop {
+            let found = if self.has_task_step() { self.choose(inbox).await? } else { self.wait(inbox).await? };
+            if let Some(next) = found {
+                break next;
+            }
+        };
+        if has_tasks {
+            let side = if let Next::Task(_) = next { Side::Background } else { Side::Requests };
+            self.share.note_taken(inbox.now(), side);
+        }
+        Ok(next)
+    }
+
+    /// Chooses between the inbox and a waiting step of a task. Returns `None` if the caller has to look again.
+    async fn choose(&mut self, inbox: &mut Inbox) -> Result<Option<Next>, SaveError> {
+        if self.share.due() == Side::Requests {
+            let polled = poll_fn(|cx| Poll::Ready(pin!(inbox.next()).poll(cx))).await;
+            match polled {
+                Poll::Ready(Some(received)) => return Ok(Some(Next::Request(Some(received)))),
+                // The inbox only yields to the runtime, which must not cost the requests their turn.
+                Poll::Pending if !inbox.was_empty() => {
+                    let mut yielding = pin!(tokio::task::yield_now());
+                    poll_fn(|cx| self.poll_during(cx, yielding.as_mut())).await?;
+                    return Ok(None);
+                }
+                // An actor that has to stop first handles the outcomes that it has.
+                Poll::Ready(None) | Poll::Pending => {}
+            }
+        }
+        Ok(self.tasks.as_mut().and_then(|tasks| tasks.next_step()).map(Next::Task))
+    }
+
+    /// Awaits a request, and commits meanwhile. Returns `None` as soon as a task has a step to take.
+    async fn wait(&mut self, inbox: &mut Inbox) -> Result<Option<Next>, SaveError> {
         let mut request = pin!(inbox.next());
-        // The inbox is polled only once here. If it is empty, tasks go on.
-        if std::mem::take(&mut self.is_requests_turn)
-            && let Poll::Ready(received) = poll_fn(|cx| Poll::Ready(request.as_mut().poll(cx))).await
-        {
-            // An actor that has to stop first handles the outcomes that it has.
-            let step = if received.is_none() { self.next_task_step() } else { None };
-            return Ok(step.unwrap_or(Next::Request(received)));
-        }
-        if let Some(step) = self.next_task_step() {
-            return Ok(step);
-        }
         poll_fn(|cx| match self.poll_during(cx, request.as_mut()) {
-            Poll::Pending if self.has_nothing_to_do() => Poll::Ready(Ok(Next::Nothing)),
-            Poll::Pending => match self.next_task_step() {
-                Some(step) => Poll::Ready(Ok(step)),
-                None => Poll::Pending,
-            },
-            ready => ready.map_ok(Next::Request),
+            Poll::Pending if self.has_nothing_to_do() => Poll::Ready(Ok(Some(Next::Nothing))),
+            Poll::Pending if self.has_task_step() => Poll::Ready(Ok(None)),
+            poll => poll.map_ok(|received| Some(Next::Request(received))),
         })
         .await
     }
@@ -212,10 +237,8 @@ impl Commits {
         is_committed && has_no_tasks && self.subscribers.is_unused()
     }
 
-    fn next_task_step(&mut self) -> Option<Next> {
-        let step = self.tasks.as_mut()?.next_step()?;
-        self.is_requests_turn = true;
-        Some(Next::Task(step))
+    fn has_task_step(&self) -> bool {
+        self.tasks.as_ref().is_some_and(|tasks| tasks.has_pending())
     }
 
     /// Drops the work of all tasks, and adds what the next run has to know of them.

@@ -178,7 +178,7 @@ impl<A: Actor> ActorContext<A> {
     /// the same state as that of the failed attempt. Use it to tell whether the failure is about settings that have been replaced since.
     ///
     /// The copy is only in memory. So it is `None` if the attempt has failed in an earlier run of the actor. It is also `None` in any other
-    /// handler, if the task is not a `T`, and when it has been taken.
+    /// handler, if the task is not a `T`, when it has been taken, and if [`Task::PREPARED_COPY`] asks for no copy.
     ///
     /// # Example
     /// ```

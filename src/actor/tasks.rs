@@ -25,6 +25,7 @@ mod limits;
 mod listing;
 mod live_task;
 mod options;
+mod prepared_copy;
 mod queue;
 mod retry;
 mod schedule;
@@ -51,6 +52,7 @@ pub use failure::TaskFailure;
 pub(super) use listing::Listings;
 pub(super) use live_task::{LiveTask, Outcome, TaskType, checked_depth};
 pub use options::TaskOptions;
+pub use prepared_copy::PreparedCopy;
 pub use retry::Retry;
 pub(super) use schedule::LimitChanges;
 pub(super) use table::{Finished, NewTask, TaskRequest, TaskStep, TaskTable};
@@ -118,6 +120,10 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// The name of this type in the store: 1 to 255 bytes, the same in every version of the service, and not that of a request of `A`.
     const NAME: &'static str;
 
+    /// How the prepared input is copied for [`attempt_failed`](Self::attempt_failed). Default: by a second call of
+    /// [`prepare_attempt`](Self::prepare_attempt). [`PreparedCopy`] has the choices and an example.
+    const PREPARED_COPY: PreparedCopy<Self> = PreparedCopy::PrepareAgain;
+
     /// What it returns. Make it a `Result` for an answer that is no failure of the task, such as a declined card.
     type Output: Serialize + DeserializeOwned + Send + 'static;
 
@@ -183,6 +189,9 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// It is called before each attempt, between the actor's handlers. The attempt begins when the state that it has seen is committed,
     /// and that wait does not count towards the timeout. It may also be called for an attempt that then does not begin. If the type
     /// has a limit for the node, it is not held up by a handler that awaits, and gets a deserialized copy of the state before that.
+    ///
+    /// If the type implements [`attempt_failed`](Self::attempt_failed) too, this is called **twice** for each attempt. Set
+    /// [`PREPARED_COPY`](Self::PREPARED_COPY) if that matters, as it does for a function that takes turns between servers.
     ///
     /// A panic holds the tasks of this type back until the next handler, costs no attempt, and is in the log and the status.
     fn prepare_attempt(actor: &A, input: &mut Self) {

@@ -23,5 +23,6 @@ pub(crate) mod store_use;
 pub(crate) mod stream_sender;
 mod table_reads;
 pub(crate) mod task_monitor;
+pub(crate) mod time_share;
 mod wake_batches;
 pub(crate) mod work;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use super::live_task::{LiveTask, Outcome};
-use super::{Task, TaskContext, TaskError, TaskLimits};
+use super::{PreparedCopy, Task, TaskContext, TaskError, TaskLimits};
 use crate::BoxError;
 use crate::actor::{Actor, ActorContext};
 use crate::for_actors::{Metadata, task_rows};
@@ -34,6 +34,8 @@ pub(in crate::actor) struct TaskCode {
     pub(super) limits_for: fn(&dyn Any) -> TaskLimits,
     /// Takes the actor's state and the input. Returns whether the type has a function of its own.
     pub(super) prepare_attempt: fn(&dyn Any, &mut dyn Any) -> bool,
+    /// Takes the actor's state and a prepared input. Returns the copy for `attempt_failed`.
+    pub(super) copy_prepared: fn(&dyn Any, &dyn Any, &LiveTask) -> Option<Input>,
     /// Whether the type implements `attempt_failed`.
     pub(super) has_attempt_failed: fn() -> bool,
 }
@@ -48,6 +50,7 @@ impl TaskCode {
             begin: begin::<A, T>,
             limits_for: |actor| T::limits_for(actor.downcast_ref().expect(OWN_TYPES)),
             prepare_attempt: prepare_attempt::<A, T>,
+            copy_prepared: copy_prepared::<A, T>,
             has_attempt_failed: || future_type::<A, _>(T::attempt_failed) != TypeId::of::<NoHandler<(A, T)>>(),
         }
     }
@@ -78,6 +81,18 @@ fn prepare_attempt<A: Actor, T: Task<A>>(actor: &dyn Any, input: &mut dyn Any) -
     LAST_DEFAULT.set(None);
     T::prepare_attempt(actor.downcast_ref().expect(OWN_TYPES), input.downcast_mut().expect(OWN_TYPES));
     LAST_DEFAULT.get() != Some(TypeId::of::<(A, T)>())
+}
+
+fn copy_prepared<A: Actor, T: Task<A>>(actor: &dyn Any, prepared: &dyn Any, task: &LiveTask) -> Option<Input> {
+    match T::PREPARED_COPY {
+        PreparedCopy::PrepareAgain => {
+            let mut copy = task.decode_input()?;
+            prepare_attempt::<A, T>(actor, &mut *copy);
+            Some(copy)
+        }
+        PreparedCopy::With(copy) => Some(Box::new(copy(prepared.downcast_ref().expect(OWN_TYPES)))),
+        PreparedCopy::None => None,
+    }
 }
 
 /// The future of the default [`Task::attempt_failed`].

@@ -13,6 +13,7 @@ use super::context::ChildContext;
 use super::durable_messages::Delivery;
 use super::idle_timer::IdleTimer;
 use super::reply_to::{Answering, ReplyTo};
+use super::time_share::{Side, TimeShare};
 use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
 use crate::proto::store::request_keys::RequestKey;
 use crate::proto::wire::values::to_plain;
@@ -31,7 +32,7 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 /// The inbox is open from the first [`next`](Self::next), or from the start of an on-demand run, until the child is told to stop or ends.
 /// It holds up to 1,024 requests and 16 MiB; callers wait while it is full. Requests that the child has not taken go to its next run.
 ///
-/// Once the run has loaded, the inbox also returns its [durable messages](crate::messages), in turn with calls.
+/// Once the run has loaded, the inbox also returns its [durable messages](crate::messages), which share its time with calls.
 pub struct Inbox {
     ctx: ChildContext,
     reader: Option<InboxReader>,
@@ -42,10 +43,38 @@ pub struct Inbox {
 /// Shares a run's time between calls, durable messages and other tasks.
 #[derive(Default)]
 struct Turns {
-    /// Since when every call to `next` has found a request waiting.
-    busy_since: Option<Time>,
-    /// Whether a durable message goes before a call. They alternate.
-    prefers_message: bool,
+    activity: Activity,
+    /// `None` unless the run has taken a durable message since it last had to wait. Boxed, because it is part of every idle child.
+    share: Option<Box<TimeShare>>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Activity {
+    /// The run has found nothing to take.
+    #[default]
+    Waiting,
+    /// Every call to `next` since then has found something.
+    Busy { since: Time },
+    /// The run has used up its time slice, and more may be waiting.
+    Yielding,
+}
+
+impl Turns {
+    /// Notes that the run is ready for more. Returns whether a durable message goes before a call.
+    fn note_ready(&mut self, now: Time) -> bool {
+        let Some(share) = &mut self.share else { return true };
+        share.note_ready(now);
+        share.due() == Side::Background
+    }
+
+    fn note_taken(&mut self, now: Time, busy_since: Time, step: &Step) {
+        self.activity = Activity::Busy { since: busy_since };
+        if let Step::Deliver(_) = step {
+            self.share.get_or_insert_default().note_taken(now, Side::Background);
+        } else if let Some(share) = &mut self.share {
+            share.note_taken(now, Side::Requests);
+        }
+    }
 }
 
 /// What a run does next.
@@ -156,6 +185,16 @@ impl Inbox {
         None
     }
 
+    /// Whether [`next`](Self::next) has found nothing to take when it last looked. Otherwise it is pending only because it yields.
+    pub(crate) fn was_empty(&self) -> bool {
+        self.turns.activity == Activity::Waiting
+    }
+
+    /// Returns the time of the node's monotonic clock.
+    pub(crate) fn now(&self) -> Time {
+        self.ctx.dispatcher().clock.now()
+    }
+
     /// Opens the inbox. Returns `None` if the node is gone.
     async fn open(&self) -> Option<InboxReader> {
         let to = self.ctx.target();
@@ -187,21 +226,25 @@ impl InboxReader {
 
         let dispatcher = ctx.dispatcher();
         dispatcher.with(|calls, now| {
-            let since = turns.busy_since.take().unwrap_or(now);
+            let since = if let Activity::Busy { since } = turns.activity { since } else { now };
+            let prefers_message = turns.note_ready(now);
             // In this order: after a pause, replaced runs are told to stop before requests are allowed again.
             let is_allowed = dispatcher.allows_requests(now);
             if ctx.is_stopping() {
                 Poll::Ready(Step::End)
             } else if !is_allowed {
                 calls.hold_requests(&self.to, self.run, cx.waker().clone());
+                *turns = Turns::default();
                 Poll::Pending
             } else if now.since(since) >= TIME_SLICE {
+                turns.activity = Activity::Yielding;
                 Poll::Ready(Step::Yield)
+            } else if let Some(step) = self.take(ctx, calls, now, prefers_message, cx) {
+                turns.note_taken(now, since, &step);
+                Poll::Ready(step)
             } else {
-                let step = self.take(ctx, calls, now, turns.prefers_message, cx);
-                turns.busy_since = step.is_some().then_some(since);
-                turns.prefers_message = !matches!(step, Some(Step::Deliver(_)));
-                step.map_or(Poll::Pending, Poll::Ready)
+                *turns = Turns::default();
+                Poll::Pending
             }
         })
     }

@@ -51,6 +51,10 @@ pub(super) struct CurrentHandler {
 }
 
 impl TaskTable {
+    pub(in crate::actor) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     /// Returns the oldest request whose task is still in the table, and drops those before it.
     pub(in crate::actor) fn next_step(&mut self) -> Option<TaskStep> {
         while let Some(pending) = self.pending.pop_front() {
@@ -91,11 +95,11 @@ impl TaskTable {
         let prepare = || {
             task.task_type.prepare(state, &mut input);
             // The attempt consumes its input, and what was prepared can't be serialized. So `attempt_failed` needs one of its own.
-            let needs_copy =
-                (task.task_type.code.has_attempt_failed)() && task.task_type.has_preparation() == Some(true);
-            let mut copy = if needs_copy { task.decode_input()? } else { return None };
-            task.task_type.prepare(state, &mut copy);
-            Some(copy)
+            let code = &task.task_type.code;
+            if !(code.has_attempt_failed)() || task.task_type.has_preparation() != Some(true) {
+                return None;
+            }
+            (code.copy_prepared)(state, &*input, &task)
         };
         match catch(prepare) {
             Ok(copy) => {
