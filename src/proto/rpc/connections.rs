@@ -8,7 +8,7 @@ use super::Metadata;
 use super::framing::{Outgoing, Sequence};
 use super::keepalive::{Keepalive, Usage};
 use super::load::ShedLog;
-use super::wire::{Answer, CallNo, Ended, Question, Request, Returned};
+use super::wire::{Answer, CallNo, Ended, Question, Request, Returned, Target};
 use crate::error::{CallError, Undelivered};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{Capabilities, Capability};
