@@ -12,6 +12,7 @@ use haulout::admin::{
     FoundChildren, HistoryEntry, LostMember, MemberStatus, Minute, Problem, Report, ScopeStatus,
 };
 use haulout::messages::PendingMessage;
+use haulout::proto::wire::json_forms::{NUMBER, PlainNumber, RAW_VALUE};
 use haulout::{ChildId, Shutdown, Spec};
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value, json};
@@ -387,6 +388,25 @@ impl<'de> Visitor<'de> for LenientVisitor {
                 _ => return Err(A::Error::custom(format_args!("JSON can't express the key {key}"))),
             };
         }
-        Ok(object.into())
+        without_private_form(object).map_err(A::Error::custom)
     }
+}
+
+/// Returns the number or the text of a `RawValue` that serde_json has written as this object, or else the object.
+pub fn without_private_form(object: Map<String, Value>) -> Result<Value, &'static str> {
+    if object.len() != 1 {
+        return Ok(object.into());
+    }
+    match (object.get(NUMBER), object.get(RAW_VALUE)) {
+        // This error tells the library that the numbers need no conversion, which would fail for a long one.
+        (Some(Value::String(digits)), _) if digits.is_empty() => Err("a number has no digits"),
+        (Some(Value::String(digits)), _) => Ok(number(digits)),
+        (_, Some(text @ Value::String(_))) => Ok(text.clone()),
+        _ => Ok(object.into()),
+    }
+}
+
+/// Returns the number with these digits, or them as text if it would be rounded.
+pub fn number(digits: &str) -> Value {
+    PlainNumber::parse(digits).map_or_else(|| digits.into(), |number| json!(number))
 }

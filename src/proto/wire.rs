@@ -4,6 +4,7 @@
 
 pub(crate) mod delta;
 pub mod evidence;
+pub mod json_forms;
 pub mod preferences;
 pub(crate) mod state_chunks;
 pub mod values;

@@ -7,6 +7,7 @@ pub(crate) mod depth;
 pub(crate) mod dynamic;
 mod guard;
 pub(crate) mod json;
+mod json_numbers;
 #[cfg(feature = "json")]
 pub(crate) mod jsonb;
 pub(crate) mod outline;

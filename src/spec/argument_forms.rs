@@ -12,6 +12,7 @@ use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use super::{ChildId, ChildSpec, Spec};
+use crate::proto::wire::json_forms::differ_only_in_form;
 use crate::proto::wire::values::EXTENDED;
 
 /// The size of the trailer, which records where the plain form ends.
@@ -133,7 +134,9 @@ impl<'a> Forms<'a> {
     /// Whether both are the same arguments. One equal form is enough, because the other form may order a map differently each time.
     pub(crate) fn are_same(self, other: Forms<'_>) -> bool {
         let is_equal = |one: Option<&[u8]>, other: Option<&[u8]>| one.is_some() && one == other;
-        is_equal(self.plain, other.plain) || is_equal(self.named, other.named)
+        is_equal(self.plain, other.plain)
+            || is_equal(self.named, other.named)
+            || self.named.zip(other.named).is_some_and(|(own, other)| differ_only_in_form(own, other))
     }
 
     /// Returns the plain form for nodes that cannot decode the named one, or `None` unless both forms are present.

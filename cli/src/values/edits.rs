@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use haulout::proto::wire::json_forms::{NUMBER_HEAD, PlainNumber, RAW_VALUE_HEAD};
 use haulout::proto::wire::values::Mark;
 use serde_json::{Map, Value};
 
@@ -100,6 +101,11 @@ impl Encoder {
             (_, Value::Null) => self.put(&to_message_pack(edited)),
             (Some(Shape::Marked(inner)), _) => self.value(edited, model.part(inner)),
             (Some(Shape::TwoForms(readable)), _) => self.two_forms(edited, model, readable),
+            (Some(Shape::RawJson), _) => self.raw_json(edited, model),
+            (Some(Shape::Digits), Value::Number(number)) if matches!(model, Model::Original(_)) => {
+                self.private(NUMBER_HEAD, &number.to_string())
+            }
+            (Some(Shape::Digits), Value::String(text)) if is_long_number(text) => self.private(NUMBER_HEAD, text),
             (Some(Shape::List(elements)), Value::Array(edited)) => self.list(edited, model, &elements),
             (Some(Shape::Map(entries)), Value::Object(edited)) => self.map(edited, model, &entries),
             (_, Value::Object(edited)) => self.map(edited, Model::None, &[]),
@@ -128,6 +134,22 @@ impl Encoder {
         let start = self.out.bytes.len();
         self.value(edited, model.part(readable));
         self.out.bytes.extend_from_within(start..);
+    }
+
+    fn private(&mut self, head: &[u8], text: &str) {
+        self.put(head);
+        self.put(&to_message_pack(&text.into()));
+    }
+
+    fn raw_json(&mut self, edited: &Value, model: Model<'_>) {
+        match (edited, model) {
+            (Value::String(text), _) if text.parse::<Value>().is_ok() => self.private(RAW_VALUE_HEAD, text),
+            (_, Model::Original(_)) => self.private(RAW_VALUE_HEAD, &edited.to_string()),
+            _ => {
+                self.doubt("is not a string that holds JSON, unlike the `RawValue` beside it");
+                self.value(edited, Model::None);
+            }
+        }
     }
 
     fn binary(&mut self, bytes: &[u8]) {
@@ -222,6 +244,11 @@ impl Encoder {
         }
         self.put(&to_message_pack(&text.into()));
     }
+}
+
+/// Whether a string is how a number with too many digits is shown.
+fn is_long_number(text: &str) -> bool {
+    text.parse::<serde_json::Number>().is_ok() && PlainNumber::parse(text).is_none()
 }
 
 fn is_binary(model: Model<'_>) -> bool {

@@ -2,8 +2,9 @@
 //!
 //! Unlike [`Lenient`], it shows every well-formed value, so that the rest of a state can be edited beside a NaN or a tuple as a key.
 
+use haulout::proto::wire::json_forms::{NUMBER_HEAD, RAW_VALUE_HEAD, take_text};
 use haulout::proto::wire::values::{EXTENDED, Mark, Token, take_token, take_value};
-use haulout_console::json::Lenient;
+use haulout_console::json::{self, Lenient};
 use serde_json::Value;
 
 /// The JSON parser reads 127 levels, and the line of an export is one of them.
@@ -22,10 +23,20 @@ pub(super) enum Shape<'a> {
     Marked(&'a [u8]),
     /// A value that is stored in two forms, of which this is the human-readable one.
     TwoForms(&'a [u8]),
+    /// A number from a service with serde_json's `arbitrary_precision`. It is shown as text if it would be rounded.
+    Digits,
+    /// A `RawValue` of serde_json, which is shown as text.
+    RawJson,
 }
 
 impl Shape<'_> {
     pub(super) fn of(mut bytes: &[u8]) -> Option<Shape<'_>> {
+        if take_text(&mut bytes, NUMBER_HEAD).is_some() {
+            return Some(Shape::Digits);
+        }
+        if take_text(&mut bytes, RAW_VALUE_HEAD).is_some() {
+            return Some(Shape::RawJson);
+        }
         let (token, _) = take_token(&mut bytes)?;
         let mut next = || take_value(&mut bytes);
         Some(match token {
@@ -72,6 +83,12 @@ fn key_text(key: Value) -> String {
 }
 
 fn take(from: &mut &[u8], depth: usize, key_depth: usize) -> Option<Value> {
+    if let Some(digits) = take_text(from, NUMBER_HEAD) {
+        return Some(json::number(digits));
+    }
+    if let Some(text) = take_text(from, RAW_VALUE_HEAD) {
+        return Some(text.into());
+    }
     let (token, bytes) = take_token(from)?;
     if token == Token::Scalar {
         return Some(scalar(bytes));
@@ -132,6 +149,10 @@ pub(crate) fn is_untouched(stored: &Value, edited: &Value) -> bool {
         (Value::Object(stored), Value::Object(edited)) => {
             stored.len() == edited.len()
                 && stored.iter().all(|(key, a)| edited.get(key).is_some_and(|b| is_untouched(a, b)))
+        }
+        // An export of 0.1.7 shows the private forms of serde_json.
+        (Value::Number(_) | Value::String(_), Value::Object(edited)) => {
+            json::without_private_form(edited.clone()).as_ref() == Ok(stored)
         }
         _ => stored == edited,
     }

@@ -11,7 +11,8 @@ use serde::de::{self, DeserializeOwned, DeserializeSeed, Error as _, IntoDeseria
 use serde::{Deserialize, Deserializer, Serialize, forward_to_deserialize_any};
 
 use super::guard::guard;
-use super::{budget, depth, values};
+use super::{budget, depth, json, json_numbers, values};
+use crate::proto::wire::json_forms::RAW_VALUE;
 
 /// The deepest nesting that is read. Each level takes stack.
 const DEPTH_MAX: usize = 64;
@@ -26,6 +27,10 @@ pub(crate) fn write(value: &(impl Serialize + ?Sized)) -> Result<Vec<u8>, String
 
 /// Decodes what [`write()`] has encoded, from any type. The error names the field.
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    json_numbers::read(bytes, read_unconverted)
+}
+
+fn read_unconverted<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     budget::read(depth::is_deep(bytes), |budget| {
         let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes);
         deserializer.set_max_depth(DEPTH_MAX);
@@ -162,8 +167,18 @@ impl<'de> Deserializer<'de> for Input<'_> {
         }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_newtype_struct(self)
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Error> {
+        if name != RAW_VALUE {
+            return visitor.visit_newtype_struct(self);
+        }
+        // An operator gives a `RawValue` as it is shown: as a string that holds JSON. serde_json trusts that string.
+        let entries = match self.value {
+            Value::Map(entries) => entries,
+            text => vec![(Value::Key(RAW_VALUE.into()), text)],
+        };
+        let [(_, Value::Text(text))] = &entries[..] else { return Err(Error::custom("expected JSON in a string")) };
+        json::read::<de::IgnoredAny>(text.as_bytes()).map_err(Error::custom)?;
+        visitor.visit_map(Entries::new(entries, self.unknown_field))
     }
 
     fn deserialize_struct<V: Visitor<'de>>(

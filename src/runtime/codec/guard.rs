@@ -7,6 +7,7 @@ use std::fmt;
 use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use super::budget::{Budget, Level};
+use crate::proto::wire::json_forms::RAW_VALUE;
 
 /// A deserializer, or anything that passes between it and a type: a visitor, a seed, or the access to the parts of a value. Each wraps what
 /// it passes on, so that the visitors of all levels are guarded.
@@ -58,11 +59,19 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Guarded<'_, D> {
         deserialize_map(),
         deserialize_tuple(len: usize),
         deserialize_unit_struct(name: &'static str),
-        deserialize_newtype_struct(name: &'static str),
         deserialize_tuple_struct(name: &'static str, len: usize),
         deserialize_struct(name: &'static str, fields: Names),
         deserialize_enum(name: &'static str, variants: Names)
     );
+
+    #[inline]
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
+        // A `RawValue` asks for a newtype, but accepts only the map that it has written. No binary format knows that.
+        if name == RAW_VALUE && !self.inner.is_human_readable() {
+            return self.deserialize_any(visitor);
+        }
+        self.inner.deserialize_newtype_struct(name, guard(visitor, self.budget))
+    }
 
     #[inline]
     fn is_human_readable(&self) -> bool {

@@ -10,11 +10,56 @@ use super::{depth, shapes, values};
 
 #[cfg(feature = "json")]
 mod parser {
+    use serde_json::Value;
+
     use super::{DeserializeOwned, Serialize};
+    use crate::proto::wire::json_forms::PlainNumber;
     use crate::runtime::codec::guard::guard;
     use crate::runtime::codec::{budget, depth};
 
+    /// Whether serde_json is known to have that feature, with which a number owns a string.
+    pub(crate) const HAS_ARBITRARY_PRECISION: bool = std::mem::needs_drop::<serde_json::Number>();
+
     pub(crate) fn read<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
+        let parsed = parse(json);
+        if HAS_ARBITRARY_PRECISION { parsed.or_else(|why| read_through_value(json).ok_or(why)) } else { parsed }
+    }
+
+    /// With `arbitrary_precision`, the parser can't read an `f64` under `tag`, `untagged` or `flatten`. A `Value` can pass one on, if its
+    /// text is the shortest one.
+    fn read_through_value<T: DeserializeOwned>(json: &[u8]) -> Option<T> {
+        let convert = |value: &Value| {
+            budget::read(depth::is_deep_json(json), |budget| {
+                T::deserialize(guard(value, budget)).map_err(|error| error.to_string())
+            })
+        };
+        let mut value = parse(json).ok()?;
+        if let Ok(typed) = convert(&value) {
+            return Some(typed);
+        }
+        shorten_floats(&mut value);
+        convert(&value).ok()
+    }
+
+    fn shorten_floats(value: &mut Value) {
+        let mut parts = vec![value];
+        while let Some(part) = parts.pop() {
+            match part {
+                Value::Array(items) => parts.extend(items),
+                Value::Object(entries) => parts.extend(entries.values_mut()),
+                Value::Number(number) => {
+                    if let Some(PlainNumber::Float(float)) = PlainNumber::parse(&number.to_string())
+                        && let Some(shortest) = serde_json::Number::from_f64(float)
+                    {
+                        *number = shortest;
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
         budget::read(depth::is_deep_json(json), |budget| {
             let mut parser = serde_json::Deserializer::from_slice(json);
             let value = T::deserialize(guard(&mut parser, budget)).map_err(|error| error.to_string())?;
@@ -30,6 +75,8 @@ mod parser {
 
 #[cfg(not(feature = "json"))]
 mod parser {
+    pub(crate) const HAS_ARBITRARY_PRECISION: bool = false;
+
     const OFF: &str = "haulout was built without its feature `json`";
 
     pub(crate) fn read<T>(_: &[u8]) -> Result<T, String> {
@@ -41,7 +88,7 @@ mod parser {
     }
 }
 
-pub(crate) use parser::{read, write};
+pub(crate) use parser::{HAS_ARBITRARY_PRECISION, read, write};
 
 /// Encodes a value, unless it would not come back equal or PostgreSQL would refuse it (W7).
 pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {

@@ -17,11 +17,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::hasher::Hasher;
-use self::hasher::{Detail, Field, Hashed, hash_text, mix};
+use self::hasher::{Detail, Field, Hashed, Numbers, hash_text, mix};
 use self::reader::Reader;
 use super::{depth, shapes, stack, values};
 use crate::proto::base::store_gate::store_only;
 use crate::proto::store::request_keys::{Digest, REPLY_BYTES_MAX, RecordedCall};
+use crate::proto::wire::json_forms::{NUMBER, with_plain_numbers};
 use crate::proto::wire::values::take_value;
 
 /// What precedes an outline, which follows the recorded reply. Nodes and callers of 0.1.4 ignore all bytes after a reply.
@@ -88,14 +89,32 @@ impl Details {
     }
 }
 
-/// Reads what follows a reply. Returns the outline with the details of its fields, and the hash of all details if it has them.
-fn read_outline(bytes: &[u8]) -> Option<(Outline, Option<u64>)> {
+/// What follows the details since 0.1.8, if the request has private numbers: its hashes in a build without `arbitrary_precision`. Such a
+/// build can't compute the other hashes for `19.90`, because it has only `19.9`.
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+struct PlainHashes {
+    whole: u64,
+    details: u64,
+}
+
+/// What follows a recorded reply.
+struct Recorded {
+    /// Its fields have their details.
+    outline: Outline,
+    /// The hash of all details.
+    details: Option<u64>,
+    plain: Option<PlainHashes>,
+}
+
+fn read_outline(bytes: &[u8]) -> Option<Recorded> {
     let (mut outline, rest) = postcard::take_from_bytes::<Outline>(bytes.strip_prefix(MARKER)?).ok()?;
-    let Ok(details) = postcard::from_bytes::<Details>(rest) else { return Some((outline, None)) };
+    let Ok((details, rest)) = postcard::take_from_bytes::<Details>(rest) else {
+        return Some(Recorded { outline, details: None, plain: None });
+    };
     for (index, detail) in details.fields {
         outline.fields.get_mut(index)?.detail = detail;
     }
-    Some((outline, Some(details.whole)))
+    Some(Recorded { outline, details: Some(details.whole), plain: postcard::from_bytes(rest).ok() })
 }
 
 /// The request of a call with a key. Its methods run the `Serialize` and `Deserialize` of the user's type, which may panic.
@@ -110,6 +129,7 @@ pub(crate) struct RequestRecord {
     digest: Digest,
     /// `None` if the request does not serialize.
     outline: Option<(Outline, Details)>,
+    plain: Option<PlainHashes>,
 }
 
 impl RequestRecord {
@@ -118,7 +138,10 @@ impl RequestRecord {
         let digest = self.digest;
         let Some((mut outline, mut details)) = self.outline else { return RecordedCall { digest, reply } };
         let append = |outline: &Outline, details: &Details| {
-            let all = postcard::to_extend(&(outline, details), [&reply, MARKER].concat()).ok()?;
+            let mut all = postcard::to_extend(&(outline, details), [&reply, MARKER].concat()).ok()?;
+            if let Some(plain) = &self.plain {
+                all = postcard::to_extend(plain, all).ok()?;
+            }
             let fits = all.len() <= REPLY_BYTES_MAX && outline.fields.len() <= FIELDS_MAX;
             fits.then(|| Bytes::from(all))
         };
@@ -145,11 +168,19 @@ impl KeyedRequest {
     /// Returns what to record of this request.
     pub(crate) fn record(&self) -> RequestRecord {
         store_only!();
-        let outline = Reader::new(self).map(|Reader { hashed, .. }| {
-            let details = Details::of(&hashed);
-            (Outline { bytes: self.hash_of_bytes(), whole: hashed.whole, fields: hashed.fields }, details)
-        });
-        RequestRecord { digest: self.digest(), outline }
+        let digest = self.digest();
+        let Some(Reader { hashed, .. }) = Reader::new(self, Numbers::Own) else {
+            return RequestRecord { digest, outline: None, plain: None };
+        };
+        let plain = if has_private_numbers(&hashed.fields) { self.plain_hashes() } else { None };
+        let details = Details::of(&hashed);
+        let outline = Outline { bytes: self.hash_of_bytes(), whole: hashed.whole, fields: hashed.fields };
+        RequestRecord { digest, outline: Some((outline, details)), plain }
+    }
+
+    fn plain_hashes(&self) -> Option<PlainHashes> {
+        let Hashed { whole, details, .. } = reader::hash(self, &self.body, Numbers::Plain).ok()?;
+        Some(PlainHashes { whole, details })
     }
 
     /// Fails unless this node can read the request.
@@ -161,9 +192,9 @@ impl KeyedRequest {
     pub(crate) fn reply_from(&self, call: &RecordedCall) -> Option<Bytes> {
         store_only!();
         let (reply, rest) = split(call);
-        let has_same_digest = call.digest == self.digest();
+        let has_same_digest = call.digest == self.digest() || Some(call.digest) == self.plain_digest();
         let is_repeat = match read_outline(rest) {
-            Some((first, details)) => self.repeats(&first, details, has_same_digest),
+            Some(first) => self.repeats(&first, has_same_digest),
             None => has_same_digest,
         };
         is_repeat.then_some(reply)
@@ -174,18 +205,40 @@ impl KeyedRequest {
         Digest::of_typed(shapes::digest(self.name, &self.body))
     }
 
+    /// Returns the digest from a caller without `arbitrary_precision`, if that is another one.
+    fn plain_digest(&self) -> Option<Digest> {
+        let plain = with_plain_numbers(&self.body)?;
+        Some(Digest::of_typed(shapes::digest(self.name, &plain.bytes.into())))
+    }
+
     fn hash_of_bytes(&self) -> u64 {
         mix(hash_text(self.name), twox_hash::XxHash3_64::oneshot(&self.body))
     }
 
-    fn repeats(&self, first: &Outline, details: Option<u64>, has_same_digest: bool) -> bool {
-        if first.bytes == self.hash_of_bytes() {
+    fn repeats(&self, first: &Recorded, has_same_digest: bool) -> bool {
+        let Recorded { outline, details, plain } = first;
+        if outline.bytes == self.hash_of_bytes() || plain.is_some() && *plain == self.plain_hashes() {
             return true;
         }
-        let Some(reader) = Reader::new(self) else { return false };
-        let is_equal =
-            first.whole == reader.hashed.whole && details.is_none_or(|details| details == reader.hashed.details);
-        let is_explained = || comparison::is_explained(&first.fields, &reader, has_same_digest, details.is_some());
-        is_equal || stack::with_room(depth::is_deep(&self.body), is_explained)
+
+        // The outline has its numbers in the form of the build that has recorded it. Without its fields, that form is unknown.
+        let forms: &[Numbers] = if outline.fields.is_empty() {
+            &[Numbers::Plain, Numbers::Private]
+        } else if has_private_numbers(&outline.fields) {
+            &[Numbers::Private]
+        } else {
+            &[Numbers::Plain]
+        };
+        forms.iter().filter_map(|numbers| Reader::new(self, *numbers)).any(|reader| {
+            let is_equal =
+                outline.whole == reader.hashed.whole && details.is_none_or(|details| details == reader.hashed.details);
+            let is_explained =
+                || comparison::is_explained(&outline.fields, &reader, has_same_digest, details.is_some());
+            is_equal || stack::with_room(depth::is_deep(&self.body), is_explained)
+        })
     }
+}
+
+fn has_private_numbers(fields: &[Field]) -> bool {
+    fields.iter().any(|field| field.name() == Some(NUMBER))
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::wire::json_forms::with_plain_numbers;
 use crate::proto::wire::values::{EXTENDED, Mark, NIL, Token, take_token, take_value, to_plain};
 
 /// Deeper values are compared as bytes.
@@ -123,8 +124,10 @@ pub(crate) fn are_read_alike(one: &Bytes, other: &Bytes, saved: Option<&Bytes>) 
 
 /// Returns the names of the fields that a saved value has and its reading lacks. Empty and renamed ones are left out.
 pub(crate) fn dropped_fields(saved: &Bytes, read: &Bytes) -> OrdSet<String> {
-    let saved = to_plain(saved.clone());
-    let read = to_plain(read.clone());
+    // The digits of a private number are not a field.
+    let plain = |value: &Bytes| to_plain(with_plain_numbers(value).map_or(value.clone(), |plain| plain.bytes.into()));
+    let saved = plain(saved);
+    let read = plain(read);
     let before = paths(&saved);
     let after = paths(&read);
     let content = |mut field: Field<'_>| (field.parent, fingerprint(&mut field.value, ROOT, 0, &|_| false));

@@ -30,7 +30,7 @@ use self::reader::Report;
 use self::writer::{Decide, Place, Risk};
 use super::budget::{Budget, Purpose};
 use super::guard::guard;
-use super::{depth, stack};
+use super::{depth, json_numbers, stack};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::runtime::sync::panic_text;
@@ -46,9 +46,9 @@ pub(crate) fn write_uncached<T: Serialize + DeserializeOwned>(value: &T) -> Resu
     write_with(write, &choose_marks(write, Check::of::<T>())?)
 }
 
-/// Encodes a value whose type need not implement `Deserialize`. Without a `check`, every place that may need a mark gets one.
+/// Encodes a state, whose type need not implement `Deserialize`. Without a `check`, every place that may need a mark gets one.
 pub(crate) fn write_for<T: Serialize + ?Sized>(value: &T, check: Option<Check>) -> Result<Vec<u8>, String> {
-    let write: Write<'_> = &|decide| writer::write(value, decide);
+    let write: Write<'_> = &|decide| writer::write_state(value, decide);
     match check {
         Some(check) => {
             let is_new = cache::get(check.id(), Place::ROOT).is_none();
@@ -62,11 +62,15 @@ pub(crate) fn write_for<T: Serialize + ?Sized>(value: &T, check: Option<Check>) 
 ///
 /// A node writes its own replies with this, so that a service links no code to read them. They must not use `tag`, `untagged` or `flatten`.
 pub(crate) fn write_compact<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
-    writer::write(value, &mut |place| Ok(place.risk == Risk::Nil))
+    writer::write_state(value, &mut |place| Ok(place.risk == Risk::Nil))
 }
 
 /// Decodes a value, which another version of the service may have written. The error names the field.
 pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    json_numbers::read(bytes, read_unconverted)
+}
+
+fn read_unconverted<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     if bytes.starts_with(&EXTENDED) || depth::is_deep(bytes) {
         return read_own(bytes);
     }

@@ -177,3 +177,18 @@ fn a_malformed_or_deep_value_is_not_shown_and_is_no_model() {
     let line = json!({"value": show(&nested(0x91, 125, b"\xc4\x01\x07")).unwrap()});
     assert_eq!(serde_json::from_str::<Value>(&line.to_string()).unwrap(), line);
 }
+
+#[test]
+fn the_private_forms_of_serde_json_are_shown_as_their_content_and_survive_an_edit() {
+    use haulout::proto::wire::json_forms::{NUMBER, RAW_VALUE};
+    let private = |cents: &str, wei: &str, raw: &str| json!({"cents": {NUMBER: cents}, "price": {NUMBER: "19.90"}, "wei": {NUMBER: wei}, "raw": {RAW_VALUE: raw}});
+    let stored = private("1250", "100000000000000000001", "[1]");
+    let bytes = to_message_pack(&stored);
+    let shown = json!({"cents": 1250, "price": 19.9, "wei": "100000000000000000001", "raw": "[1]"});
+    assert_eq!(show(&bytes).as_ref(), Some(&shown));
+    assert_eq!(crate::values::from_message_pack(&bytes).as_ref(), Ok(&shown));
+    assert!(is_untouched(&shown, &stored), "an export of 0.1.7 counts as edited");
+
+    let edited = json!({"cents": 7, "price": 19.9, "wei": "100000000000000000002", "raw": "[2]"});
+    assert_eq!(encode(&edited, &bytes).bytes, to_message_pack(&private("7", "100000000000000000002", "[2]")));
+}

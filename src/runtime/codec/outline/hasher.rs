@@ -150,10 +150,22 @@ impl Hashed {
     }
 }
 
+/// The [form](crate::proto::wire::json_forms) in which the numbers of serde_json are hashed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Numbers {
+    /// The one that this build gives them.
+    Own,
+    /// That of a build without `arbitrary_precision`.
+    Plain,
+    /// That of a build with it.
+    Private,
+}
+
 /// Hashes one value. By default, values count as equal across the changes of a type that serde can read, such as `u32` to `f64`.
 pub(crate) struct Hasher {
     /// Whether the kind of a number counts, and the order of every map that is not a `HashMap`.
     pub(super) is_exact: bool,
+    pub(super) numbers: Numbers,
     /// The last name that was serialized as a string.
     pub(super) last_name: String,
     /// The bits of the numbers that the request has as `f32`, each widened to an `f64`.
@@ -169,7 +181,14 @@ impl Hasher {
         let whole = hash_text(request);
         let fields = vec![Field::new(0, Step::Request(whole as u32), 0)];
         let hashed = Hashed { whole, details: 0, fields };
-        Hasher { is_exact: false, last_name: String::new(), sent_as_f32: OrdSet::new(), indexes: OrdMap::new(), hashed }
+        Hasher {
+            is_exact: false,
+            numbers: Numbers::Own,
+            last_name: String::new(),
+            sent_as_f32: OrdSet::new(),
+            indexes: OrdMap::new(),
+            hashed,
+        }
     }
 
     pub(super) fn exact() -> Self {
@@ -177,7 +196,7 @@ impl Hasher {
     }
 
     pub(super) fn add<T: Serialize>(&mut self, value: &T) -> Result<(), String> {
-        let hash = value.serialize(ValueHasher::new(self, Place::default())).map_err(|error| error.to_string())?;
+        let hash = ValueHasher::new(self, Place::default()).hash(value).map_err(|error| error.to_string())?;
         self.hashed.whole = mix(self.hashed.whole, hash);
         Ok(())
     }

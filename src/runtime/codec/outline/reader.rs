@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use super::KeyedRequest;
 use super::encoded::{self, Entry};
-use super::hasher::{Field, Hashed, Hasher, Step, children_of, hash_text, mix};
+use super::hasher::{Field, Hashed, Hasher, Numbers, Step, children_of, hash_text, mix};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::wire::json_forms::NUMBER;
 
 /// The most copies that are decoded for one call, and the most bytes of them. The actor handles nothing else meanwhile.
 const TRIALS_MAX: usize = 1_024;
@@ -28,6 +29,7 @@ const MISFIT: &[u8] = b"\x81\xc0\xc0";
 /// A request as its type has read it.
 pub(super) struct Reader<'a> {
     request: &'a KeyedRequest,
+    numbers: Numbers,
     pub(super) hashed: Hashed,
     pub(super) children: Vec<Vec<usize>>,
     /// Where the values of each field are in the request. It may be empty for a field that contains no other.
@@ -39,11 +41,12 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Returns `None` if the request does not deserialize, or does not serialize again.
-    pub(super) fn new(request: &'a KeyedRequest) -> Option<Self> {
-        let hashed = hash(request, &request.body).ok()?;
+    pub(super) fn new(request: &'a KeyedRequest, numbers: Numbers) -> Option<Self> {
+        let hashed = hash(request, &request.body, numbers).ok()?;
         let count = hashed.fields.len();
         let mut reader = Reader {
             request,
+            numbers,
             children: children_of(&hashed.fields),
             hashed,
             parts: vec![Vec::new(); count],
@@ -66,7 +69,8 @@ impl<'a> Reader<'a> {
     /// Finds the fields of a struct in the request, and marks those that it lacks.
     fn locate_named_children(&mut self, parent: usize) {
         let mut named = self.children[parent].clone();
-        named.retain(|child| self.field(*child).name().is_some());
+        // A number that was sent in the plain form lacks the field for its digits. As a default, they would match any other number.
+        named.retain(|child| self.field(*child).name().is_some_and(|name| name != NUMBER));
         if named.is_empty() {
             return;
         }
@@ -126,7 +130,7 @@ impl<'a> Reader<'a> {
 
     fn try_body(&self, body: &[u8]) -> Result<Hashed, String> {
         self.trials.set(self.trials.get() + 1);
-        if self.is_exhausted() { Err(String::new()) } else { hash(self.request, body) }
+        if self.is_exhausted() { Err(String::new()) } else { hash(self.request, body, self.numbers) }
     }
 
     /// Decodes the request after an edit of the entries of a struct.
@@ -265,8 +269,9 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn hash(request: &KeyedRequest, body: &[u8]) -> Result<Hashed, String> {
+pub(super) fn hash(request: &KeyedRequest, body: &[u8], numbers: Numbers) -> Result<Hashed, String> {
     let mut hasher = Hasher::new(request.name);
+    hasher.numbers = numbers;
     hasher.sent_as_f32 = encoded::narrow_floats(body).map(|number| f64::from(number).to_bits()).collect();
     (request.hash)(body, &mut hasher)?;
     Ok(hasher.finish())

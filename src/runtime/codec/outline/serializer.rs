@@ -7,7 +7,9 @@ use std::any::type_name;
 use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 
-use super::hasher::{Hasher, Place, Step, hash_text, mix};
+use super::hasher::{Hasher, Numbers, Place, Step, hash_text, mix};
+use crate::proto::wire::json_forms::{NUMBER, PlainNumber};
+use crate::runtime::codec::json_numbers;
 
 // What a value is, so that values of different kinds have different hashes.
 const NIL: u64 = 1;
@@ -31,6 +33,11 @@ fn is_set(name: &str) -> bool {
     is_type(name, "HashSet") || is_type(name, "BTreeSet") || is_type(name, "BinaryHeap") || name.contains("set::Iter<")
 }
 
+/// Returns the name of a type, or of its content if it is a `Box` or an `Arc`. Those pass their serializer on.
+fn without_pointer(name: &str) -> &str {
+    if is_type(name, "::Box") || is_type(name, "::Arc") { name.strip_suffix('>').unwrap_or(name) } else { name }
+}
+
 /// Hashes one part of a value.
 pub(super) struct ValueHasher<'h> {
     hasher: &'h mut Hasher,
@@ -39,11 +46,46 @@ pub(super) struct ValueHasher<'h> {
     somes: u64,
     /// Whether it is a name, which is only kept in [`Hasher::last_name`].
     is_name: bool,
+    /// The name of its type, or empty.
+    type_name: &'static str,
 }
 
 impl<'h> ValueHasher<'h> {
     pub(super) fn new(hasher: &'h mut Hasher, place: Place) -> Self {
-        ValueHasher { hasher, place, somes: 0, is_name: false }
+        ValueHasher { hasher, place, somes: 0, is_name: false, type_name: "" }
+    }
+
+    pub(super) fn hash<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
+        value.serialize(ValueHasher { type_name: type_name::<T>(), ..self })
+    }
+
+    fn number(self, number: PlainNumber) -> Result<u64, Error> {
+        if self.hasher.numbers == Numbers::Private
+            && json_numbers::is_json_type(without_pointer(self.type_name))
+            && let Some(text) = json_numbers::text_of(number)
+        {
+            return self.private_number(text);
+        }
+        match number {
+            PlainNumber::Unsigned(value) => self.serialize_i128(value.into()),
+            PlainNumber::Negative(value) => self.serialize_i128(value.into()),
+            PlainNumber::Float(value) => self.float(value, false),
+        }
+    }
+
+    fn private_number(self, text: String) -> Result<u64, Error> {
+        let mut parts = self.parts(Shape::Struct);
+        parts.add_field(NUMBER, &text)?;
+        parts.finish()
+    }
+
+    /// Hashes the private number whose text is the last name, as a plain one if possible.
+    fn converted_number(self) -> Result<u64, Error> {
+        let text = std::mem::take(&mut self.hasher.last_name);
+        match PlainNumber::parse(&text) {
+            Some(number) => self.number(number),
+            None => self.private_number(text),
+        }
     }
 
     fn leaf(self, hash: u64) -> Result<u64, Error> {
@@ -55,7 +97,7 @@ impl<'h> ValueHasher<'h> {
         if !self.hasher.is_exact {
             let whole = value as i64;
             if whole as f64 == value {
-                return self.serialize_i64(whole);
+                return self.serialize_i128(whole.into());
             }
             self.hasher.add_float(self.place, value, is_f32);
             // After a change from `f32` to `f64`, a caller sends 0.1 where the first request had 0.10000000149.
@@ -72,7 +114,7 @@ impl<'h> ValueHasher<'h> {
         let fields = match shape {
             Shape::List => hasher.enter(place, Step::ListItems),
             Shape::Set => hasher.enter(place, Step::SetItems),
-            Shape::Map { .. } | Shape::Struct => place,
+            Shape::Map { .. } | Shape::Struct | Shape::Number => place,
         };
         Parts { hasher, place, shape, is_in_some: somes > 0, fields, variant: 0, count: 0, sum: 0, key: Key::None }
     }
@@ -111,8 +153,16 @@ impl<'h> Serializer for ValueHasher<'h> {
     type SerializeStruct = Parts<'h>;
     type SerializeStructVariant = Parts<'h>;
 
-    integers!(serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64));
-    integers!(serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64));
+    integers!(serialize_i8(i8), serialize_i16(i16), serialize_i32(i32));
+    integers!(serialize_u8(u8), serialize_u16(u16), serialize_u32(u32));
+
+    fn serialize_i64(self, value: i64) -> Result<u64, Error> {
+        self.number(u64::try_from(value).map_or(PlainNumber::Negative(value), PlainNumber::Unsigned))
+    }
+
+    fn serialize_u64(self, value: u64) -> Result<u64, Error> {
+        self.number(PlainNumber::Unsigned(value))
+    }
 
     fn serialize_i128(self, value: i128) -> Result<u64, Error> {
         self.serialize_u128(value.cast_unsigned())
@@ -132,7 +182,7 @@ impl<'h> Serializer for ValueHasher<'h> {
     }
 
     fn serialize_f64(self, value: f64) -> Result<u64, Error> {
-        self.float(value, false)
+        self.number(PlainNumber::Float(value))
     }
 
     fn serialize_char(self, value: char) -> Result<u64, Error> {
@@ -160,7 +210,7 @@ impl<'h> Serializer for ValueHasher<'h> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Error> {
-        value.serialize(ValueHasher { somes: self.somes + 1, ..self })
+        ValueHasher { somes: self.somes + 1, ..self }.hash(value)
     }
 
     fn serialize_unit(self) -> Result<u64, Error> {
@@ -177,7 +227,7 @@ impl<'h> Serializer for ValueHasher<'h> {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result<u64, Error> {
-        value.serialize(self)
+        self.hash(value)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -188,7 +238,7 @@ impl<'h> Serializer for ValueHasher<'h> {
         value: &T,
     ) -> Result<u64, Error> {
         let (name, place) = self.hasher.enter_variant(self.place, variant, false);
-        let content = value.serialize(ValueHasher::new(self.hasher, place))?;
+        let content = ValueHasher::new(self.hasher, place).hash(value)?;
         Ok(mix(name, content))
     }
 
@@ -229,8 +279,9 @@ impl<'h> Serializer for ValueHasher<'h> {
         Ok(if len.is_none() { self.parts(Shape::Struct) } else { self.map("") })
     }
 
-    fn serialize_struct(self, _: &str, _: usize) -> Result<Parts<'h>, Error> {
-        Ok(self.parts(Shape::Struct))
+    fn serialize_struct(self, name: &str, _: usize) -> Result<Parts<'h>, Error> {
+        let is_converted = self.hasher.numbers == Numbers::Plain && name == NUMBER;
+        Ok(self.parts(if is_converted { Shape::Number } else { Shape::Struct }))
     }
 
     fn serialize_struct_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Parts<'h>, Error> {
@@ -242,8 +293,12 @@ impl<'h> Serializer for ValueHasher<'h> {
 enum Shape {
     List,
     Set,
-    Map { is_ordered: bool },
+    Map {
+        is_ordered: bool,
+    },
     Struct,
+    /// A private number that is hashed as a plain one.
+    Number,
 }
 
 /// The key whose value comes next.
@@ -280,7 +335,7 @@ impl Parts<'_> {
         self.count += 1;
         let is_ordered = match self.shape {
             Shape::List => true,
-            Shape::Set => false,
+            Shape::Set | Shape::Number => false,
             Shape::Map { is_ordered } => is_ordered,
             Shape::Struct => self.hasher.is_exact,
         };
@@ -294,7 +349,7 @@ impl Parts<'_> {
 
     fn add_item<T: Serialize + ?Sized>(&mut self, item: &T) -> Result<(), Error> {
         let (index, place) = self.begin_item();
-        let hash = item.serialize(ValueHasher::new(self.hasher, place))?;
+        let hash = ValueHasher::new(self.hasher, place).hash(item)?;
         self.add(index, hash);
         Ok(())
     }
@@ -304,13 +359,16 @@ impl Parts<'_> {
     }
 
     fn add_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result<(), Error> {
+        if name == NUMBER && self.shape == Shape::Number {
+            return value.serialize(self.name_hasher()).map(drop);
+        }
         if is_name(type_name::<T>()) {
             value.serialize(self.name_hasher())?;
             self.add_tag(name);
             return Ok(());
         }
         let (name, place) = self.hasher.enter_field(self.fields, name);
-        let hash = value.serialize(ValueHasher::new(self.hasher, place))?;
+        let hash = ValueHasher::new(self.hasher, place).hash(value)?;
         self.add(name, hash);
         Ok(())
     }
@@ -334,6 +392,9 @@ impl Parts<'_> {
 
     fn finish(self) -> Result<u64, Error> {
         let Parts { hasher, place, shape, count, .. } = self;
+        if shape == Shape::Number {
+            return ValueHasher::new(hasher, place).converted_number();
+        }
         let head = if matches!(shape, Shape::List | Shape::Set) { mix(LIST, count) } else { MAP };
         hasher.add_leaf(place, head, count == 0 && shape != Shape::Struct && !self.is_in_some);
         // Without this, an empty map would have no field that differs from those of a full one.
@@ -411,7 +472,7 @@ impl ser::SerializeMap for Parts<'_> {
             Key::Field(name) => self.add_field(&name, value),
             Key::Entry(key) => {
                 let place = self.hasher.enter(self.place, Step::MapValues).item(key);
-                let hash = value.serialize(ValueHasher::new(self.hasher, place))?;
+                let hash = ValueHasher::new(self.hasher, place).hash(value)?;
                 self.add(key, hash);
                 Ok(())
             }

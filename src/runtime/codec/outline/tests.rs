@@ -37,7 +37,7 @@ where
     let other: New = serde_json::from_value(other).unwrap();
     let mut arrivals = vec![arriving::<Old>(&old), arriving::<New>(&old), arriving::<New>(&new)];
     let on_old_node = arriving::<Old>(&new);
-    let is_reversible = Reader::new(&on_old_node).is_some();
+    let is_reversible = Reader::new(&on_old_node, Numbers::Own).is_some();
     if is_reversible {
         arrivals.push(on_old_node);
     }

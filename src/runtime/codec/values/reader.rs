@@ -13,6 +13,7 @@ use serde::de::{
 use super::scalar::Scalar;
 use super::{Step, field_name, in_field, option_content};
 use crate::proto::base::ordered::OrdSet;
+use crate::proto::wire::json_forms::RAW_VALUE;
 use crate::proto::wire::values::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
 use crate::runtime::codec::budget::{self, Budget, Level, Purpose, TOO_MANY_LEVELS};
 use crate::runtime::codec::depth;
@@ -387,6 +388,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'_, 'de> {
         if name == rmp_serde::MSGPACK_EXT_STRUCT_NAME {
             let (_, bytes) = self.take_typed()?;
             return Rmp::from_read_ref(bytes).deserialize_newtype_struct(name, visitor);
+        }
+        if name == RAW_VALUE {
+            return self.deserialize_map(visitor);
         }
         self.unwrapped(|reader| visitor.visit_newtype_struct(reader))
     }

@@ -11,9 +11,10 @@ use serde::ser::{
 };
 
 use super::{STEPS_MAX, Step, field_name, in_field, option_content};
+use crate::proto::wire::json_forms::RAW_VALUE;
 use crate::proto::wire::values::{DEPTH_MAX, EXTENDED, MARK, Mark, NIL, take_value};
 use crate::runtime::codec::budget::{self, Budget, CHAIN_LEVELS_MAX, OUT_OF_STACK, Purpose, TOO_MANY_LEVELS};
-use crate::runtime::codec::depth;
+use crate::runtime::codec::{depth, json_numbers};
 
 /// Most values fit, so that their buffer need not grow.
 const FIRST_BYTES: usize = 128;
@@ -41,7 +42,7 @@ pub(super) enum Risk {
     Form,
     /// An `i128` or `u128`, which serde's buffer can't hold.
     Wide,
-    /// A field that is skipped, and may have no default. There is no mark for it.
+    /// A field that is skipped and may have no default, or a `RawValue`, which serde's buffer can't hold. There is no mark for either.
     Omitted,
 }
 
@@ -51,6 +52,15 @@ pub(super) type Decide<'a> = &'a mut dyn FnMut(Place) -> Result<bool, &'static s
 /// Encodes a value. The error names the field.
 pub(super) fn write<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Result<Vec<u8>, String> {
     write_root(&|out| out.part(Position::ROOT, 0, value), decide, DEPTH_MAX)?
+}
+
+/// Like [`write()`], with the numbers of serde_json in the [form that every build reads](json_numbers).
+pub(super) fn write_state<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Result<Vec<u8>, String> {
+    let root = |out: &mut Output<'_>| {
+        out.converts_numbers = true;
+        out.part(Position::ROOT, 0, value)
+    };
+    write_root(&root, decide, DEPTH_MAX)?
 }
 
 /// Whether a value is [deep](depth::is_deep). Fails if it exceeds its budget.
@@ -88,6 +98,7 @@ fn attempt(root: Root<'_>, decide: Decide<'_>, depth_max: usize, budget: &Budget
         decided: None,
         is_extended: false,
         is_readable: false,
+        converts_numbers: false,
         depth_max,
         depth_allowed: depth_max,
         budget,
@@ -223,6 +234,8 @@ struct Output<'d> {
     is_extended: bool,
     /// Whether the human-readable form of a value is being written.
     is_readable: bool,
+    /// Whether the private numbers of serde_json are made plain.
+    converts_numbers: bool,
     /// The nesting depth that arrays and maps must stay below.
     depth_max: usize,
     /// Equal to `depth_max` until a part has reached that depth, and 0 from then on.
@@ -247,6 +260,9 @@ impl Output<'_> {
         let has_two_forms = Cell::new(false);
         if let Err(error) = value.serialize(Writer { out: self, at, has_two_forms: &has_two_forms }) {
             return Err(self.note_failure(error));
+        }
+        if self.converts_numbers && json_numbers::is_json_type(type_name::<T>()) {
+            json_numbers::make_plain(&mut self.bytes, start);
         }
         if has_two_forms.get() && !self.is_readable && self.wants_mark(at, Risk::Form)? {
             self.prepend_readable(at, start, value);
@@ -543,7 +559,10 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
     }
 
     #[inline]
-    fn serialize_struct(self, _: &str, len: usize) -> Result<Parts<'a, 'd>, Error> {
+    fn serialize_struct(self, name: &str, len: usize) -> Result<Parts<'a, 'd>, Error> {
+        if name == RAW_VALUE {
+            self.out.wants_mark(self.at, Risk::Omitted)?;
+        }
         self.begin(&MAP, len)
     }
 
@@ -601,9 +620,9 @@ impl Parts<'_, '_> {
 
     /// Corrects the length, if it was unknown or a handwritten `Serialize` declared a wrong one.
     #[inline]
-    fn finish(self) -> Written {
+    fn finish(&mut self) -> Written {
         if self.count != self.declared {
-            replace_head(&mut self.out.bytes, self.head, self.heads, self.count);
+            replace_head(&mut self.out.bytes, self.head.clone(), self.heads, self.count);
         }
         Ok(())
     }
@@ -637,7 +656,7 @@ impl SerializeSeq for Parts<'_, '_> {
     }
 
     #[inline]
-    fn end(self) -> Written {
+    fn end(mut self) -> Written {
         self.finish()
     }
 }
@@ -664,8 +683,12 @@ impl SerializeMap for Parts<'_, '_> {
     }
 
     #[inline]
-    fn end(self) -> Written {
-        self.finish()
+    fn end(mut self) -> Written {
+        self.finish()?;
+        if self.count == 1 {
+            json_numbers::escape_map(&mut self.out.bytes, self.head.start);
+        }
+        Ok(())
     }
 }
 
@@ -681,7 +704,7 @@ macro_rules! tuples {
             }
 
             #[inline]
-            fn end(self) -> Written {
+            fn end(mut self) -> Written {
                 self.finish()
             }
         })*
@@ -711,7 +734,7 @@ macro_rules! structs {
             }
 
             #[inline]
-            fn end(self) -> Written {
+            fn end(mut self) -> Written {
                 self.finish()
             }
         })*
