@@ -8,6 +8,7 @@ step_format() {
   cargo fmt --check --manifest-path benches/peers/Cargo.toml
   cargo fmt --check --manifest-path examples/shop/Cargo.toml
   cargo fmt --check --manifest-path fuzz/Cargo.toml
+  cargo fmt --check --manifest-path tests/service/Cargo.toml
   cargo fmt --check --manifest-path tests/telemetry/Cargo.toml
 }
 
@@ -78,13 +79,14 @@ from_readme() {
   (ulimit -Sn 256 && timeout 1200 "$@")
 }
 
-# The peer comparison, the shop, the fuzz targets and the telemetry tests are separate workspaces. Their lock files go stale when this
+# The peer comparison, the shop, the fuzz targets and two packages of tests are separate workspaces. Their lock files go stale when this
 # workspace's dependencies change.
 lock_files() {
   cargo fetch --locked
   cargo fetch --locked --manifest-path benches/peers/Cargo.toml
   cargo fetch --locked --manifest-path examples/shop/Cargo.toml
   cargo fetch --locked --manifest-path fuzz/Cargo.toml
+  cargo fetch --locked --manifest-path tests/service/Cargo.toml
   cargo fetch --locked --manifest-path tests/telemetry/Cargo.toml
 }
 

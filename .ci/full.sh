@@ -114,6 +114,11 @@ step_telemetry() {
   timeout 1200 cargo test --locked --manifest-path tests/telemetry/Cargo.toml
 }
 
+step_service() {
+  cargo clippy --locked --manifest-path tests/service/Cargo.toml --all-targets -- -D warnings
+  may_skip part tests/service/run
+}
+
 step_optimised() {
   timeout 1200 cargo run --release --example service_monitor
 }

@@ -188,7 +188,8 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! | `runtime` (default) | The tokio-based API. Without it, only the deterministic state machine is built, for the simulator. |
 //! | `metrics`, `metrics-0-25` | Publishing all of a node's metrics through version 0.24 or 0.25 of the `metrics` facade; see [`operations`]. |
 //! | `doctor` | The `doctor` module and the `haulout-doctor` program, which check whether nodes can reach each other. |
-//! | `postgres`, `sqlite` | A `Store` in that database. |
+//! | `postgres`, `sqlite` | A `Store` in that database. `postgres` turns on rustls's `ring`. Beside `aws-lc-rs`, your own `ClientConfig::builder()` then panics unless you have installed a provider. |
+//! | `postgres-no-provider` | PostgreSQL without `ring`. Call rustls's `CryptoProvider::install_default` before you connect. |
 //! | `json` | JSON for the tables of actors and for messages from SQL. `postgres`, `sqlite` and `testing` enable it. Enable it yourself to build an `SqlMessage` in a program without a store. |
 //! | `testing` | The `testing` module, which runs your children through crashes and deploys in virtual time. |
 //! | `simulation` | For `haulout-sim` only: lets a simulated node disable protocol rules and force rare code paths. |
