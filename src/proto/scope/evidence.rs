@@ -53,6 +53,8 @@ pub(crate) struct EvidenceState {
     suspects: Suspects,
     /// The members that are sent the evidence as soon as their records show that they can read it.
     uninformed: OrdSet<InstanceId>,
+    /// When the latest process has joined, by the logical clock of the member records. It may have gone since.
+    last_join: u64,
 }
 
 impl EvidenceState {
@@ -63,6 +65,7 @@ impl EvidenceState {
             flapping: Flapping::new(may_be_reserve),
             suspects: Suspects::default(),
             uninformed: OrdSet::new(),
+            last_join: 0,
         }
     }
 
@@ -165,6 +168,9 @@ impl Evidence<'_> {
 
     /// Handles a change of the members.
     pub(crate) fn members_changed(&mut self, cx: &mut Context) {
+        for (_, member) in self.roster.iter().filter(|(_, member)| member.record.settled) {
+            self.state.last_join = self.state.last_join.max(member.record.joined);
+        }
         self.state.suspects.mark();
         self.inform_members(cx);
     }

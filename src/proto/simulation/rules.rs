@@ -1129,6 +1129,14 @@ pub enum Rule {
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `suspects_start_on_a_lone_survivor_after_two_minutes`
     LoneWaitsAreShort,
 
+    /// If any process has joined since its first crash, a suspect waits 2 minutes for a second member, even if no child could be lost.
+    ///
+    /// Without it: Once an orchestrator delays its restarts by more than 40 s, a stored child ends the last process too.
+    ///
+    /// - Code: `src/proto/scope/evidence/trials.rs` `second_node_deadline`
+    /// - Test: `sim/tests/rules/cluster/evidence.rs` `stored_suspects_wait_longer_once_a_process_has_joined`
+    JoinsProlongLoneWaits,
+
     /// Until a deploy is ruled out, suspects start together and at once on a process that has started since their first crash.
     ///
     /// Without it: A deploy that kills its processes keeps harmless children down for 12 s.

@@ -235,6 +235,32 @@ fn no_child_is_lost_if_processes_are_back_within_two_minutes() {
     }
 }
 
+/// Goal: with a store too, the last node waits for restarts that have become slow. Method: they take 10 s at first, and then 100 s.
+#[test]
+#[ignore = "slow"]
+fn a_stored_child_never_ends_the_last_process_when_restarts_slow_down() {
+    with_fleet(2, async |cluster, fleet| {
+        let shared = fleet.clone();
+        let service = async move |host: Host| {
+            let scope = host.scope("fleet").await?.quarantine(true);
+            Ok(shared.register(scope, "1").join().await?)
+        };
+        cluster.start(3, service).await?;
+        any(&cluster).apply("p", 1, links(51)).await?;
+        cluster.advance(secs(5)).await;
+        fleet.world().killers.insert(KILLER.into(), secs(1));
+
+        let mut orchestrator = Orchestrator::new(&cluster, &fleet, 51);
+        for _ in 0..600 {
+            orchestrator.restart_after = secs(if orchestrator.crashes < 2 { 10 } else { 100 });
+            orchestrator.run_for(secs(1)).await;
+            assert!(orchestrator.down.len() < 3, "crash {} has ended the last process", orchestrator.crashes);
+        }
+        assert_eq!(any(&cluster).stats().await?.children_quarantined, 1);
+        Ok(())
+    });
+}
+
 /// Goal: the restarts of another version do not look like a rollback. Method: two nodes of each version, as beside a canary.
 #[test]
 #[ignore = "slow"]

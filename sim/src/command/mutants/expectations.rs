@@ -295,6 +295,7 @@ pub(super) const RARE: &[(Rule, &str)] = &[
     (Rule::EvidenceIsPassedOn, include_str!("../../../regressions/child-ends-its-process.toml")),
     (Rule::FlappingNodesAreReserves, include_str!("../../../regressions/node-keeps-crashing.toml")),
     (Rule::LoneWaitsAreShort, include_str!("../../../regressions/two-of-three-hosts-are-lost.toml")),
+    (Rule::JoinsProlongLoneWaits, include_str!("../../../regressions/killer-ends-a-process-that-has-joined.toml")),
     (Rule::DeploysHoldNoSuspect, include_str!("../../../regressions/deploy-kills-its-processes.toml")),
     (Rule::OtherCrashesAcquit, include_str!("../../../regressions/node-crashes-without-the-quarantined-child.toml")),
     (Rule::CrashesEndReserves, include_str!("../../../regressions/node-crashes-beside-a-reserve.toml")),

@@ -332,6 +332,7 @@ const FAULTY: &[Rule] = &[
     Rule::FlappingNodesAreReserves,
     Rule::SharedDownsDoNotCount,
     Rule::LoneWaitsAreShort,
+    Rule::JoinsProlongLoneWaits,
     Rule::DeploysHoldNoSuspect,
     Rule::OtherCrashesAcquit,
     Rule::CrashesEndReserves,

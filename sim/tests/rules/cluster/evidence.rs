@@ -45,6 +45,12 @@ fn suspects_start_on_a_lone_survivor_after_two_minutes() {
     scenario_needs(Rule::LoneWaitsAreShort, "two-of-three-hosts-are-lost");
 }
 
+/// Goal: slow restarts do not let a stored child end the last process. Method: one process joins soon, and the others take 90 s.
+#[test]
+fn stored_suspects_wait_longer_once_a_process_has_joined() {
+    scenario_needs(Rule::JoinsProlongLoneWaits, "killer-ends-a-process-that-has-joined");
+}
+
 /// Goal: a deploy that kills its processes holds no child up. Method: five nodes are killed in turn, and each is back before the next.
 #[test]
 fn suspects_start_at_once_on_a_new_process() {

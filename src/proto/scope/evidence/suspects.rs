@@ -31,6 +31,8 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(10 * 60);
 #[derive(Debug)]
 pub(super) struct Suspect {
     pub(super) suspicion: Suspicion,
+    /// The logical clock of its first crash. Unlike that of the suspicion, it is not moved by a crash that has another cause.
+    pub(super) earliest_clock: u64,
     /// When the last process ended.
     pub(super) crashed: Past,
     /// Since when only its turn has kept it from starting.
@@ -66,7 +68,8 @@ pub(super) fn run_of(table: &Table, key: &ChildKey) -> Option<(InstanceId, Claim
 
 impl Suspect {
     pub(super) fn new(suspicion: Suspicion, crashed: Past) -> Self {
-        Suspect { suspicion, crashed, ready: crashed, attempt: None, is_announced: false }
+        let earliest_clock = suspicion.first_clock;
+        Suspect { suspicion, earliest_clock, crashed, ready: crashed, attempt: None, is_announced: false }
     }
 
     /// Returns how long after the last crash it is tried again.
@@ -130,7 +133,7 @@ impl Suspects {
     }
 
     /// Records a suspect in place of what was known about it, and logs a new conviction.
-    pub(super) fn insert(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, suspect: Suspect) {
+    pub(super) fn insert(&mut self, cx: &mut Context, table: &Table, key: &ChildKey, mut suspect: Suspect) {
         let known = self.all.get(key).map(|known| known.suspicion.convictions);
         if known.is_none() && self.all.len() >= SUSPECTS_MAX {
             cx.count().refused_limit += 1;
@@ -147,6 +150,9 @@ impl Suspects {
                     "child is quarantined, because its processes crash; check its memory use, and update it or deploy a fix"
                 )
             );
+        }
+        if let Some(known) = self.all.get(key) {
+            suspect.earliest_clock = suspect.earliest_clock.min(known.earliest_clock);
         }
         self.all.insert(key.clone(), suspect);
         self.is_dirty = true;

@@ -33,7 +33,8 @@ const ENDS_EARLIER_BY: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(12);
 /// How long a suspect that is not quarantined waits for a second node. A killed process is usually back by then, and a lost host is not.
 const SECOND_NODE_WAIT: Duration = Duration::from_secs(120);
-/// The wait for a second node if a crash of the last process would lose no child. That crash would still lose the evidence.
+/// The wait for a second node if a crash of the last process would lose no child, and nothing shows that processes come back. That
+/// crash would still lose the evidence.
 const SECOND_NODE_WAIT_WITHOUT_LOSS: Duration = Duration::from_secs(40);
 /// How long after it has settled a node can rely on having watch connections.
 const WATCHED_AFTER: Duration = Duration::from_millis(500);
@@ -339,7 +340,10 @@ impl Evidence<'_> {
         }
         // The suspect may have waited for its turn since its own crash, and the second member may only just have gone.
         let alone_since = self.state.downs.latest(cx.now(), |_| true).map_or(suspect.crashed, |noted| noted.at);
-        let wait = if cx.would_lose_children() { SECOND_NODE_WAIT } else { SECOND_NODE_WAIT_WITHOUT_LOSS };
+        // A join shows that an orchestrator restarts the processes. Its delay may grow with each crash, as that of Kubernetes does.
+        let expects_restart = self.state.last_join > suspect.earliest_clock && !cx.lacks(Rule::JoinsProlongLoneWaits);
+        let is_worth_waiting = expects_restart || cx.would_lose_children();
+        let wait = if is_worth_waiting { SECOND_NODE_WAIT } else { SECOND_NODE_WAIT_WITHOUT_LOSS };
         alone_since.after(wait).min(latest)
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use haulout::ChildId;
 use haulout::proto::Time;
 
-use super::{crashes, is_alive_between, is_killed};
+use super::{SETTLED_WITHIN, crashes, is_alive_between, is_killed};
 use crate::NodeIdx;
 use crate::checker::history::{History, Life, LifeEnd};
 use crate::checker::journal::{Ending, Run};
@@ -34,9 +34,31 @@ const RELATED_WITHIN: Duration = Duration::from_secs(75);
 pub(in crate::invariants) const HELD_MAX: Duration = Duration::from_secs(10 * 60);
 const TRIAL_MAX: Duration = Duration::from_secs(120);
 
-/// Returns how long a suspect that is not quarantined waits for a second node.
-pub(super) fn second_node_wait(view: &View<'_>) -> Duration {
-    Duration::from_secs(if view.cluster.has_store() { 40 } else { 120 })
+/// Returns how long a suspect that is not quarantined waits for a second node. `has_join` says whether a process has joined since its
+/// first crash.
+pub(super) fn second_node_wait(view: &View<'_>, has_join: bool) -> Duration {
+    Duration::from_secs(if view.cluster.has_store() && !has_join { 40 } else { 120 })
+}
+
+/// Whether a process has certainly joined between the first crash of a culprit's suspicion and its crash at `at`.
+fn has_join_before(view: &View<'_>, at: Time) -> bool {
+    let earlier = crashes(view).filter(|(life, other)| is_killed(view, life) && *other < at);
+    let mut earlier: Vec<(Time, NodeIdx)> = earlier.map(|(life, other)| (other, life.node)).collect();
+    earlier.sort_unstable();
+
+    // The evidence begins with crashes of two different nodes, and is lost with the last process.
+    let mut first_crash = None;
+    for (&(one, node), &(next, next_node)) in earlier.iter().zip(earlier.iter().skip(1)) {
+        if live_at(view, one) == 0 || live_at(view, next) == 0 {
+            first_crash = None;
+        } else if first_crash.is_none() && node != next_node && next.since(one) <= RELATED_WITHIN {
+            first_crash = Some(one);
+        }
+    }
+
+    let Some(first_crash) = first_crash else { return false };
+    let has_settled = |life: &Life| is_killed(view, life) || life.from + SETTLED_WITHIN < life.to.unwrap_or(at);
+    view.history.lives.iter().any(|life| first_crash < life.from && life.from < at && has_settled(life))
 }
 
 /// Whether the second of two crashes that make suspects was at most `within` before `until`.
@@ -131,10 +153,13 @@ pub(in crate::invariants) fn killers_are_contained(evidence: &Evidence<'_>) -> C
         let recent_runs = killer_runs.iter().filter(|run| is_alive_between(run, since, at));
         let killers: BTreeSet<&ChildId> = recent_runs.map(|run| &run.id).collect();
         let Some(killer) = killers.first() else { continue };
-        // The bound is for one culprit, and for processes that are back before it is tried on the last one.
-        let has_excuse = killers.len() > 1 || down_for >= second_node_wait(view) || faults.affect(since, at);
         let is_recent = |(life, other): &(&Life, Time)| is_killed(view, life) && (since..=at).contains(other);
         let recent: Vec<Time> = crashes(view).filter(is_recent).map(|(_, other)| other).collect();
+        // The bound is for one culprit, and for processes that are back before it is tried on the last one. The shorter wait excuses
+        // nothing unless it has cost the last process.
+        let mut full_stops = recent.iter().filter(|crash| live_at(view, **crash) == 0);
+        let wait = second_node_wait(view, full_stops.all(|crash| has_join_before(view, *crash)));
+        let has_excuse = killers.len() > 1 || down_for >= wait || faults.affect(since, at);
         // The evidence is two crashes, and a third node must survive both.
         let lacked_nodes = recent.iter().any(|crash| nodes_at(view, *crash) < 3);
         let ends_since = |from: Time| other_ends.iter().filter(|(began, ended)| *began <= at && *ended >= from).count();

@@ -123,7 +123,10 @@ fn wait_max(view: &View<'_>, outage: &Outage<'_>, at: Time) -> Option<(Duration,
     if has_place && at == outage.began && survivors().any(is_new) {
         return Some((Duration::ZERO, "a new process can take it"));
     }
-    Some((second_node_wait(view) + PATIENCE, "no other node has come"))
+    // A process that comes after the shorter wait has ended can't have prolonged it.
+    let short_wait_end = at + NOTICED_WITHIN + second_node_wait(view, false);
+    let has_join = lives().any(|life| life.from + SETTLED_WITHIN > first_crash && life.from <= short_wait_end);
+    Some((second_node_wait(view, has_join) + PATIENCE, "no other node has come"))
 }
 
 /// Returns, for the time of each crash, the earliest crash of any child that it has hit.
