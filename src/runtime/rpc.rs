@@ -41,4 +41,5 @@ pub(super) use node_server::{NodeHandler, NodeServer};
 pub use request::{DeclaredRequest, Request};
 pub(super) use shared_state::{PEEKED_MAX, SharedState};
 pub use subscription::{Subscribe, Subscription};
+pub(crate) use timers::Sleep;
 pub use watch::ChildWatch;

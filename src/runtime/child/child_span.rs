@@ -8,10 +8,10 @@ use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::Duration;
 
-use tokio::time::Sleep;
 use tracing::Span;
 
 use super::context::ChildContext;
+use crate::runtime::rpc::Sleep;
 use crate::runtime::system::simulation;
 
 /// How long a span stays open after its actor has first parked. A busy actor would otherwise open one for each request.
@@ -20,7 +20,7 @@ const KEPT_FOR: Duration = Duration::from_secs(1);
 /// The open span of a run, and the timer that closes it once its actor has parked.
 pub(super) struct ChildSpan {
     pub(super) span: Span,
-    closing: Option<Pin<Box<Sleep>>>,
+    closing: Option<Sleep>,
 }
 
 impl ChildContext {
@@ -52,7 +52,7 @@ impl ChildSpan {
         if !ctx.is_parked() || simulation::current().is_some() {
             return false;
         }
-        let closing = self.closing.get_or_insert_with(|| Box::pin(ctx.dispatcher().timers.sleep(KEPT_FOR)));
-        closing.as_mut().poll(cx).is_ready()
+        let closing = self.closing.get_or_insert_with(|| ctx.dispatcher().timers.sleep(KEPT_FOR));
+        Pin::new(closing).poll(cx).is_ready()
     }
 }

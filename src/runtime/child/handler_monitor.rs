@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::time::Sleep;
 use tracing::warn;
 
 use super::context::ChildContext;
@@ -18,6 +17,7 @@ use crate::logging::{Escaped, target};
 use crate::proto::Time;
 use crate::runtime::observe::handlers::counters::{Cause, Failure};
 use crate::runtime::observe::handlers::running::{CURRENT, Slot};
+use crate::runtime::rpc::Sleep;
 use crate::runtime::sync::panic_text;
 use crate::runtime::system::simulation::{Trace, trace};
 use crate::spec::ChildId;
@@ -64,7 +64,7 @@ struct Handling<'a> {
     request: &'static str,
     began: Time,
     /// Created only if the handler has to wait.
-    timer: Option<Pin<Box<Sleep>>>,
+    timer: Option<Sleep>,
     has_ended: bool,
 }
 
@@ -186,8 +186,8 @@ impl Handling<'_> {
         // The clock decides too, because a timer stays pending for a handler that uses up its task's budget in every poll.
         let left = timeout.saturating_sub(self.monitor.now().since(self.began));
         if !left.is_zero() {
-            let timer = self.timer.get_or_insert_with(|| Box::pin(self.monitor.ctx.dispatcher().timers.sleep(left)));
-            if timer.as_mut().poll(cx).is_pending() {
+            let timer = self.timer.get_or_insert_with(|| self.monitor.ctx.dispatcher().timers.sleep(left));
+            if Pin::new(timer).poll(cx).is_pending() {
                 return Poll::Pending;
             }
         }

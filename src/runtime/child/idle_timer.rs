@@ -6,11 +6,10 @@ use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::Duration;
 
-use tokio::time::Sleep;
-
 use super::context::ChildContext;
 use crate::proto::ChildEvent;
 use crate::proto::rpc::Target;
+use crate::runtime::rpc::Sleep;
 
 /// The shortest interval between two checks of a run that is in use or has been reported.
 const CHECK_MIN: Duration = Duration::from_millis(10);
@@ -20,7 +19,7 @@ const REPORT_MAX: Duration = Duration::from_secs(5);
 /// Requests do not move the timer. When it fires, it is set again for what is left of the timeout.
 pub(super) struct IdleTimer {
     timeout: Duration,
-    sleep: Pin<Box<Sleep>>,
+    sleep: Sleep,
 }
 
 impl ChildContext {
@@ -39,12 +38,12 @@ impl ChildContext {
 impl IdleTimer {
     pub(super) fn new(ctx: &ChildContext, timeout: Duration) -> Self {
         ctx.send_event(ChildEvent::MayIdle);
-        IdleTimer { timeout, sleep: Box::pin(ctx.dispatcher().timers.sleep(timeout)) }
+        IdleTimer { timeout, sleep: ctx.dispatcher().timers.sleep(timeout) }
     }
 
     /// Call while the run waits for a request.
     pub(super) fn poll(&mut self, ctx: &ChildContext, to: &Target, cx: &mut Context<'_>) {
-        while self.sleep.as_mut().poll(cx).is_ready() {
+        while Pin::new(&mut self.sleep).poll(cx).is_ready() {
             let dispatcher = ctx.dispatcher();
             let until_idle = dispatcher.with(|calls, now| calls.idle_at(to, self.timeout).map(|at| at.since(now)));
             let next = match until_idle {
@@ -57,7 +56,7 @@ impl IdleTimer {
                 // The time left exceeds the timeout only until the first request, which may come at any moment.
                 Some(left) => left.min(self.timeout.max(CHECK_MIN)),
             };
-            self.sleep.set(dispatcher.timers.sleep(next));
+            self.sleep = dispatcher.timers.sleep(next);
         }
     }
 }

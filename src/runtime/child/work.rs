@@ -160,9 +160,9 @@ impl ChildContext {
         }
     }
 
-    /// Sleeps on the node's timers, which need no time driver in the user's runtime.
+    /// Sleeps on the node's timers, which need no time driver in the user's runtime. The timer must not outlive this context.
     pub(crate) fn sleep(&self, duration: Duration) -> Sleep {
-        self.dispatcher().timers.sleep(duration)
+        self.dispatcher().timers.bare_sleep(duration)
     }
 
     /// Sleeps for this long or less, and hardly longer. Repeat it with what is left to meet a time within a fraction of a millisecond.

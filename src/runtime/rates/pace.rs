@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::pool::{Claim, Pool};
 use crate::proto::Time;
 use crate::runtime::actor_tasks::{NodeLimits, Pacing};
+use crate::runtime::rpc::Sleep;
 use crate::runtime::sync::{erased, lock};
 
 /// Attempts line up if permits come at least this often.
@@ -130,7 +131,7 @@ impl Pacing for Pace {
 }
 
 impl Pace {
-    async fn look_again(self: Arc<Self>, timer: tokio::time::Sleep, limits: Weak<NodeLimits>) {
+    async fn look_again(self: Arc<Self>, timer: Sleep, limits: Weak<NodeLimits>) {
         timer.await;
         lock(&self.state).has_timer = false;
         if let Some(limits) = limits.upgrade() {

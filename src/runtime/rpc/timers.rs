@@ -1,14 +1,17 @@
-//! The timers of calls. They run on their own thread, which starts with the first call and ends with the node or client.
+//! The timers of calls. They run on their own thread, which starts with the first call and ends with the node or client, or
+//! with its last timer if that is later. tokio panics when a timer is polled after the end of its runtime.
 //!
 //! The caller's runtime can't run them: there may be none, it may have no time driver, or a test may have paused its clock while the other
 //! nodes and the protocol loop run in real time. Only a simulated process uses the caller's runtime, which keeps virtual time.
 
-use std::sync::{OnceLock, mpsc};
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock, mpsc};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::runtime::{Builder, EnterGuard, Handle};
 use tokio::sync::oneshot;
-use tokio::time::{Sleep, Timeout};
+use tokio::time::error::Elapsed;
 
 use crate::runtime::system::clock::Clock;
 use crate::runtime::system::threads;
@@ -19,10 +22,32 @@ const ROUNDING_MAX: Duration = Duration::from_millis(2);
 /// Creates timers that run in real time.
 #[derive(Debug)]
 pub(in crate::runtime) struct Timers {
-    /// The thread's runtime, and a sender that ends the thread when it is dropped.
-    thread: OnceLock<Option<(Handle, oneshot::Sender<()>)>>,
+    thread: OnceLock<Option<Arc<TimerThread>>>,
     /// Used if the thread can't be spawned.
     fallback: Handle,
+}
+
+#[derive(Debug)]
+struct TimerThread {
+    runtime: Handle,
+    /// Ends the thread when it is dropped.
+    _stop: oneshot::Sender<()>,
+}
+
+/// A timer that keeps its runtime alive, so it may outlive the node.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct Sleep {
+    timer: Pin<Box<tokio::time::Sleep>>,
+    _thread: Option<Arc<TimerThread>>,
+}
+
+impl Future for Sleep {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        self.timer.as_mut().poll(cx)
+    }
 }
 
 impl Timers {
@@ -31,6 +56,12 @@ impl Timers {
     }
 
     pub(in crate::runtime) fn sleep(&self, duration: Duration) -> Sleep {
+        let timer = Box::pin(self.bare_sleep(duration));
+        Sleep { timer, _thread: self.thread.get().cloned().flatten() }
+    }
+
+    /// Returns tokio's own timer. The caller must keep `self` alive for as long as it polls that.
+    pub(in crate::runtime) fn bare_sleep(&self, duration: Duration) -> tokio::time::Sleep {
         let _entered = self.enter();
         tokio::time::sleep(duration)
     }
@@ -54,7 +85,12 @@ impl Timers {
         }
     }
 
-    pub(in crate::runtime) fn timeout<F: Future>(&self, duration: Duration, future: F) -> Timeout<F> {
+    /// Limits the time of a future. The result borrows `self`, and so can't outlive the runtime.
+    pub(in crate::runtime) fn timeout<F: Future>(
+        &self,
+        duration: Duration,
+        future: F,
+    ) -> impl Future<Output = Result<F::Output, Elapsed>> {
         let _entered = self.enter();
         tokio::time::timeout(duration, future)
     }
@@ -65,13 +101,13 @@ impl Timers {
 
     pub(super) fn runtime(&self) -> &Handle {
         match self.thread.get_or_init(start) {
-            Some((runtime, _)) => runtime,
+            Some(thread) => &thread.runtime,
             None => &self.fallback,
         }
     }
 }
 
-fn start() -> Option<(Handle, oneshot::Sender<()>)> {
+fn start() -> Option<Arc<TimerThread>> {
     let (started, handle) = mpsc::channel();
     let (stop, stopped) = oneshot::channel();
     // Built on the new thread, because a runtime must not be dropped in asynchronous code.
@@ -82,5 +118,6 @@ fn start() -> Option<(Handle, oneshot::Sender<()>)> {
         }
     };
     threads::spawn("haulout-timers".into(), Box::new(run)).ok()?;
-    Some((handle.recv().ok()?, stop))
+    let runtime = handle.recv().ok()?;
+    Some(Arc::new(TimerThread { runtime, _stop: stop }))
 }

@@ -1,0 +1,203 @@
+//! The end of a node, while the service goes on. This is a separate test binary because the panic hook is global.
+
+use std::future::pending;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use haulout::actor::{
+    Actor, ActorContext, ActorOptions, Background, Finish, Handle, HandleStream, Streamed, Subscriber, Task,
+    TaskContext, TaskError, TaskOptions,
+};
+use haulout::rates::RateLimit;
+use haulout::{BoxError, Child, ChildContext, ChildSpec, Client, Config, Node, Store, Supervisor};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// What is in use when the node ends. Each has a node of its own, or one could keep the timers of another alive.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Feature {
+    Load,
+    SharedRate,
+    IdleTimeout,
+    UnansweredCall,
+    Watch,
+    Client,
+    Stream,
+    Alarm,
+    RunningTask,
+    TaskInBackoff,
+    TasksAtSharedRate,
+}
+
+haulout::impl_request!(Feature as "feature" => ());
+
+const FEATURES: [Feature; 11] = [
+    Feature::Load,
+    Feature::SharedRate,
+    Feature::IdleTimeout,
+    Feature::UnansweredCall,
+    Feature::Watch,
+    Feature::Client,
+    Feature::Stream,
+    Feature::Alarm,
+    Feature::RunningTask,
+    Feature::TaskInBackoff,
+    Feature::TasksAtSharedRate,
+];
+
+#[derive(Serialize, Deserialize)]
+struct Feed(Feature);
+
+impl Child for Feed {
+    const KIND: &'static str = "feed";
+
+    async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
+        match self.0 {
+            Feature::Load => ctx.add_load(1.0),
+            Feature::IdleTimeout => _ = ctx.inbox().idle_timeout(HOUR).next().await,
+            Feature::SharedRate => {
+                let rate = ctx.shared_rate("provider")?;
+                tokio::spawn(async move { while rate.permit().await.is_ok() {} });
+            }
+            _ => {}
+        }
+        ctx.stopping().await;
+        Ok(())
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Shop {}
+
+impl Actor for Shop {
+    const KIND: &'static str = "shop";
+    type Requests = (Feature, Streamed<Follow>, Background<Job>);
+}
+
+impl Handle<Feature> for Shop {
+    async fn handle(&mut self, feature: Feature, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        match feature {
+            Feature::Alarm => ctx.alarm("later", ctx.now() + HOUR, feature),
+            Feature::RunningTask | Feature::TaskInBackoff | Feature::TasksAtSharedRate => {
+                for number in 0..10 {
+                    ctx.start_task(&number.to_string(), Job(feature));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Follow;
+
+haulout::impl_request!(Follow as "follow" => ());
+
+impl HandleStream<Follow> for Shop {
+    async fn handle(
+        &mut self,
+        _: Follow,
+        to: &mut Subscriber<Follow>,
+        _: &mut ActorContext<Self>,
+    ) -> Result<(), BoxError> {
+        to.keep_open();
+        Ok(())
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Job(Feature);
+
+impl Task<Shop> for Job {
+    const NAME: &'static str = "job";
+    type Output = ();
+
+    async fn run(self, _: &TaskContext<Shop>) -> Result<(), BoxError> {
+        match self.0 {
+            Feature::RunningTask => pending().await,
+            Feature::TaskInBackoff => Err("the provider is down".into()),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Finish<Job> for Shop {
+    async fn finish(&mut self, _: Result<(), TaskError>, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        Ok(())
+    }
+}
+
+async fn start(feature: Feature) -> Result<Supervisor, BoxError> {
+    let node = Node::builder(Config { settle_timeout: Some(Duration::ZERO), ..Config::default() }).start().await?;
+    let mut scope =
+        node.scope("shop").store(Store::connect("sqlite::memory:").await?).outside_messages().kind::<Feed>();
+    let mut jobs = TaskOptions::default().grace_period(Duration::ZERO);
+    if matches!(feature, Feature::SharedRate | Feature::TasksAtSharedRate) {
+        scope = scope.shared_rate("provider", RateLimit::new(1, Duration::from_secs(1)));
+        jobs = jobs.shared_rate("provider");
+    }
+    Ok(scope.actor_with::<Shop>(ActorOptions::default().task::<Job>(jobs)).join().await?)
+}
+
+async fn begin_to_use(supervisor: &Supervisor, feature: Feature) -> Result<(), BoxError> {
+    supervisor.start_child(ChildSpec::new("feed", &Feed(feature))?).running(HOUR).await?;
+    let feed = supervisor.child("feed");
+    let shop = supervisor.actor::<Shop>("a");
+    shop.call(feature).await?;
+    match feature {
+        Feature::UnansweredCall => {
+            tokio::spawn(feed.call(feature).within(Duration::from_secs(1)).into_future());
+        }
+        Feature::Watch => {
+            tokio::spawn(async move { feed.ended().await });
+        }
+        Feature::Stream => {
+            let mut stream = shop.subscribe(Follow).await?;
+            tokio::spawn(async move { stream.next().await });
+        }
+        Feature::Client => {
+            let seeds = vec![supervisor.node().addr().to_string()];
+            let client = Client::connect(Config { seeds, ..Config::default() }, "shop").await?;
+            client.actor::<Shop>("a").send(feature).await?;
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Goal: nothing panics when a node ends, and none of its tasks stays behind. Method: with each feature in use, one node leaves and one
+/// is only dropped.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_ends_without_a_panic_whatever_is_in_use() -> Result<(), BoxError> {
+    static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        PANICS.lock().unwrap().push(panic.to_string());
+        print(panic);
+    }));
+
+    for feature in FEATURES {
+        for leaves in [true, false] {
+            println!("{feature:?}, leaves: {leaves}");
+            let supervisor = start(feature).await?;
+            begin_to_use(&supervisor, feature).await?;
+            // Nothing shows when the background tasks have set their timers.
+            sleep(Duration::from_millis(50)).await;
+            if leaves {
+                supervisor.node().leave().await?;
+            }
+        }
+    }
+
+    let runtime = tokio::runtime::Handle::current().metrics();
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while runtime.num_alive_tasks() > 0 && Instant::now() < deadline {
+        sleep(Duration::from_millis(50)).await;
+    }
+    let panics = PANICS.lock().unwrap().clone();
+    assert_eq!((panics, runtime.num_alive_tasks()), (Vec::new(), 0));
+    Ok(())
+}
