@@ -16,6 +16,7 @@ mod messages;
 mod outages_with_tasks;
 mod overload;
 mod overrides;
+mod panicking_readers;
 mod rates;
 mod reports;
 mod reports_guide;

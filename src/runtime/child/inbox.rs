@@ -18,8 +18,8 @@ use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
 use crate::proto::store::request_keys::RequestKey;
 use crate::proto::wire::values::to_plain;
 use crate::proto::{ChildEvent, Command, Time};
-use crate::runtime::codec::bodies;
-use crate::runtime::rpc::request::{self, Request};
+use crate::runtime::codec::{bodies, values};
+use crate::runtime::rpc::request::{Request, read_guarded};
 use crate::runtime::rpc::wrappers;
 use crate::runtime::system::simulation::delivery_fault;
 
@@ -319,8 +319,11 @@ pub(crate) struct Conditions {
 impl Received {
     /// Returns the request and its reply handle if it is an `R`. Returns `None` if it has another type, was already read, or is a
     /// [durable message](Self::read_durable).
+    ///
+    /// It also returns `None` if the request's `Deserialize` fails or panics. The caller then gets
+    /// [`Unreadable`](crate::Undelivered::Unreadable).
     pub fn read<R: Request>(&mut self) -> Option<(R, ReplyTo<R>)> {
-        self.read_with(R::NAME, request::read)
+        self.read_with(R::NAME, values::read)
     }
 
     /// Like `read`, with the name of the request and the function that deserializes it.
@@ -330,7 +333,7 @@ impl Received {
         decode: impl FnOnce(&[u8]) -> Result<T, String>,
     ) -> Option<(T, ReplyTo<R>)> {
         let taken = self.taken.take_if(|taken| taken.request.name.as_bytes() == name.as_bytes())?;
-        match decode(&taken.request.body) {
+        match read_guarded(&taken.request.body, decode) {
             Ok(request) => Some((request, self.answer(&taken))),
             Err(why) => {
                 self.unreadable = Some(why);
@@ -366,7 +369,7 @@ impl Received {
         decode: impl Fn(&[u8]) -> Result<T, String>,
     ) -> Option<(T, Delivery)> {
         let body = self.delivery.as_ref().filter(|delivery| delivery.name() == name)?.body();
-        match decode(body) {
+        match read_guarded(body, decode) {
             Ok(request) => Some((request, self.delivery.take()?)),
             Err(why) => {
                 self.unreadable = Some(why);

@@ -350,7 +350,7 @@ impl<R: Request> IntoFuture for CallChild<R> {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let reply = self.call.run().await?;
-            request::read(&reply).map_err(|why| InDoubt::Unreadable(why.into()).into())
+            request::read_reply(&reply).map_err(|why| InDoubt::Unreadable(why.into()).into())
         })
     }
 }

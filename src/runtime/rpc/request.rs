@@ -1,11 +1,13 @@
 //! The [`Request`] trait.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::runtime::codec::values;
-pub(in crate::runtime) use crate::runtime::codec::values::read;
+use crate::runtime::sync::panic_text;
 
 /// A request that can be sent to a child with [`ChildRef::call`](crate::ChildRef::call).
 ///
@@ -101,6 +103,23 @@ macro_rules! impl_request {
 
         const _: () = ::core::assert!(::core::matches!($name.len(), 1..=255), "the name of a request must have 1 to 255 bytes");
     )+};
+}
+
+/// Decodes a reply, or an item of a stream.
+pub(super) fn read_reply<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+    read_guarded(body, values::read)
+}
+
+/// Decodes a body, and returns a panic of the user's `Deserialize` as an error. The sender has chosen these bytes, so they must fail only
+/// their own request, and not the task that reads them.
+pub(in crate::runtime) fn read_guarded<T>(
+    body: &[u8],
+    decode: impl FnOnce(&[u8]) -> Result<T, String>,
+) -> Result<T, String> {
+    match catch_unwind(AssertUnwindSafe(|| decode(body))) {
+        Ok(result) => result,
+        Err(panic) => Err(format!("reading it panicked: {}", panic_text(&*panic))),
+    }
 }
 
 /// Encodes a request or a reply.

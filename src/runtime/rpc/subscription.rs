@@ -122,7 +122,7 @@ impl<R: Request> Stream for Subscription<R> {
         ready!(pin!(consume_budget()).poll(cx));
         let Some(call) = &self.call else { return Poll::Ready(None) };
         let item = ready!(call.poll_item(cx));
-        let item = item.map(|body| request::read(&body?).map_err(|why| StreamError::Unreadable(why.into())));
+        let item = item.map(|body| request::read_reply(&body?).map_err(|why| StreamError::Unreadable(why.into())));
         if !matches!(item, Some(Ok(_))) {
             self.call = None;
         }
