@@ -39,6 +39,7 @@ use super::net::seeds::Seeds;
 use super::net::shortage::Shortage;
 use super::observe::activity::ActivityLog;
 use super::observe::health::Health;
+use super::observe::load_names::LoadNames;
 use super::observe::history::Histories;
 use super::observe::runtime_stall::StallDetector;
 use super::rates::Rates;
@@ -87,6 +88,7 @@ struct Driver {
     observers: Observers,
     histories: Histories,
     health: OrdMap<ScopeId, Health>,
+    load_names: OrdMap<ScopeId, LoadNames>,
     activity: ActivityLog,
     inputs: Inputs,
     exit: Exit,

@@ -1,5 +1,7 @@
 //! Suspended, moved and balanced children, through the public interface.
 
+use std::collections::BTreeSet;
+
 use haulout::actor::{Actor, ActorContext, Handle};
 use haulout::admin::{Condition, HistoryEvent, Plan};
 use haulout::testing::{Cluster, Host};
@@ -211,6 +213,27 @@ fn busy_actors_on_one_node_are_shared_out_and_their_loads_are_shown() {
         assert_eq!(busiest.by_load.iter().filter(|child| &*child.node == nodes[0].name()).count(), 2, "{busiest:?}");
         let metrics = supervisor.metrics_of(nodes[1].name()).await?;
         assert!(metrics.contains("haulout_scope_load{") && metrics.contains("haulout_child_load{"));
+        Ok(())
+    });
+}
+
+/// Goal: children that come and go do not add a time series each. Method: each of 20 is heavier than all before it.
+#[test]
+fn the_load_metric_names_only_a_few_new_children() {
+    seeds(1, async |cluster| {
+        let supervisor = cluster.start(1, with_store).await?[0].supervisor();
+        let mut named = BTreeSet::new();
+        for number in 1..=20 {
+            supervisor.start_child(feed(&format!("session-{number}"), number)).await?;
+            cluster.advance(secs(11)).await;
+            let metrics = supervisor.node().prometheus_text().await?;
+            let lines = metrics.lines().filter(|line| line.starts_with("haulout_child_load{"));
+            named.extend(lines.map(|line| line.rsplit_once(' ').unwrap().0.to_owned()));
+        }
+        assert_eq!(named.len(), 12, "{named:?}");
+
+        cluster.advance(secs(11 * 60)).await;
+        assert!(supervisor.node().prometheus_text().await?.contains("session-20"), "the heaviest is next");
         Ok(())
     });
 }

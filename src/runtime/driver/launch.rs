@@ -297,6 +297,7 @@ fn assemble(
         observers: Observers::new(&workers, log_writer, standing_sender),
         histories,
         health: Default::default(),
+        load_names: Default::default(),
         activity,
         inputs: Inputs { timer, requests, reports, inbox, inbox_sender, user_runtime },
         leave_timeout,

@@ -62,7 +62,7 @@ impl Driver {
     }
 
     /// Adds the series of a scope that name children and kinds.
-    fn add_series(&self, scope: ScopeId, name: &str, all: &mut Vec<Series>) {
+    fn add_series(&mut self, scope: ScopeId, name: &str, all: &mut Vec<Series>) {
         for id in self.node.read().quarantined(scope, QUARANTINED_MAX) {
             all.push(series::CHILD_QUARANTINED.series(&[name, &id.to_string()], 1.0));
         }
@@ -70,8 +70,12 @@ impl Driver {
             all.push(series::CHILD_OVERLOADED.series(&[name, &id.to_string()], 1.0));
         }
         if let Some(report) = self.dispatcher.loads.report(scope) {
+            let now = self.clock.now();
+            let names = self.load_names.entry(scope).or_default();
             for child in report.heaviest.iter().take(HEAVIEST_MAX) {
-                all.push(series::CHILD_LOAD.series(&[name, &child.id.to_string()], child.load));
+                if names.admit(now, &child.id) {
+                    all.push(series::CHILD_LOAD.series(&[name, &child.id.to_string()], child.load));
+                }
             }
             all.push(series::SCOPE_LOAD.series(&[name], report.total));
         }

@@ -47,7 +47,7 @@ pub(crate) const CHILD_OVERLOADED: Family = Family::gauge(
 pub(crate) const CHILD_LOAD: Family = Family::gauge(
     "haulout_child_load",
     &["scope", "child"],
-    "The loads of the 8 heaviest children of a scope on this node.",
+    "The loads of the 8 heaviest children of a scope on this node. At most 16 new ones are named in an hour.",
 );
 pub(crate) const SCOPE_LOAD: Family = Family::gauge(
     "haulout_scope_load",
