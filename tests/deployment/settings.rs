@@ -149,7 +149,7 @@ fn the_compose_file_fits_the_library() {
     assert_eq!(documents[0]["secrets"][secret]["environment"], Value::from("JOBS_KEYS"));
     let owner = service["secrets"][0]["uid"].as_str().expect("a user");
     assert!(
-        owner != "0" && text("docs/deploy/Dockerfile").contains(&format!("\nUSER {owner}:")),
+        owner != "0" && text("docs/deploy/Dockerfile").contains(&format!("\nUSER {owner}\n")),
         "it can't read the key"
     );
     let replicas = service["deploy"]["replicas"].as_u64().expect("a number");
