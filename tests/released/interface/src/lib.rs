@@ -31,3 +31,5 @@ mod v0_1_4;
 mod v0_1_5;
 #[cfg(feature = "v0_1_6")]
 mod v0_1_6;
+#[cfg(feature = "v0_1_7")]
+mod v0_1_7;
