@@ -148,6 +148,13 @@ impl Caller<'_> {
         }
     }
 
+    /// Drops the receipt of a commit that has not waited for the standby. A synchronous standby may lack it without having lost anything.
+    pub(super) fn discard_receipt(&self) {
+        if let Some(last_receipt) = self.last_receipt {
+            *lock(last_receipt) = None;
+        }
+    }
+
     /// Returns the SQL that calls a function with the common arguments, and this many more.
     fn call_sql(&self, function: &str, argument_count: usize) -> String {
         let store = self.store_argument("$1");

@@ -88,6 +88,7 @@ async fn take_tokens(caller: &Caller<'_>, instance: InstanceId, floor: u64, load
     if !results::get::<bool>(&first, "is_released_early")? {
         return Ok(first);
     }
+    caller.discard_receipt();
     for (basis, verdict) in bases.iter_mut().zip(array::<i64>(&first, "_verdicts", loads.len())?) {
         if matches!(basis, Basis::First { .. }) && verdict > 0 {
             *basis = Basis::Token { token: columns::token(verdict)?, number: 0 };

@@ -110,6 +110,9 @@ impl Pool {
     pub(super) fn leave_server(&mut self, schema: &Schema, connection: &Connection, now: Instant) {
         self.stall = Stall::new(now);
         lock(&self.acknowledged).clear();
+        // The other logins still take the former server for the one in use. They would expect the new one to have replayed the commits
+        // that it acknowledges from now on, and refuse it until they time out.
+        self.logins.abort_all();
         // The new server may lack the last commits, so the schema is checked again, and the cursors of moves start anew.
         schema.forget_store_table();
         let timeline = connection.server.lineage.map(|lineage| lineage.timeline);

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::{Id, JoinSet};
+use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::{Instant, timeout};
 
 use super::Outcome;
@@ -53,7 +53,7 @@ pub(super) enum Reason {
 }
 
 struct UnderWay {
-    task: Id,
+    task: AbortHandle,
     reason: Reason,
     began: Instant,
     progress: Arc<Progress>,
@@ -90,12 +90,12 @@ impl Logins {
             }
             Outcome::LoggedIn(login.await)
         });
-        self.under_way.push(UnderWay { task: task.id(), reason, began: now, progress });
+        self.under_way.push(UnderWay { task, reason, began: now, progress });
     }
 
     /// Returns what the task's login was for, or `None` if the task is not a login.
     pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Reason> {
-        let at = self.under_way.iter().position(|login| login.task == task)?;
+        let at = self.under_way.iter().position(|login| login.task.id() == task)?;
         let login = self.under_way.swap_remove(at);
         if let Some(error) = error {
             let doubled = self.failure.as_ref().map_or(PAUSE_MIN, |(_, pause)| *pause * 2);
@@ -107,6 +107,13 @@ impl Logins {
             self.next_at = now;
         }
         Some(login.reason)
+    }
+
+    /// Ends the logins that are under way. Requests that still need a connection begin new ones.
+    pub(super) fn abort_all(&mut self) {
+        for login in self.under_way.drain(..) {
+            login.task.abort();
+        }
     }
 
     fn pause_max(&self, error: &StoreError) -> Duration {
