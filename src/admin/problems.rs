@@ -42,7 +42,7 @@ pub struct Problem {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ProblemKind {
-    /// The store fails on some members, or they do not all use the same one.
+    /// The store fails on some members, they do not all use the same one, or one has found several database servers that accept writes.
     Store,
     /// A member is [lost](ScopeStatus::lost_members).
     MemberLost,
@@ -110,6 +110,10 @@ impl ScopeStatus {
         if let Some(problem) = self.store_problem() {
             is_outage = problem.since.is_some();
             problems.push(problem);
+        }
+        // The effects of an outage are shown under the problem of the store, so there must be only one.
+        if !is_outage {
+            problems.extend(self.server_choice_problems());
         }
         if let Some(problem) = self.lost_commits_problem() {
             problems.push(problem);
@@ -232,6 +236,26 @@ impl ScopeStatus {
         }
         let since = self.observations().filter_map(|seen| seen.store_failing_since).min();
         Some(Problem { since, ..Problem::new(ProblemKind::Store, text) })
+    }
+
+    /// Names each choice once, however many members have made it.
+    fn server_choice_problems(&self) -> Vec<Problem> {
+        let mut choices = Vec::new();
+        let mut problems = Vec::new();
+        for (member, report) in self.reports() {
+            let Some(choice) = report.observations.as_ref().and_then(|seen| seen.server_choice.as_ref()) else {
+                continue;
+            };
+            if !choices.contains(&choice) {
+                choices.push(choice);
+                let name = &member.name;
+                let text = format!(
+                    "several database servers accepted writes when {name} started, and it {choice}: keep only one running"
+                );
+                problems.push(Problem::new(ProblemKind::Store, text));
+            }
+        }
+        problems
     }
 
     fn lost_commits_problem(&self) -> Option<Problem> {

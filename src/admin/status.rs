@@ -140,6 +140,9 @@ pub(crate) struct Observations {
     /// The error with which it has lately failed to create a socket. 0.1.6 sends none.
     #[serde(default)]
     pub(crate) shortage: Option<Arc<str>>,
+    /// Which of several writable database servers its store has lately chosen, in words. 0.1.7 sends none.
+    #[serde(default)]
+    pub(crate) server_choice: Option<Arc<str>>,
 }
 
 /// Why a member has failed the readiness check of a rolling update, which it has not passed since.

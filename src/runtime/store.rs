@@ -14,6 +14,7 @@ mod postgres;
 mod saved_states;
 mod schema;
 pub(crate) mod send_queue;
+mod server_choice;
 #[cfg(any(feature = "postgres-no-provider", feature = "sqlite"))]
 mod snapshot;
 #[cfg(any(feature = "postgres-no-provider", feature = "sqlite"))]
@@ -44,6 +45,7 @@ pub use pending_messages::{PendingMessage, PendingMessages};
 pub use saved_states::{DeleteStateError, SavedState, SavedStates};
 #[cfg(feature = "json")]
 pub(crate) use schema::check_name as check_schema_name;
+use server_choice::ServerChoice;
 pub use stored_rows::{StoredRow, StoredRows};
 
 /// A connection to a PostgreSQL database or an SQLite file, in which scopes keep their children, saved state and locks.
@@ -54,6 +56,7 @@ pub use stored_rows::{StoredRow, StoredRows};
 pub struct Store {
     setup: StoreSetup,
     requests: mpsc::UnboundedSender<Queued>,
+    server_choice: ServerChoice,
 }
 
 /// A scope within a store, which several clusters may share.
@@ -204,7 +207,12 @@ impl Store {
     /// Creates the handle of a back end.
     pub(super) fn new(started: Started) -> Store {
         let (id, requests) = started;
-        Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, requests }
+        Store { setup: StoreSetup { id, lease: LEASE_DEFAULT }, requests, server_choice: ServerChoice::default() }
+    }
+
+    /// Returns "chose A over B", if the store has started in the last hour and found several servers that accept writes.
+    pub(crate) fn server_choice(&self) -> Option<Arc<str>> {
+        self.server_choice.recent()
     }
 
     pub(crate) fn setup(&self) -> StoreSetup {

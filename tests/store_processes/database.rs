@@ -160,6 +160,11 @@ impl Restore {
         .await;
     }
 
+    /// Starts the backup as a copy of the files, which keeps its timeline.
+    pub(crate) async fn start_as_copy(&mut self) {
+        self.0.start(&["synchronous_standby_names="]).await;
+    }
+
     pub(crate) async fn restart(&mut self) {
         self.0.end(Signal::INT).await;
         self.0.start(&["synchronous_standby_names="]).await;
@@ -231,6 +236,16 @@ impl Database {
     pub(crate) async fn restart_standby(&mut self) {
         self.standby.end(Signal::INT).await;
         self.standby.start(&[]).await;
+    }
+
+    pub(crate) async fn crash_and_restart_standby(&mut self) {
+        self.standby.crash().await;
+        self.standby.start(&[]).await;
+    }
+
+    /// Starts the primary so that it commits without a standby.
+    pub(crate) async fn start_primary_alone(&mut self) {
+        self.primary.start(&["synchronous_standby_names="]).await;
     }
 
     pub(crate) async fn crash_primary(&mut self) {

@@ -10,10 +10,12 @@ mod bank;
 mod drills;
 mod ledger;
 mod route;
+mod starts;
 
 use std::time::Duration;
 
 use haulout::admin::ProblemKind;
+use tokio::time::{Instant, sleep};
 use tokio_postgres::Client;
 
 use crate::database::{Database, connect, run_shell, url};
@@ -80,6 +82,42 @@ async fn a_silent_primary_does_not_hide_the_promoted_standby() {
     database.promote_standby().await;
     println!("after a silent primary: {:?}", bank.await_transfers().await);
     bank.assert_exact(&database.client().await).await;
+}
+
+/// Method: each node has lost its connections, and has two logins under way, for its lease and for its data. They reach the promoted
+/// standby one after the other, so the second finds commits of the first. If it refused the server for that, it would retry for 30 s.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs .ci/postgres"]
+async fn a_login_from_before_the_move_does_not_refuse_the_new_server() {
+    let folder = Folder::new("late-login");
+    let mut database = Database::start(&folder).await;
+    let [primary, standby] = [0, 1].map(|at| database.servers()[at]);
+    let to_primary = Route::to(primary).await;
+    let to_standby = Route::to(standby).await;
+    let store = url(&[to_primary.addr, to_standby.addr]) + "?connect_timeout=600";
+    let mut bank = Bank::open(&store, LEASE).await;
+    to_standby.space_connections(Duration::from_millis(150));
+    let began = Instant::now();
+    to_primary.stall();
+    to_primary.close_connections();
+    database.crash_primary().await;
+    bank.await_problem(ProblemKind::Store, &["it is a standby"]).await;
+    database.promote_standby().await;
+    bank.await_transfers().await;
+    let client = database.client().await;
+    until("the nodes have stopped logging in", async || {
+        let count = async || {
+            let row = client.query_one("SELECT sum(sessions)::bigint FROM pg_stat_database", &[]).await;
+            row.expect("it answers").get::<_, i64>(0)
+        };
+        let before = count().await;
+        sleep(Duration::from_secs(2)).await;
+        let logins = count().await - before;
+        if logins == 0 { Ok(()) } else { Err(format!("{logins} logins in 2 s")) }
+    })
+    .await;
+    assert!(began.elapsed() < drills::LOSS_ACCEPTED_AFTER, "a login has waited as for a server that lacks commits");
+    bank.assert_exact(&client).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -185,6 +185,7 @@ impl Driver {
             behind: behind.into_iter().take(NAMED_MAX).map(|load| load.on(&self.name)).collect(),
             store_failing_since: health.store_failing_since,
             lost_commits: health.lost_commits.current(now).cloned(),
+            server_choice: self.stores.server_choice(scope),
             hung: hung.into_iter().map(with_start).collect(),
             children_max: Some(stats.children_max),
             halted_rollout: lock(&self.dispatcher.halted_rollouts).get(&scope).cloned(),

@@ -93,6 +93,10 @@ impl Stores {
         self.scopes.get(&scope).map(|scope| scope.sends.clone())
     }
 
+    pub(super) fn server_choice(&self, scope: ScopeId) -> Option<Arc<str>> {
+        self.scopes.get(&scope)?.store.server_choice()
+    }
+
     pub(super) fn durations(&self) -> Durations {
         self.durations.read()
     }

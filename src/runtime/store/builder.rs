@@ -107,11 +107,10 @@ impl StoreBuilder {
     pub async fn connect(self) -> Result<Store, StoreError> {
         let opening = self.opening;
         let (url, password) = self.into_parts()?;
-        let started = match sqlite_path(&url)? {
-            Some(path) => sqlite::start(path, opening).await,
+        match sqlite_path(&url)? {
+            Some(path) => sqlite::start(path, opening).await.map(Store::new),
             None => postgres::start(&url, password, opening).await,
-        };
-        started.map(Store::new)
+        }
     }
 
     /// Connects like [`connect`](Self::connect), and returns a read-only store that shows the database as it is at this moment.
@@ -140,11 +139,10 @@ impl StoreBuilder {
     pub async fn connect_snapshot(self) -> Result<Store, StoreError> {
         let opening = self.opening;
         let (url, password) = self.into_parts()?;
-        let started = match sqlite_path(&url)? {
-            Some(path) => sqlite::start_snapshot(path, opening).await,
+        match sqlite_path(&url)? {
+            Some(path) => sqlite::start_snapshot(path, opening).await.map(Store::new),
             None => postgres::start_snapshot(&url, password, opening).await,
-        };
-        started.map(Store::new)
+        }
     }
 
     /// Returns a store at once, so that a service can start while its database is down.
@@ -166,11 +164,10 @@ impl StoreBuilder {
     pub fn connect_lazy(self) -> Result<Store, StoreError> {
         let opening = self.opening;
         let (url, password) = self.into_parts()?;
-        let started = match sqlite_path(&url)? {
-            Some(path) => sqlite::start_blocking(path, opening),
+        match sqlite_path(&url)? {
+            Some(path) => sqlite::start_blocking(path, opening).map(Store::new),
             None => postgres::start_lazy(&url, password, opening),
-        };
-        started.map(Store::new)
+        }
     }
 
     fn into_parts(mut self) -> Result<(String, Option<Password>), StoreError> {
@@ -228,15 +225,15 @@ use super::postgres;
 #[cfg(not(feature = "postgres-no-provider"))]
 mod postgres {
     use super::{Opening, Password, StoreError, invalid};
-    use crate::runtime::store::Started;
+    use crate::runtime::store::Store;
 
     pub(super) use start as start_snapshot;
 
-    pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Started, StoreError> {
+    pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Store, StoreError> {
         start_lazy(url, password, opening)
     }
 
-    pub(super) fn start_lazy(_: &str, _: Option<Password>, _: Opening) -> Result<Started, StoreError> {
+    pub(super) fn start_lazy(_: &str, _: Option<Password>, _: Opening) -> Result<Store, StoreError> {
         Err(invalid("a PostgreSQL store needs haulout's feature \"postgres\": add it in Cargo.toml"))
     }
 }

@@ -40,7 +40,7 @@ mod url;
 use super::builder::Opening;
 use super::password::Password;
 use super::worker::{self, Opened, Requests};
-use super::{Started, variable};
+use super::{Store, variable};
 use crate::logging::line;
 use crate::proto::store::ID_UNKNOWN;
 use crate::proto::store::transactions::Result;
@@ -49,32 +49,34 @@ use pool::Pool;
 use settings::Settings;
 
 /// Connects to the database of a URL or a `key=value` string.
-pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
+pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Store> {
     let connector = Connector::new(read_settings(url)?, password, opening);
-    worker::spawn(|opened, requests| {
+    let server_choice = connector.server_choice();
+    let started = worker::spawn(|opened, requests| {
         let _ = worker::block_on(open_and_serve(connector, opened, requests));
-    })
-    .await
+    });
+    Ok(Store { server_choice, ..Store::new(started.await?) })
 }
 
 /// Connects, and begins the transaction that serves all requests.
-pub(super) async fn start_snapshot(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
+pub(super) async fn start_snapshot(url: &str, password: Option<Password>, opening: Opening) -> Result<Store> {
     let connector = Connector::new(read_settings(url)?, password, opening);
-    worker::spawn(|opened, requests| {
+    let started = worker::spawn(|opened, requests| {
         let _ = worker::block_on(snapshot::open_and_serve(connector, opened, requests));
-    })
-    .await
+    });
+    Ok(Store::new(started.await?))
 }
 
 /// Checks the settings, and leaves connecting to the first request.
-pub(super) fn start_lazy(url: &str, password: Option<Password>, opening: Opening) -> Result<Started> {
+pub(super) fn start_lazy(url: &str, password: Option<Password>, opening: Opening) -> Result<Store> {
     let settings = read_settings(url)?;
     tls::configure(&settings)?;
     let connector = Connector::new(settings, password, opening);
+    let server_choice = connector.server_choice();
     let sender = worker::spawn_lazy(|requests| {
         let _ = worker::block_on(Pool::new(connector).serve(requests));
     })?;
-    Ok((ID_UNKNOWN, sender))
+    Ok(Store { server_choice, ..Store::new((ID_UNKNOWN, sender)) })
 }
 
 fn read_settings(url: &str) -> Result<Settings> {

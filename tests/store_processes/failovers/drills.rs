@@ -18,7 +18,7 @@ use crate::waiting::{soon, until};
 const LACKS_COMMITS: &str = "it lacks acknowledged commits";
 
 /// The silence after which it follows that server all the same.
-const LOSS_ACCEPTED_AFTER: Duration = Duration::from_secs(30);
+pub(super) const LOSS_ACCEPTED_AFTER: Duration = Duration::from_secs(30);
 
 /// Takes a server beyond the primary's WAL position, and uses up more transaction ids than the primary has.
 const WRITE_AHEAD: &str = "DO $$ BEGIN CREATE TABLE drill (n integer); \

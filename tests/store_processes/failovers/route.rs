@@ -1,10 +1,12 @@
 //! An address that leads to a server, as a name in DNS or a load balancer does.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use crate::network::pass;
 use crate::ports::free_addr;
@@ -17,6 +19,7 @@ pub(super) struct Route {
     is_stalled: watch::Sender<bool>,
     /// Each change closes the connections that are open.
     closings: watch::Sender<()>,
+    spacing: watch::Sender<Duration>,
     _task: JoinSet<()>,
 }
 
@@ -27,8 +30,9 @@ impl Route {
         let (target, targets) = watch::channel(Some(server));
         let is_stalled = watch::Sender::new(false);
         let closings = watch::Sender::new(());
-        let task = forward(listener, targets, is_stalled.subscribe(), closings.clone());
-        Route { addr, target, is_stalled, closings, _task: JoinSet::from_iter([task]) }
+        let spacing = watch::Sender::new(Duration::ZERO);
+        let task = forward(listener, targets, is_stalled.subscribe(), closings.clone(), spacing.subscribe());
+        Route { addr, target, is_stalled, closings, spacing, _task: JoinSet::from_iter([task]) }
     }
 
     /// Only new connections go there.
@@ -50,6 +54,11 @@ impl Route {
         self.is_stalled.send_replace(false);
     }
 
+    /// Pauses for this long after each connection that it accepts.
+    pub(super) fn space_connections(&self, pause: Duration) {
+        self.spacing.send_replace(pause);
+    }
+
     pub(super) fn close_connections(&self) {
         self.closings.send_replace(());
     }
@@ -60,6 +69,7 @@ async fn forward(
     targets: watch::Receiver<Option<SocketAddr>>,
     stalls: watch::Receiver<bool>,
     closings: watch::Sender<()>,
+    spacing: watch::Receiver<Duration>,
 ) {
     let mut connections = JoinSet::new();
     while let Ok((near, _)) = listener.accept().await {
@@ -78,6 +88,8 @@ async fn forward(
             }
             std::future::pending().await
         });
+        let pause = *spacing.borrow();
+        sleep(pause).await;
     }
 }
 

@@ -2,11 +2,14 @@
 //!
 //! A URL may name several hosts with several addresses each. After a failover some of them are silent, some are standbys, and one may be
 //! the former primary. Trying them in turn, each with its timeout, would outlast a lease. So a login runs a [race] between the hosts, and
-//! for each host one between its addresses. The first connection whose [server] the store may use wins.
+//! for each host one between its addresses. The first connection whose [server] the store may use wins. Only a store that starts
+//! waits for the other hosts, because it has to [choose](first_server) if several accept writes.
 
 mod admission;
 mod connection;
+mod contents;
 mod error_gate;
+mod first_server;
 mod progress;
 mod race;
 mod server;
@@ -33,13 +36,14 @@ use crate::logging::line;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::builder::Opening;
 use crate::runtime::store::password::Password;
+use crate::runtime::store::server_choice::ServerChoice;
 use crate::runtime::store::thread_ended;
 use admission::is_refusal;
 pub(super) use connection::{Backend, Connection, ON_PRIMARY, micros};
 pub(super) use progress::Progress;
 use progress::Target;
 pub(super) use race::may_pass_soon;
-use race::{Race, SECOND_CHOICE_AFTER, first_success, repeat_while_silent};
+use race::{Race, SECOND_CHOICE_AFTER, first_success, repeat_while_silent, successes};
 use server::LOSS_ACCEPTED_AFTER;
 pub(super) use server::{Current, Server};
 use traffic::Metered;
@@ -54,6 +58,10 @@ const UNSENT_BYTES_MAX: u32 = 64 << 10;
 
 /// The cause for a host that has not answered a login.
 const SILENCE: &str = "no answer within connect_timeout";
+
+/// A store that starts and has found a primary waits this much longer for hosts that have not answered. Every start pays this while a
+/// standby is silent, so it is short.
+const OTHER_HOSTS_WAIT: Duration = Duration::from_secs(1);
 
 /// How long a login waits for its log line, whose subscriber may block.
 const LOG_TIMEOUT: Duration = Duration::from_millis(100);
@@ -71,6 +79,7 @@ struct Shared {
     acknowledged: Arc<Mutex<Acknowledged>>,
     /// When the address of the server in use last refused a connection. It outlasts a login, which may try another address first.
     refusal: Mutex<Option<(Target, Instant)>>,
+    server_choice: ServerChoice,
     /// The weaknesses of the last connection. Each is logged only when it appears, and not for every login.
     is_falling_back: AtomicBool,
     hides_warnings: AtomicBool,
@@ -117,6 +126,7 @@ impl Connector {
             primary: AtomicUsize::new(0),
             acknowledged: Arc::default(),
             refusal: Mutex::new(None),
+            server_choice: ServerChoice::default(),
             is_falling_back: AtomicBool::new(false),
             hides_warnings: AtomicBool::new(false),
             hides_timeline: AtomicBool::new(false),
@@ -133,6 +143,10 @@ impl Connector {
 
     pub(super) fn acknowledged(&self) -> Arc<Mutex<Acknowledged>> {
         self.0.acknowledged.clone()
+    }
+
+    pub(super) fn server_choice(&self) -> ServerChoice {
+        self.0.server_choice.clone()
     }
 
     pub(super) fn has_several_hosts(&self) -> bool {
@@ -156,10 +170,16 @@ impl Connector {
         let first = self.0.primary.load(Ordering::Relaxed);
         let count = settings.hosts.len();
         let hosts = (0..count).map(|offset| (first + offset) % count).collect();
-        let result = first_success(HostRace(login.clone()), hosts).await;
-        let (at, connection) = result.map_err(|_| login.progress.error(SILENCE))?;
+        let race = HostRace(login.clone());
+        let with_causes = |_| login.progress.error(SILENCE);
+        let connection = if login.compares_hosts() {
+            let found = successes(&race, hosts).await.map_err(with_causes)?;
+            first_server::choose(&self.0, found).await
+        } else {
+            first_success(race, hosts).await.map_err(with_causes)?
+        };
 
-        self.0.primary.store(at, Ordering::Relaxed);
+        self.0.primary.store(connection.server.target.host, Ordering::Relaxed);
         self.log_weaknesses(&connection).await;
         Ok(connection)
     }
@@ -213,33 +233,36 @@ struct HostRace(Arc<Login>);
 
 impl Race for HostRace {
     type Candidate = usize;
-    type Winner = (usize, Connection);
+    type Winner = Connection;
 
-    fn attempt(&self, at: usize) -> impl Future<Output = Result<(usize, Connection)>> + Send + 'static {
+    fn attempt(&self, at: usize) -> impl Future<Output = Result<Connection>> + Send + 'static {
         let login = self.0.clone();
         async move {
             let attempt = timeout(login.shared.settings.connect_timeout, login.clone().connect_to(at));
-            let connection = attempt.await.map_err(|_| unreachable(SILENCE))??;
-            Ok((at, connection))
+            attempt.await.map_err(|_| unreachable(SILENCE))?
         }
     }
 
-    fn is_first_choice(&self, (_, connection): &(usize, Connection)) -> bool {
+    fn is_first_choice(&self, connection: &Connection) -> bool {
         // Another host may have the promoted standby, with all commits.
-        let may_lose_commits = connection.is_unused_restore || connection.comparison.lacks_commits;
+        let may_lose_commits = self.0.compares_hosts() || connection.comparison.lacks_commits;
         self.0.plan.is_first_choice(connection) && !may_lose_commits
     }
 
-    /// A server that lacks commits is admitted only if the one in use is lost, so it is the better of those two. Among unused restores, the
-    /// order of the URL decides.
-    fn replaces_second_choice(&self, (_, connection): &(usize, Connection)) -> bool {
+    /// A server that lacks commits is admitted only if the one in use is lost, so it is the better of those two.
+    fn replaces_second_choice(&self, connection: &Connection) -> bool {
         connection.comparison.lacks_commits
     }
 
-    /// The second choice of a first login is a restore, and a silent host may be the primary in a stall. `connect_timeout` ends the wait
-    /// earlier by default.
-    fn second_choice_after(&self) -> Duration {
-        if self.0.plan.current.is_none() { LOSS_ACCEPTED_AFTER } else { SECOND_CHOICE_AFTER }
+    fn second_choice_after(&self, connection: &Connection, elapsed: Duration) -> Duration {
+        if connection.is_unused_restore {
+            // A silent host may be the primary in a stall. `connect_timeout` ends the wait earlier by default.
+            LOSS_ACCEPTED_AFTER
+        } else if self.0.compares_hosts() {
+            elapsed + OTHER_HOSTS_WAIT
+        } else {
+            SECOND_CHOICE_AFTER
+        }
     }
 
     fn retries(&self) -> bool {
@@ -293,6 +316,11 @@ impl Race for AddressRace {
 impl Login {
     fn host(&self, at: usize) -> &Host {
         &self.shared.settings.hosts[at]
+    }
+
+    /// Whether the store knows no server yet, and may find more than one that accepts writes.
+    fn compares_hosts(&self) -> bool {
+        self.plan.current.is_none() && self.shared.settings.hosts.len() > 1
     }
 
     fn noting_failure<T>(&self, target: Target, result: Result<T>) -> Result<T> {

@@ -31,10 +31,10 @@ impl Login {
         }
     }
 
-    /// A store that starts has no commits to look for. It can only prefer another host to one that looks like a restore.
+    /// A store that starts has no commits to look for. If a server looks like a restore, it waits longer for the other hosts.
     async fn check_first_server(&self, connection: &mut Connection) -> Result<()> {
         let settings = &self.shared.settings;
-        if settings.hosts.len() > 1 {
+        if self.compares_hosts() {
             connection.is_unused_restore = is_unused_restore(&connection.client, &settings.schema).await?;
         }
         Ok(())

@@ -117,7 +117,7 @@ fn detail_of(error: &mut StoreError) -> Option<&mut Arc<str>> {
     }
 }
 
-fn name_of(host: &Host, ip: Option<IpAddr>) -> String {
+pub(super) fn name_of(host: &Host, ip: Option<IpAddr>) -> String {
     let name = format!("{} port {}", host.name.escape_debug(), host.port);
     match ip {
         Some(ip) if host.name.parse() != Ok(ip) => format!("{name} at {ip}"),

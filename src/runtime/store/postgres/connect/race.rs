@@ -48,8 +48,8 @@ pub(super) trait Race {
         true
     }
 
-    /// How long, from its beginning, a race that has a second choice waits for a better one.
-    fn second_choice_after(&self) -> Duration {
+    /// How long, from its beginning, a race waits for a better candidate than this second choice, which it has found after `_elapsed`.
+    fn second_choice_after(&self, _winner: &Self::Winner, _elapsed: Duration) -> Duration {
         SECOND_CHOICE_AFTER
     }
 
@@ -124,6 +124,13 @@ impl<R: Race> Candidates<R> {
 
 /// Starts the attempts one after the other, and returns the first that succeeds. If none does, it prefers an error that may pass.
 pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate>) -> Result<R::Winner> {
+    let winners = successes(&race, candidates).await?;
+    let best = winners.into_iter().reduce(|best, next| if race.replaces_second_choice(&next) { next } else { best });
+    best.ok_or_else(no_address)
+}
+
+/// Like [`first_success`], but without a first choice it returns all second choices, the earliest first.
+pub(super) async fn successes<R: Race>(race: &R, candidates: Vec<R::Candidate>) -> Result<Vec<R::Winner>> {
     let mut candidates = Candidates::<R> {
         count_max: candidates.len() + ADDED_MAX,
         all: candidates.into_iter().map(|candidate| (candidate, Phase::Untried)).collect(),
@@ -133,12 +140,13 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
     let mut next_at = began;
     let mut retry_at = began + RETRY_INTERVAL;
     let mut lookup = JoinSet::new();
-    let mut second_choice = None;
+    let mut second_choices = Vec::new();
+    let mut settle_at: Option<Instant> = None;
     let mut failure = None;
 
     while !candidates.are_all_tried() {
         if Instant::now() >= next_at {
-            candidates.start_next(&race);
+            candidates.start_next(race);
             next_at = Instant::now() + HEAD_START;
         }
         tokio::select! {
@@ -148,31 +156,38 @@ pub(super) async fn first_success<R: Race>(race: R, candidates: Vec<R::Candidate
                 let may_retry = result.as_ref().is_err_and(is_worth_retrying);
                 candidates.note_end(task, if may_retry { Phase::Waiting } else { Phase::Over });
                 match result {
-                    Ok(winner) if race.is_first_choice(&winner) => return Ok(winner),
-                    Ok(winner) if second_choice.is_none() || race.replaces_second_choice(&winner) => second_choice = Some(winner),
-                    Ok(_) => {}
+                    Ok(winner) if race.is_first_choice(&winner) => return Ok(vec![winner]),
+                    Ok(winner) => {
+                        let limit = began + race.second_choice_after(&winner, began.elapsed());
+                        settle_at = Some(settle_at.map_or(limit, |earlier| earlier.min(limit)));
+                        second_choices.push(winner);
+                    }
                     Err(error) if may_retry || failure.is_none() => failure = Some(error),
                     Err(_) => {}
                 }
                 // The attempt has ended, so the next candidate need not wait for the rest of its head start.
                 next_at = Instant::now();
             }
-            Some(found) = lookup.join_next() => candidates.add(&race, found.unwrap_or_default()),
-            () = sleep_until(began + race.second_choice_after()), if second_choice.is_some() => break,
+            Some(found) = lookup.join_next() => candidates.add(race, found.unwrap_or_default()),
+            () = sleep_until(settle_at.unwrap_or(began)), if settle_at.is_some() => break,
             () = sleep_until(next_at), if candidates.has_untried() => {}
             () = sleep_until(retry_at), if race.retries() => {
                 retry_at = Instant::now() + RETRY_INTERVAL;
-                candidates.start_all(&race);
+                candidates.start_all(race);
                 if lookup.is_empty() {
                     lookup.spawn(race.look_up());
                 }
             }
         }
     }
-    if let Some(winner) = second_choice {
-        return Ok(winner);
+    if second_choices.is_empty() {
+        return Err(failure.unwrap_or_else(no_address));
     }
-    Err(failure.unwrap_or_else(|| StoreError::Unreachable("it has no address".into())))
+    Ok(second_choices)
+}
+
+fn no_address() -> StoreError {
+    StoreError::Unreachable("it has no address".into())
 }
 
 /// A promoted standby may be full for a moment, because all clients reconnect at once. Other refusals would meet every attempt.
