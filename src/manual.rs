@@ -34,6 +34,7 @@ pages! {
     configuration "configuration",
     console "console",
     consumers_tutorial "consumers-tutorial",
+    dependencies "dependencies",
     deployments "deployments",
     erasing "erasing" tested,
     failovers "failovers",

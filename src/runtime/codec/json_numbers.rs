@@ -30,13 +30,22 @@ fn read_private<T>(bytes: &[u8], decode: fn(&[u8]) -> Result<T, String>) -> Resu
 
 /// Passes forms of a value to a function that returns whether it has decoded them. Its last result counts.
 fn try_forms(bytes: &[u8], decodes: &mut dyn FnMut(&[u8]) -> bool) -> Result<(), &'static str> {
-    // The default build has no serde_json to ask, so the type is asked. If it accepts numbers without digits, it takes them for maps.
+    let Some(plain) = json_forms::with_plain_numbers(bytes) else {
+        decodes(bytes);
+        return Ok(());
+    };
+    let is_known_to_be_off = cfg!(feature = "json") && !HAS_ARBITRARY_PRECISION;
+    if is_known_to_be_off && plain.is_complete && decodes(&plain.bytes) {
+        return Ok(());
+    }
+
+    // The default build has no serde_json to ask, and a type may read the private form by itself. So the type is asked: if it accepts
+    // numbers without digits, it takes them for maps.
     let takes_them_for_maps = !HAS_ARBITRARY_PRECISION && without_digits(bytes).is_some_and(|trial| decodes(&trial));
     if !takes_them_for_maps && decodes(bytes) {
         return Ok(());
     }
 
-    let Some(plain) = json_forms::with_plain_numbers(bytes) else { return Ok(()) };
     if !plain.is_complete && !HAS_ARBITRARY_PRECISION {
         return Err(TOO_PRECISE);
     }

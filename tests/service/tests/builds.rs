@@ -40,7 +40,7 @@ impl Drop for Database {
 fn assert_takes_over(first: &str, second: &str) {
     println!("{second} after {first}");
     let database = Database::new(&format!("{first}-{second}"));
-    let [add, start, apply] = ["add key", "start child", "apply member"].map(|words| format!("{words} {EVENT}"));
+    let [add, start, apply] = ["add key", "start child", "apply set/member"].map(|words| format!("{words} {EVENT}"));
     let before = database.run(first, [&add, &start, &apply]);
     assert_eq!(before, [&format!("[{SORTED}]"), SORTED, "1 started, 0 updated, 0 terminated, 0 unchanged"]);
 
