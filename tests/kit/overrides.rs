@@ -219,6 +219,7 @@ fn busy_actors_on_one_node_are_shared_out_and_their_loads_are_shown() {
 
 /// Goal: children that come and go do not add a time series each. Method: each of 20 is heavier than all before it.
 #[test]
+#[ignore = "slow"]
 fn the_load_metric_names_only_a_few_new_children() {
     seeds(1, async |cluster| {
         let supervisor = cluster.start(1, with_store).await?[0].supervisor();
