@@ -147,6 +147,42 @@ async fn running_nodes_count_for_more_than_a_later_session_on_a_restore() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs .ci/postgres"]
+async fn a_copy_that_was_tried_out_does_not_override_the_url() {
+    let folder = Folder::new("tried-copy");
+    let database = Database::start(&folder).await;
+    let primary = database.servers()[0];
+    let mut restore = Restore::new(&folder);
+    open(&[primary]).await;
+    restore.back_up(primary).await;
+    restore.start_as_copy().await;
+    let service = Service::start(primary).await;
+    service.pay(1).await;
+    Service::start(restore.addr()).await.supervisor.node().leave().await.expect("the node leaves");
+    service.pay(99).await;
+    service.supervisor.node().leave().await.expect("the node leaves");
+
+    let supervisor = join(open(&[primary, restore.addr()]).await).await;
+    assert_eq!(supervisor.actor::<Ledger>(1).call(Statement {}).await.expect("it answers").balance, -100);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs .ci/postgres"]
+async fn running_nodes_are_joined_although_the_other_server_cannot_be_read() {
+    let folder = Folder::new("locked-copy");
+    let database = Database::start(&folder).await;
+    let primary = database.servers()[0];
+    let mut restore = Restore::new(&folder);
+    open(&[primary]).await;
+    restore.back_up(primary).await;
+    restore.start_as_copy().await;
+    let _running = Service::start(primary).await;
+    let locker = connect(restore.addr()).await.expect("the server runs");
+    locker.batch_execute("BEGIN; LOCK haulout.counter").await.expect("it answers");
+    assert_stores_choose(primary, restore.addr()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs .ci/postgres"]
 async fn the_log_names_both_servers() {
     let folder = Folder::new("logged-choice");
     let database = Database::start(&folder).await;

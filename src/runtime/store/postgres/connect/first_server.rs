@@ -1,7 +1,8 @@
 //! Chooses the server of a store that starts, if several hosts accept writes.
 //!
 //! A primary that has crashed looks like a restore, and a former primary that was shut down looks healthy. So their [`Contents`] decide.
-//! They do so also if neither looks like a restore. The first node ends that look, and the second must make the same choice.
+//! The first node ends that look, and later ones must make the same choice, so the contents also decide for a promoted server. Otherwise the
+//! order of the URL stands: a copy that was only tried out can have later tokens than a primary whose children have long been running.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -41,43 +42,55 @@ pub(super) async fn choose(shared: &Shared, mut found: Vec<Connection>) -> Conne
 
 /// Whether a server is preferred to one that comes earlier in the URL.
 async fn is_better(shared: &Shared, later: &Connection, earlier: &Connection) -> bool {
-    let settings = &shared.settings;
-    let limit = settings.connect_timeout.saturating_add(RENEWAL_WAIT);
-    match timeout(limit, compare(&settings.schema, later, earlier)).await {
-        Ok(Ok(Some(Ordering::Greater))) => true,
-        Ok(Ok(Some(Ordering::Less) | None)) => false,
-        // A server that can't be read, perhaps because it is being restored, must not keep the service from starting.
-        Ok(Ok(Some(Ordering::Equal)) | Err(_)) | Err(_) => earlier.is_unused_restore && !later.is_unused_restore,
+    // A server that can't be read, perhaps because it is being restored, must not keep the service from starting.
+    let by_look = earlier.is_unused_restore && !later.is_unused_restore;
+    let (of_later, of_earlier) = match tokio::join!(observe(shared, later), observe(shared, earlier)) {
+        (Some(of_later), Some(of_earlier)) => (of_later, of_earlier),
+        (Some(of_later), None) => return of_later.has_nodes || by_look,
+        (None, _) => return by_look,
+    };
+    if of_later.contents.is_unrelated_to(&of_earlier.contents) {
+        return false;
     }
+    // A node must join those that are running, even if a test has since opened a session on the other server.
+    if of_later.has_nodes || of_earlier.has_nodes {
+        return !of_earlier.has_nodes;
+    }
+    let is_promoted = later.server.timelines(&earlier.server).is_some_and(|(later, earlier)| later > earlier);
+    if !is_promoted && !later.is_unused_restore && !earlier.is_unused_restore {
+        return false;
+    }
+
+    let mut order = of_later.contents.compare(&of_earlier.contents);
+    if order.is_eq() {
+        order = compare_saves(shared, later, earlier).await.unwrap_or(Ordering::Equal);
+    }
+    if order.is_eq() { by_look } else { order.is_gt() }
 }
 
-/// The server that was used last is the greater. Returns `None` if both are in use, or if they have different stores.
-async fn compare(schema: &str, one: &Connection, other: &Connection) -> Result<Option<Ordering>> {
-    let read_both =
-        || async { tokio::try_join!(Contents::read(&one.client, schema), Contents::read(&other.client, schema)) };
-    let (of_one, of_other) = read_both().await?;
-    if of_one.is_unrelated_to(&of_other) {
-        return Ok(None);
-    }
+struct Observation {
+    contents: Contents,
+    /// Whether a session was opened, renewed or ended while it was observed.
+    has_nodes: bool,
+}
 
-    // A node must join those that are running, even if a test has since opened a session on the other server.
-    if !of_one.sessions.is_empty() || !of_other.sessions.is_empty() {
-        sleep(RENEWAL_WAIT).await;
-        let (now_of_one, now_of_other) = read_both().await?;
-        match (now_of_one.sessions != of_one.sessions, now_of_other.sessions != of_other.sessions) {
-            (true, true) => return Ok(None),
-            (true, false) => return Ok(Some(Ordering::Greater)),
-            (false, true) => return Ok(Some(Ordering::Less)),
-            (false, false) => {}
-        }
-    }
+/// Returns `None` if the server can't be read in time.
+async fn observe(shared: &Shared, connection: &Connection) -> Option<Observation> {
+    let read = || in_time(shared, Contents::read(&connection.client, &shared.settings.schema));
+    let before = read().await?;
+    sleep(RENEWAL_WAIT).await;
+    let contents = read().await?;
+    Some(Observation { has_nodes: contents.sessions != before.sessions, contents })
+}
 
-    let order = of_one.compare(&of_other);
-    if order.is_ne() {
-        return Ok(Some(order));
-    }
-    let (of_one, of_other) = tokio::try_join!(Saves::read(&one.client, schema), Saves::read(&other.client, schema))?;
-    Ok(Some(of_one.cmp(&of_other)))
+async fn compare_saves(shared: &Shared, one: &Connection, other: &Connection) -> Option<Ordering> {
+    let read = |client| in_time(shared, Saves::read(client, &shared.settings.schema));
+    let (of_one, of_other) = tokio::join!(read(&one.client), read(&other.client));
+    Some(of_one?.cmp(&of_other?))
+}
+
+async fn in_time<T>(shared: &Shared, read: impl Future<Output = Result<T>>) -> Option<T> {
+    timeout(shared.settings.connect_timeout, read).await.ok()?.ok()
 }
 
 fn host_of(shared: &Shared, connection: &Connection) -> String {

@@ -57,7 +57,7 @@ impl Server {
     }
 
     /// Returns the timelines of this server and the other, if both have their data from the same `initdb`.
-    fn timelines(&self, other: &Server) -> Option<(u32, u32)> {
+    pub(super) fn timelines(&self, other: &Server) -> Option<(u32, u32)> {
         let own = self.lineage?;
         let other = other.lineage?;
         (own.system == other.system).then_some((own.timeline, other.timeline))
