@@ -147,7 +147,9 @@ pub(crate) fn with_plain_numbers(value: &[u8]) -> Option<Converted> {
     let bytes = replace_numbers(value, |text, private, to| match PlainNumber::parse(text) {
         Some(number) => number.put(to),
         None => {
-            is_complete = false;
+            // Other text is in an object that only looks like a number, which releases up to 0.1.7 have stored as it came.
+            let is_number = text.ends_with(|last: char| last.is_ascii_digit()) && text.parse::<f64>().is_ok();
+            is_complete &= !is_number;
             to.extend_from_slice(private);
         }
     })?;

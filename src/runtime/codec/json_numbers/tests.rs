@@ -76,6 +76,14 @@ fn objects_and_bytes_that_look_like_numbers_come_back_unchanged() {
 }
 
 #[test]
+fn an_object_without_digits_that_an_earlier_release_has_stored_is_read() {
+    for text in ["abc", "", "NaN"] {
+        let object = json!({json_forms::NUMBER: text});
+        assert_eq!(values::read(&rmp_serde::to_vec(&object).unwrap()), Ok(object));
+    }
+}
+
+#[test]
 fn a_converted_number_is_not_a_dropped_field() {
     let read = values::write(&Tagged::Paid { cents: 7 }).unwrap();
     assert!(shapes::dropped_fields(&paid("7").into(), &read.into()).is_empty());
