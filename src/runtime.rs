@@ -63,6 +63,7 @@ pub(crate) mod for_actors {
     pub(crate) use super::codec::{bodies, depth, json, outline, shapes};
     pub(crate) use super::observe::tasks::QueueWait;
     pub(crate) use super::rates::Pace;
+    pub(crate) use super::rpc::Sleep;
     pub(crate) use super::rpc::actor_requests::{
         ChangeProgress, ChangeTasks, GetChangeProgress, StartActor, TaskChange, WaitForTask,
     };

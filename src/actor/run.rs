@@ -223,14 +223,7 @@ impl Run {
         mut received: Received,
         call: Option<NewCall>,
     ) -> Result<(), BoxError> {
-        let (request, origin) = match guarded(|| read_request(&mut received, route.name, decode)) {
-            Ok(Some(read)) => read,
-            Ok(None) => return Ok(()),
-            Err(panic) => {
-                received.refuse(panic);
-                return Ok(());
-            }
-        };
+        let Some((request, origin)) = read_request(&mut received, route.name, decode) else { return Ok(()) };
         let (reply, delivery) = match origin {
             Origin::Call(reply) => (Some(reply), None),
             // An earlier handler has cancelled this alarm or erased this message, so it is acknowledged without a handler.
@@ -281,8 +274,7 @@ impl Run {
         subscribe: Subscribe,
         mut received: Received,
     ) -> Result<(), BoxError> {
-        let read = guarded(|| received.read_with(route.name, |body| decode(body, false)));
-        let Ok(Some((request, reply))) = read else { return Ok(()) };
+        let Some((request, reply)) = received.read_with(route.name, |body| decode(body, false)) else { return Ok(()) };
         self.ctx.run().received = Some(received);
         self.prepare()?;
         let mut to = subscribe(reply, self.ctx.run().earlier.clone());

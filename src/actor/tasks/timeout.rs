@@ -8,9 +8,8 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::time::Sleep;
-
 use super::live_task::LiveTask;
+use crate::for_actors::Sleep;
 
 /// This much of each commit counts towards the timeout. If none did, an attempt that only saves checkpoints would never time out.
 const COUNTED_MAX: Duration = Duration::from_secs(1);
@@ -80,8 +79,7 @@ pub(super) fn poll_timeout(task: &LiveTask, mut timer: Pin<&mut Sleep>, cx: &mut
     if restarts {
         timer.set(task.shared.child.sleep(task.task_type.options.timeout));
     } else if !stalled.is_zero() {
-        let later = timer.deadline() + stalled;
-        timer.as_mut().reset(later);
+        timer.postpone(stalled);
     }
     if is_stalled {
         return Poll::Pending;

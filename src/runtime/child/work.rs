@@ -4,10 +4,9 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use tokio::time::Sleep;
-
 use super::context::ChildContext;
 use crate::proto::{ChildEvent, Workload};
+use crate::runtime::rpc::Sleep;
 use crate::runtime::sync::Watched;
 
 /// What a run with a grace period shares with the protocol loop.
@@ -160,9 +159,9 @@ impl ChildContext {
         }
     }
 
-    /// Sleeps on the node's timers, which need no time driver in the user's runtime. The timer must not outlive this context.
+    /// Sleeps on the node's timers, which need no time driver in the user's runtime.
     pub(crate) fn sleep(&self, duration: Duration) -> Sleep {
-        self.dispatcher().timers.bare_sleep(duration)
+        self.dispatcher().timers.sleep(duration)
     }
 
     /// Sleeps for this long or less, and hardly longer. Repeat it with what is left to meet a time within a fraction of a millisecond.

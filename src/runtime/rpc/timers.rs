@@ -42,6 +42,13 @@ pub(crate) struct Sleep {
     _thread: Option<Arc<TimerThread>>,
 }
 
+impl Sleep {
+    pub(crate) fn postpone(&mut self, by: Duration) {
+        let later = self.timer.deadline() + by;
+        self.timer.as_mut().reset(later);
+    }
+}
+
 impl Future for Sleep {
     type Output = ();
 
@@ -56,14 +63,9 @@ impl Timers {
     }
 
     pub(in crate::runtime) fn sleep(&self, duration: Duration) -> Sleep {
-        let timer = Box::pin(self.bare_sleep(duration));
-        Sleep { timer, _thread: self.thread.get().cloned().flatten() }
-    }
-
-    /// Returns tokio's own timer. The caller must keep `self` alive for as long as it polls that.
-    pub(in crate::runtime) fn bare_sleep(&self, duration: Duration) -> tokio::time::Sleep {
         let _entered = self.enter();
-        tokio::time::sleep(duration)
+        let timer = Box::pin(tokio::time::sleep(duration));
+        Sleep { timer, _thread: self.thread.get().cloned().flatten() }
     }
 
     /// Sleeps for this long or less, without the lateness of tokio's timers. Only the end of the wait occupies a thread.
