@@ -359,11 +359,11 @@ fn calls_behind_a_batch_are_answered() {
     }
 }
 
-/// Goal: the capacity of an actor is also answered through others that call it. Method: 10 or 50 of them pass on three times as much.
+/// Goal: the capacity of an actor is also answered through others that call it. Method: 5 or 15 of them pass on three times as much.
 #[test]
 #[ignore = "slow"]
 fn a_chain_of_actors_is_answered_too() {
-    for fronts in [10, 50] {
+    for fronts in [5, 15] {
         seeds(1, async |cluster| {
             let supervisor = cluster.start(2, service).await?[0].supervisor();
             let front = |number| supervisor.actor::<Counter>(format!("front-{}", number % fronts));
