@@ -359,6 +359,19 @@ fn calls_behind_a_batch_are_answered() {
     }
 }
 
+/// Goal: a type of request that costs nothing is answered in an overload. Method: it has the same timeout as the costly one.
+#[test]
+fn cheap_requests_are_not_refused() {
+    seeds(2, async |cluster| {
+        let hot = worker(&cluster).await?.child("hot");
+        let flood = load(millis(66), LOAD, |_| hot.call(Work { millis: 200 }));
+        let (calls, reads) = tokio::join!(flood, load(millis(200), LOAD, |_| hot.call(Poll { millis: 0 })));
+        assert_shed(&calls, 5);
+        assert_eq!(reads.iter().filter(|read| read.made >= LOAD - secs(10) && read.result.is_err()).count(), 0);
+        Ok(())
+    });
+}
+
 /// Goal: the capacity of an actor is also answered through others that call it. Method: 5 or 15 of them pass on three times as much.
 #[test]
 #[ignore = "slow"]

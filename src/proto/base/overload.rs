@@ -7,9 +7,10 @@
 //! 2. Once such `misses` persist, it predicts the wait of each request from its `speed`, and refuses the excess on arrival.
 //! 3. While requests also arrive much faster than they are served, a `limit` keeps it short.
 //!
-//! `admission` has the decision about one request.
+//! `admission` has the decision about one request. An inbox also spares the types of request whose `costs` are low.
 
 mod admission;
+mod costs;
 mod limit;
 mod misses;
 mod speed;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use super::time::Time;
 use admission::Facts;
+use costs::Costs;
 use limit::{Limit, SHORT_WAIT};
 use misses::Misses;
 use speed::Speed;
@@ -49,6 +51,7 @@ pub(crate) struct Overload {
     send_timeout: Option<Duration>,
     misses: Misses,
     speed: Speed,
+    costs: Costs,
     limit: Limit,
 }
 
@@ -63,6 +66,7 @@ impl Overload {
             send_timeout: None,
             misses: Misses::default(),
             speed: Speed::default(),
+            costs: Costs::default(),
             limit: Limit::new(now),
         }
     }
@@ -114,8 +118,20 @@ impl Overload {
     /// Records the turn of a request, and whether it has waited for that.
     pub(crate) fn note_served(&mut self, now: Time, has_waited: bool) {
         self.has_served = true;
-        self.speed.note_served(now, has_waited);
+        if let Some(took) = self.speed.note_served(now, has_waited) {
+            self.costs.note_cost(took);
+        }
         self.limit.note_served(now);
+    }
+
+    /// Records the name of the request whose turn was just [noted](Self::note_served).
+    pub(crate) fn note_name(&mut self, name: &[u8]) {
+        self.costs.note_turn(name);
+    }
+
+    /// Whether refusing requests with this name would free time for others.
+    pub(crate) fn is_costly(&self, name: &[u8]) -> bool {
+        self.costs.is_costly(name, self.speed.pace())
     }
 
     /// Whether a request that came at this time was already waiting when the previous one had its turn.

@@ -19,7 +19,8 @@ impl Waiting {
 
     /// Whether it may stay behind so many others. A send always does: nobody may be waiting for it who could send it again.
     fn is_admitted(&self, now: Time, overload: &Overload, ahead: usize) -> bool {
-        !self.request.wants_reply || overload.admits(now, self.stay(), ahead)
+        let may_be_refused = self.request.wants_reply && overload.is_costly(self.request.name.as_bytes());
+        !may_be_refused || overload.admits(now, self.stay(), ahead)
     }
 }
 
@@ -93,6 +94,7 @@ impl<W> Inbox<W> {
         if let Some(overload) = &mut self.overload {
             let has_waited = now.since(taken.since) >= TAKEN_AT_ONCE || overload.was_queued(taken.since);
             overload.note_served(now, has_waited);
+            overload.note_name(taken.request.name.as_bytes());
         }
     }
 }
