@@ -352,6 +352,10 @@ step_kit() {
   timeout 1200 cargo test --workspace --test chat -- --ignored faults::
 }
 
+step_bad_days() {
+  may_skip all timeout 3600 benches/bad_days/run.sh --only release,shedding,quarantine,reserves
+}
+
 step_simulator() {
   build_simulator
   timeout 1200 cargo test --profile simulation -p haulout-sim --test virtual_time --test rules

@@ -1,0 +1,136 @@
+//! Runs days twice, in processes of their own, and reports those that are clearly worse.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+
+use clap::{Args, ValueEnum};
+use haulout::BoxError;
+
+use crate::day::Day;
+use crate::outcome::Outcome;
+use crate::prices::price;
+use crate::service::Variant;
+use crate::subject::Subject;
+use crate::verdict::{Pair, worse};
+
+/// How many runs a day gets for as long as it looks worse. Most days need only the first.
+const RUNS: [u64; 3] = [1, 3, 5];
+
+#[derive(Args)]
+pub(crate) struct Compare {
+    /// The seed of the first day.
+    #[arg(long, default_value_t = 0)]
+    from: u64,
+    #[arg(long, default_value_t = 40)]
+    days: u64,
+    /// What to judge. Default: all.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Subject>,
+    /// This program, built against the previous release.
+    #[arg(long)]
+    previous: PathBuf,
+    /// This program, built against the revision to judge.
+    #[arg(long)]
+    current: PathBuf,
+    /// How the command that repeats a day begins.
+    #[arg(long)]
+    invoked_as: String,
+}
+
+impl Compare {
+    /// Returns whether no day was worse.
+    pub(crate) fn run(&self) -> bool {
+        let next = AtomicU64::new(0);
+        let failed = AtomicU64::new(0);
+        let work = || {
+            loop {
+                let number = next.fetch_add(1, Ordering::Relaxed);
+                if number >= self.days {
+                    return;
+                }
+                let has_passed = self.judge_day(self.from + number);
+                failed.fetch_add(u64::from(!has_passed), Ordering::Relaxed);
+            }
+        };
+        thread::scope(|scope| {
+            for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+                scope.spawn(work);
+            }
+        });
+        let failed = failed.into_inner();
+        println!("days: {} passed, {failed} failed", self.days - failed);
+        failed == 0
+    }
+
+    fn judge_day(&self, seed: u64) -> bool {
+        let day = Day::draw(seed);
+        let mut runs = Runs { seed, known: BTreeMap::new() };
+        let mut report = String::new();
+        let subjects = if self.only.is_empty() { Subject::value_variants() } else { &self.only };
+        for &subject in subjects {
+            let finding = self.judge(&day, subject, &mut runs).unwrap_or_else(|error| Some(error.to_string()));
+            if let Some(finding) = finding {
+                let subject = name_of(subject);
+                report += &format!("WORSE: day {seed}, {subject}: {finding}\n");
+                report += &format!("  repeat: {} --from {seed} --days 1 --only {subject}\n", self.invoked_as);
+            }
+        }
+        if !report.is_empty() {
+            println!("{report}{day}\n");
+        }
+        report.is_empty()
+    }
+
+    /// Returns what is worse with the subject, if anything is.
+    fn judge(&self, day: &Day, subject: Subject, runs: &mut Runs) -> Result<Option<String>, BoxError> {
+        let (without, with) = subject.variants();
+        let baseline = if subject == Subject::Release { &self.previous } else { &self.current };
+        let mut pairs = Vec::new();
+        let mut measures = Vec::new();
+        for count in RUNS {
+            for run in pairs.len() as u64..count {
+                let before = runs.outcome(baseline, without, run)?;
+                let after = runs.outcome(&self.current, with, run)?;
+                pairs.push(Pair { before, after });
+            }
+            measures = worse(day, &pairs, |measure, pair| price(subject, day, measure, pair));
+            if measures.is_empty() {
+                return Ok(None);
+            }
+        }
+        pairs.sort_by(|one, other| one.loss(measures[0]).total_cmp(&other.loss(measures[0])));
+        let Pair { before, after } = &pairs[pairs.len() / 2];
+        Ok(Some(format!("{measures:?}\n  before:{before}\n  after: {after}")))
+    }
+}
+
+/// The runs of one day so far. All subjects share those with the defaults.
+struct Runs {
+    seed: u64,
+    known: BTreeMap<(PathBuf, String, u64), Outcome>,
+}
+
+impl Runs {
+    fn outcome(&mut self, program: &Path, variant: Variant, run: u64) -> Result<Outcome, BoxError> {
+        let key = (program.to_owned(), name_of(variant), run);
+        if let Some(outcome) = self.known.get(&key) {
+            return Ok(outcome.clone());
+        }
+        let mut command = Command::new(program);
+        command.args(["day", &self.seed.to_string(), "--variant", &key.1, "--run", &run.to_string(), "--json"]);
+        let output = command.output().map_err(|error| format!("cannot start {command:?}: {error}"))?;
+        if !output.status.success() {
+            return Err(format!("{command:?} has failed: {}", String::from_utf8_lossy(&output.stderr)).into());
+        }
+        let outcome: Outcome = serde_json::from_slice(&output.stdout)?;
+        self.known.insert(key, outcome.clone());
+        Ok(outcome)
+    }
+}
+
+fn name_of(value: impl ValueEnum) -> String {
+    value.to_possible_value().expect("no variant is skipped").get_name().to_owned()
+}

@@ -1,0 +1,313 @@
+//! What a seed stands for: a service, its code and load, and what happens to it. Each dimension is drawn independently.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::random::Random;
+use crate::{millis, secs};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Day {
+    pub(crate) random: Random,
+    pub(crate) length: Duration,
+    pub(crate) service: Service,
+    pub(crate) code: Code,
+    pub(crate) rush: Rush,
+    pub(crate) loads: Loads,
+    pub(crate) change: Timed<Change>,
+    pub(crate) faults: [Timed<Fault>; 2],
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Service {
+    pub(crate) nodes: u64,
+    pub(crate) children: u64,
+    pub(crate) style: Style,
+    pub(crate) has_store: bool,
+    /// Whether every second child is heavy, and needs a label that every second node has. Actors need none.
+    pub(crate) has_labels: bool,
+    pub(crate) has_versions: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Style {
+    Plain,
+    Grouped,
+    Exclusive,
+    Actors,
+}
+
+/// How long the parts of the user's code take.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Code {
+    pub(crate) init: Duration,
+    pub(crate) stop: Duration,
+    pub(crate) write: Duration,
+    pub(crate) read: Duration,
+    pub(crate) attempt_failed: Duration,
+    pub(crate) finish: Duration,
+    /// Each of the tasks that an actor with a load runs one after the other.
+    pub(crate) shift: Duration,
+}
+
+/// A minute in which one child is busy.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rush {
+    pub(crate) at: Duration,
+    /// The writes, in percent of the child's capacity. For a pool, it is the wait in percent of the timeout.
+    pub(crate) percent: u32,
+    pub(crate) arrival: Arrival,
+    pub(crate) writers: Callers,
+    pub(crate) readers: Callers,
+    pub(crate) dashboard: Option<Callers>,
+    /// How many tasks an actor gets at its beginning, and how often each fails.
+    pub(crate) tasks: u64,
+    pub(crate) task_failures: u32,
+}
+
+impl Rush {
+    pub(crate) const LENGTH: Duration = secs(60);
+    pub(crate) const READ_INTERVAL: Duration = millis(50);
+    pub(crate) const DASHBOARD_INTERVAL: Duration = millis(200);
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Arrival {
+    Random,
+    Batches { every: Duration },
+    Pool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Callers {
+    pub(crate) timeout: Duration,
+    /// Whether they end a call by dropping it, and declare at least the default timeout.
+    pub(crate) drop_calls: bool,
+    pub(crate) retries: u32,
+}
+
+/// The loads that children report.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Loads {
+    pub(crate) are_skewed: bool,
+    pub(crate) shape: Shape,
+    pub(crate) time_scale: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shape {
+    Steady,
+    WarmsUp,
+    CatchesUp,
+    Periodic,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timed<T> {
+    pub(crate) what: T,
+    pub(crate) at: Duration,
+    /// Decides the details, such as the node.
+    pub(crate) random: Random,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    None,
+    /// A new node starts, and then an old one leaves.
+    RollingDeploy,
+    /// The same, but the old processes are killed.
+    KillingDeploy,
+    /// Each node leaves and returns under its name.
+    StatefulDeploy,
+    /// All nodes leave before new ones start.
+    Recreate,
+    /// Half of a rolling deploy is rolled back.
+    Rollback,
+    ScaleUp,
+    ScaleDown,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    None,
+    Crashes {
+        count: u64,
+        every: Duration,
+        on_one_node: bool,
+    },
+    /// A child ends its process so long after each start, for the rest of the day.
+    Killer {
+        after: Duration,
+    },
+    /// One process is paused a fifth of the time.
+    SlowNode {
+        pause: Duration,
+        lasts: Duration,
+    },
+    /// The children of one node hang and report no load, for the rest of the day.
+    StalledNode,
+    SlowStore {
+        delay: Duration,
+        lasts: Duration,
+    },
+    /// Inits, runs and tasks fail on all nodes.
+    DependencyAway {
+        lasts: Duration,
+    },
+}
+
+impl Day {
+    pub(crate) fn draw(seed: u64) -> Day {
+        let random = Random(seed);
+        let length = secs(60 * random.pick("length", [4, 4, 10, 30]));
+        Day {
+            random,
+            length,
+            service: service(random),
+            code: code(random),
+            rush: rush(random, length),
+            loads: Loads {
+                are_skewed: random.chance("skewed", 50),
+                shape: random.pick("shape", [Shape::Steady, Shape::WarmsUp, Shape::CatchesUp, Shape::Periodic]),
+                time_scale: secs(random.pick("time scale", [60, 180, 300, 600])),
+            },
+            change: timed(random.of("change", 0), length, change),
+            faults: [0, 1].map(|number| timed(random.of("fault", number), length, fault)),
+        }
+    }
+
+    /// Returns how many children have a load. The others are idle, which keeps a day with thousands of them quick.
+    pub(crate) fn loaded_children(&self) -> u64 {
+        self.service.children.min(60)
+    }
+
+    pub(crate) fn needs_label(&self, child: u64) -> bool {
+        self.service.has_labels && child.is_multiple_of(2)
+    }
+
+    /// Returns the load of a child whose run has this age.
+    pub(crate) fn load(&self, child: u64, now: Duration, age: Duration) -> f64 {
+        let random = self.random.of("child", child);
+        let mut usual =
+            if self.loads.are_skewed { random.pick("load", [10.0, 10.0, 30.0, 100.0, 400.0]) } else { 100.0 };
+        if self.needs_label(child) {
+            usual *= 10.0;
+        }
+        let scale = self.loads.time_scale;
+        match self.loads.shape {
+            Shape::WarmsUp if age < scale => usual * age.div_duration_f64(scale),
+            Shape::CatchesUp if age < scale => usual * 5.0,
+            Shape::Periodic => {
+                let busy = scale.as_secs();
+                let period = 4 * busy + random.below("period", 2 * busy);
+                let is_busy = (now.as_secs() + random.below("phase", period)) % period < busy;
+                if is_busy { usual * 5.0 } else { usual / 10.0 }
+            }
+            Shape::Steady | Shape::WarmsUp | Shape::CatchesUp => usual,
+        }
+    }
+}
+
+impl fmt::Display for Day {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Day { length, service, code, rush, loads, change, faults, .. } = self;
+        write!(
+            f,
+            "  {service:?}\n  {code:?}\n  {rush:?}\n  {loads:?}\n  {length:?} with {:?} at {:?}",
+            change.what, change.at
+        )?;
+        for fault in faults.iter().filter(|fault| fault.what != Fault::None) {
+            write!(f, ", {:?} at {:?}", fault.what, fault.at)?;
+        }
+        Ok(())
+    }
+}
+
+fn service(random: Random) -> Service {
+    let style = random.pick("style", [Style::Plain, Style::Grouped, Style::Exclusive, Style::Actors, Style::Actors]);
+    Service {
+        nodes: random.pick("nodes", [1, 2, 3, 3, 3, 4, 5, 6, 10]),
+        children: random.pick("children", [10, 10, 30, 30, 60, 60, 60, 200, 500, 2_000]),
+        style,
+        has_store: matches!(style, Style::Exclusive | Style::Actors) || random.chance("store", 40),
+        has_labels: style != Style::Actors && random.chance("labels", 30),
+        has_versions: random.chance("versions", 70),
+    }
+}
+
+fn code(random: Random) -> Code {
+    Code {
+        init: millis(random.pick("init", [0, 50, 1_000, 5_000])),
+        stop: millis(random.pick("stop", [0, 50, 3_000])),
+        write: millis(random.pick("write", [20, 50, 200, 500])),
+        read: millis(random.pick("read", [0, 0, 2])),
+        attempt_failed: millis(random.pick("attempt_failed", [0, 20, 100, 200])),
+        finish: millis(random.pick("finish", [0, 0, 20, 100])),
+        shift: secs(random.pick("shift", [20, 60, 180])),
+    }
+}
+
+fn rush(random: Random, length: Duration) -> Rush {
+    let batches = Arrival::Batches { every: secs(random.pick("batches", [2, 5, 10, 10])) };
+    let callers = |name, timeouts| {
+        let random = random.of(name, 0);
+        Callers {
+            timeout: millis(random.pick("timeout", timeouts)),
+            drop_calls: random.chance("drops", 20),
+            retries: random.pick("retries", [0, 0, 0, 2]),
+        }
+    };
+    Rush {
+        at: time_in(random, length),
+        percent: random.pick("percent", [10, 30, 40, 45, 60, 80, 95, 120, 300]),
+        arrival: random.pick("arrival", [Arrival::Random, batches, batches, Arrival::Pool]),
+        writers: callers("writers", [2_000, 5_000, 5_000, 15_000]),
+        readers: callers("readers", [2_000, 5_000, 5_000, 5_000]),
+        dashboard: random.chance("dashboard", 60).then(|| callers("dashboard", [500, 1_000, 3_000, 3_000])),
+        tasks: random.pick("tasks", [0, 30, 300, 300]),
+        task_failures: random.pick("task failures", [0, 1, 4]),
+    }
+}
+
+/// Returns a time in the first half of the day, so that the consequences are seen too.
+fn time_in(random: Random, length: Duration) -> Duration {
+    secs(random.below("time", length.as_secs() / 2))
+}
+
+fn timed<T>(random: Random, length: Duration, draw: fn(Random) -> T) -> Timed<T> {
+    Timed { what: draw(random), at: time_in(random, length), random }
+}
+
+fn change(random: Random) -> Change {
+    use Change::{KillingDeploy, Recreate, Rollback, RollingDeploy, ScaleDown, ScaleUp, StatefulDeploy};
+
+    if random.chance("none", 25) {
+        return Change::None;
+    }
+    random.pick(
+        "kind",
+        [RollingDeploy, RollingDeploy, KillingDeploy, StatefulDeploy, Recreate, Rollback, ScaleUp, ScaleDown],
+    )
+}
+
+fn fault(random: Random) -> Fault {
+    if random.chance("none", 50) {
+        return Fault::None;
+    }
+    let lasts = secs(random.pick("lasts", [20, 60, 120]));
+    let crashes = Fault::Crashes {
+        count: random.pick("count", [1, 2, 4, 6]),
+        every: secs(random.pick("every", [15, 40, 100])),
+        on_one_node: random.chance("one node", 50),
+    };
+    let faults = [
+        crashes,
+        crashes,
+        Fault::Killer { after: secs(random.pick("after", [1, 5, 20])) },
+        Fault::SlowNode { pause: millis(random.pick("pause", [200, 1_500, 8_000])), lasts },
+        Fault::StalledNode,
+        Fault::SlowStore { delay: millis(random.pick("delay", [20, 100, 1_000])), lasts },
+        Fault::DependencyAway { lasts },
+    ];
+    random.pick("kind", faults)
+}

@@ -1,0 +1,26 @@
+//! The losses that are accepted on purpose, each with its bound and the page of the manual that states it.
+
+use crate::day::{Day, Rush};
+use crate::outcome::Measure;
+use crate::subject::Subject;
+use crate::verdict::Pair;
+
+/// The price of a release is paid once, so it names its version.
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Returns by how much a measure may be worse, beyond the tolerance.
+pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) -> f64 {
+    let before = pair.before.of(measure);
+    let answers_more = pair.after.answered() > pair.before.answered();
+    match (subject, measure) {
+        // calls.md: calls get up to half of an actor's time, so a backlog of tasks takes up to twice as long.
+        (Subject::Release, Measure::TaskDelaySecs) if VERSION == "0.1.8" && answers_more => before,
+        // calls.md: quick refusals wait a timeout for their evidence, and the queue is too long for impatient callers until then.
+        (Subject::Release, Measure::AnsweredDashboard) if VERSION == "0.1.8" && answers_more => {
+            day.rush.writers.timeout.div_duration_f64(Rush::DASHBOARD_INTERVAL)
+        }
+        // placement.md: relieving the busiest node costs a move for each child with a load, at most.
+        (Subject::Balancing, Measure::Moves) if pair.improves(Measure::BusiestLoad) => day.loaded_children() as f64,
+        _ => 0.0,
+    }
+}

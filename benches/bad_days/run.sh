@@ -1,0 +1,51 @@
+#!/usr/bin/env bash
+# Compares two revisions, and each protection with being off, on random bad days. See "bad_days" in benches/README.md.
+#   run.sh [PREVIOUS [CURRENT]] [OPTION...]
+# PREVIOUS and CURRENT are releases from 0.1.6 on. The defaults are the newest release and today's tree. The options are --from SEED,
+# --days COUNT, and --only with any of release,shedding,quarantine,reserves,balancing.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+work=$CARGO_TARGET_DIR/bad-days
+
+# Builds the program against a release or `today`, as $work/NAME.
+build() {
+  local name=$1 tree=. commit program
+  if [[ $name != today ]]; then
+    commit=$(sed -n "s/^$name //p" tests/released/revisions)
+    if [[ -z $commit ]]; then
+      echo "$name is not in tests/released/revisions" >&2
+      exit 2
+    fi
+    if ! git cat-file -e "$commit" 2>/dev/null; then
+      echo "skipped: the git history lacks $name"
+      exit 0
+    fi
+    tree=$work/$commit
+    if [[ ! -d $tree ]]; then
+      mkdir -p "$tree.part"
+      git archive "$commit" | tar -x -C "$tree.part"
+      grep -q '"bad_days"' "$tree.part/Cargo.toml" || printf '\n[[bench]]\nname = "bad_days"\nharness = false\n' >>"$tree.part/Cargo.toml"
+      mv "$tree.part" "$tree"
+    fi
+    rm -rf "$tree/benches/bad_days"
+    cp -a benches/bad_days "$tree/benches/"
+  fi
+  # With this profile and feature, today's library is the one that the step `kit` builds.
+  program=$(cargo build --manifest-path "$tree/Cargo.toml" --profile simulation -p haulout --features testing --bench bad_days \
+    --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
+  mkdir -p "$work"
+  cp -f "$program" "$work/$name"
+}
+
+versions=()
+while [[ ${1-} == [0-9]* ]]; do
+  versions+=("$1")
+  shift
+done
+previous=${versions[0]-$(tail -n 1 tests/released/revisions | cut -d ' ' -f 1)}
+current=${versions[1]-today}
+build "$previous"
+build "$current"
+exec "$work/$current" compare --previous "$work/$previous" --current "$work/$current" \
+  --invoked-as "benches/bad_days/run.sh${versions[*]+ ${versions[*]}}" "$@"

@@ -1,0 +1,78 @@
+//! Decides whether a day is clearly worse in one form than in another.
+
+use crate::day::Day;
+use crate::outcome::{Measure, Outcome};
+
+/// A difference of less than this fraction is not felt.
+const NOTICEABLE: f64 = 0.1;
+
+/// One run of a day, without and with what is being judged.
+#[derive(Clone, Debug)]
+pub(crate) struct Pair {
+    pub(crate) before: Outcome,
+    pub(crate) after: Outcome,
+}
+
+impl Pair {
+    /// Returns by how much a measure is worse afterwards. It is negative if it is better.
+    pub(crate) fn loss(&self, measure: Measure) -> f64 {
+        let rise = self.after.of(measure) - self.before.of(measure);
+        if Measure::ANSWERS.contains(&measure) { -rise } else { rise }
+    }
+
+    pub(crate) fn improves(&self, measure: Measure) -> bool {
+        -self.loss(measure) > NOTICEABLE * self.before.of(measure)
+    }
+
+    /// Whether a measure has the same meaning on both sides.
+    fn can_compare(&self, measure: Measure) -> bool {
+        match measure {
+            // A late answer is better than none, and only answered calls have a latency.
+            Measure::P99Millis => self.after.answered() <= self.before.answered() * 1.005,
+            // The calls that get further also include some that end in doubt.
+            Measure::CallsInDoubt => self.after.answered() <= self.before.answered() * (1.0 + NOTICEABLE),
+            // Children that are down neither move nor have a load.
+            Measure::Moves | Measure::BusiestLoad => !self.improves(Measure::DowntimeSecs),
+            _ => true,
+        }
+    }
+}
+
+/// Returns the measures that are judged, each with the smallest difference that counts. Refusals are judged by the answers that are
+/// missing, because a pool makes more calls the sooner it is refused.
+fn thresholds(day: &Day) -> [(Measure, f64); 13] {
+    let children = day.service.children as f64;
+    [
+        (Measure::AnsweredWrites, 10.0),
+        (Measure::AnsweredReads, 60.0),
+        (Measure::AnsweredDashboard, 30.0),
+        (Measure::AnsweredProbes, 10.0),
+        (Measure::CallsInDoubt, 30.0),
+        (Measure::P99Millis, 1_000.0),
+        (Measure::DowntimeSecs, 3.0),
+        (Measure::Moves, (children / 10.0).max(5.0)),
+        (Measure::DoubleRuns, 0.0),
+        (Measure::TaskDelaySecs, 5.0),
+        (Measure::RepeatedTasks, 5.0),
+        (Measure::Crashes, 1.0),
+        (Measure::BusiestLoad, 50.0),
+    ]
+}
+
+/// Returns the measures that are noticeably worse in most runs, and by more than the runs before differ among themselves. `price` returns
+/// the loss that is accepted on purpose.
+pub(crate) fn worse(day: &Day, pairs: &[Pair], price: impl Fn(Measure, &Pair) -> f64) -> Vec<Measure> {
+    let mut worse = Vec::new();
+    for (measure, threshold) in thresholds(day) {
+        let before = pairs.iter().map(|pair| pair.before.of(measure));
+        let highest = before.clone().fold(0.0, f64::max);
+        let spread = highest - before.fold(highest, f64::min);
+        let tolerance = threshold.max(NOTICEABLE * highest).max(spread);
+        let is_worse =
+            |pair: &&Pair| pair.can_compare(measure) && pair.loss(measure) > tolerance + price(measure, pair);
+        if 2 * pairs.iter().filter(is_worse).count() > pairs.len() {
+            worse.push(measure);
+        }
+    }
+    worse
+}

@@ -1,0 +1,141 @@
+//! The world outside the cluster: the faults that children meet, and the record of what they do.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use haulout::{BoxError, ChildContext};
+
+use crate::day::Day;
+use crate::outcome::{Measure, Outcome};
+#[allow(unused_imports, reason = "only releases without loads need it")]
+use crate::releases::LacksLoads;
+
+/// The child that ends its process on a day with a killer. It gets no calls, and its own downtime does not count.
+pub(crate) const KILLER: u64 = 1;
+
+#[derive(Debug)]
+pub(crate) struct World {
+    pub(crate) day: Day,
+    /// The number of this run of the day. It is in the ids of the children, so that runs also differ in their luck with the hash.
+    pub(crate) run: u64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// The time of the day. The clocks of the nodes can't be compared.
+    pub(crate) now: Duration,
+    pub(crate) outcome: Outcome,
+    pub(crate) latencies: Vec<Duration>,
+    pub(crate) ready_nodes: BTreeSet<String>,
+    pub(crate) stalled_node: Option<String>,
+    pub(crate) dependency_outages: u32,
+    pub(crate) unfinished_tasks: BTreeSet<u64>,
+    /// The ids of the tasks whose latest attempt has not failed, so that another is a repeat.
+    pub(crate) begun_tasks: BTreeSet<String>,
+    children: BTreeMap<u64, ChildState>,
+    /// How many children work on each node, without the killer.
+    working: BTreeMap<String, u64>,
+}
+
+#[derive(Debug, Default)]
+struct ChildState {
+    /// The node of its latest run, and when that began.
+    node: String,
+    began: Duration,
+    epoch: String,
+    copies: u32,
+    load: f64,
+}
+
+/// Shows that a child is working, until it is dropped.
+pub(crate) struct Working {
+    world: Arc<World>,
+    child: u64,
+    node: String,
+}
+
+impl World {
+    pub(crate) fn new(day: Day, run: u64) -> Arc<World> {
+        Arc::new(World { day, run, state: Mutex::default() })
+    }
+
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap()
+    }
+
+    pub(crate) fn count(&self, measure: Measure) {
+        self.state().outcome.add(measure, 1.0);
+    }
+
+    pub(crate) fn key(&self, child: u64) -> String {
+        format!("{}-{}-{child}", self.day.random.0, self.run)
+    }
+
+    pub(crate) fn use_dependency(&self) -> Result<(), BoxError> {
+        if self.state().dependency_outages > 0 { Err("the dependency is away".into()) } else { Ok(()) }
+    }
+
+    pub(crate) fn begin_work(self: &Arc<Self>, child: u64, ctx: &ChildContext) -> Working {
+        let node = ctx.node().to_owned();
+        let epoch = format!("{:?}", ctx.epoch());
+        let state = &mut *self.state();
+        let known = state.children.entry(child).or_default();
+        if known.copies > 0 {
+            state.outcome.add(Measure::DoubleRuns, 1.0);
+        }
+        if !known.node.is_empty() && known.node != node {
+            state.outcome.add(Measure::Moves, 1.0);
+        }
+        // The tasks of an actor continue its run.
+        if known.node != node || known.epoch != epoch {
+            known.began = state.now;
+        }
+        known.node.clone_from(&node);
+        known.epoch = epoch;
+        known.copies += 1;
+        *state.working.entry(node.clone()).or_default() += u64::from(child != KILLER);
+        Working { world: self.clone(), child, node }
+    }
+}
+
+impl Working {
+    pub(crate) fn report_load(&self, ctx: &ChildContext) {
+        let state = &mut *self.world.state();
+        let known = state.children.entry(self.child).or_default();
+        let is_stalled = state.stalled_node.as_ref() == Some(&self.node);
+        known.load = if is_stalled { 0.0 } else { self.world.day.load(self.child, state.now, state.now - known.began) };
+        ctx.set_load(known.load);
+    }
+}
+
+impl Drop for Working {
+    fn drop(&mut self) {
+        let mut state = self.world.state();
+        state.children.entry(self.child).or_default().copies -= 1;
+        *state.working.entry(self.node.clone()).or_default() -= u64::from(self.child != KILLER);
+    }
+}
+
+impl State {
+    /// Returns the node on which a child is working, and the age of its run.
+    pub(crate) fn run_of(&self, child: u64) -> Option<(String, Duration)> {
+        let known = self.children.get(&child).filter(|known| known.copies > 0)?;
+        Some((known.node.clone(), self.now - known.began))
+    }
+
+    /// Returns how many children other than the killer work and don't hang.
+    pub(crate) fn healthy_children(&self) -> u64 {
+        let healthy = self.working.iter().filter(|(node, _)| self.stalled_node.as_ref() != Some(node));
+        healthy.map(|(_, children)| children).sum()
+    }
+
+    pub(crate) fn busiest_load(&self, loaded_children: u64) -> f64 {
+        let mut loads = BTreeMap::new();
+        for (_, child) in self.children.range(..loaded_children).filter(|(_, child)| child.copies > 0) {
+            *loads.entry(&child.node).or_default() += child.load;
+        }
+        loads.into_values().fold(0.0, f64::max)
+    }
+}
