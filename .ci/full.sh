@@ -49,7 +49,7 @@ step_slow_tests() {
 }
 
 step_slowest_tests() {
-  timeout 1200 cargo test --workspace --test deploys --test metrics --test rules -- --ignored --skip fifty::
+  timeout 1200 cargo test --workspace --test deploys --test metrics --test rules -- --ignored --skip fifty:: --skip entries::
   timeout 1200 cargo test --workspace --lib -- --ignored --skip runtime::store
   may_skip_with '^(nothing is replayed or spoofed: .*)' part timeout 1200 cargo test --workspace --bench flood
   # The digests of an unoptimised build must be those of an optimised one.
@@ -364,10 +364,12 @@ step_simulator() {
   sed -n '/^#/!s/./--seed &/p' sim/regression-seeds.txt | xargs -P "$(nproc)" -I OPTIONS bash -euo pipefail -c "simulate run OPTIONS"
 }
 
+# Each rule has a test or a scenario, so this fails if any one rule is lost from the code.
 step_mutants() {
   build_simulator
+  timeout 1200 cargo test --profile simulation -p haulout-sim --test rules entries:: -- --include-ignored
+  simulate mutants --only-rare --seeds 0
   simulate mutants --first --only-quick --seeds 40
-  simulate mutants --first --only-rare --seeds 1
 }
 
 # All batches run even if one fails. The scenarios of failing seeds are kept in target/failed-seeds.

@@ -237,7 +237,7 @@ pub(crate) fn read(path: &Path) -> Result<Scenario, Wrong> {
     Ok(Scenario::read(path)?)
 }
 
-fn profile_named(text: &str) -> Result<Mix, String> {
+pub(crate) fn profile_named(text: &str) -> Result<Mix, String> {
     let others = [Mix::Store, Mix::OnDemand, Mix::Plans, Mix::Faulty, Mix::Messages, Mix::Overrides, Mix::Balance];
     let all = Profile::ALL.into_iter().map(Mix::Plain).chain(others);
     let named = all.clone().find(|mix| mix.name() == text);

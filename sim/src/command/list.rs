@@ -29,7 +29,7 @@ enum What {
     Faults,
     /// The invariants that every run is checked against.
     Invariants,
-    /// The protocol rules that can be disabled.
+    /// The protocol rules that can be disabled, and what each protects: safety, progress or speed.
     Rules,
 }
 
@@ -57,7 +57,8 @@ impl List {
             }
             What::Rules => {
                 for rule in Rule::ALL {
-                    println!("{:<22}  {}", format!("{rule:?}"), rule.statement());
+                    let protects = rule.item("Protects").unwrap_or_default();
+                    println!("{:<22}  {} ({protects})", format!("{rule:?}"), rule.statement());
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! `mutants`: mutation testing of the checker. Each protocol rule is disabled in turn, and the invariants alone must detect it.
 
-mod expectations;
-mod profiles;
+mod entry;
+mod scenarios;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,14 +15,13 @@ use haulout_sim::{Scenario, Verdict, crew};
 
 use super::Wrong;
 use super::args::Given;
-use expectations::{HARMLESS, QUICK, RARE, TOGETHER};
-use profiles::PROFILES;
+use entry::Entry;
 
 /// The arguments of `mutants`.
 #[derive(Args)]
 pub(crate) struct Mutants {
-    /// The number of seeds to try on each rule.
-    #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..))]
+    /// The number of seeds to try on each rule. With 0, only the scenarios of the rules are run.
+    #[arg(long, default_value_t = 300)]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
@@ -33,15 +32,22 @@ pub(crate) struct Mutants {
     /// Only rules that few seeds suffice to detect: a quick test that failures are seen at all.
     #[arg(long)]
     only_quick: bool,
-    /// Only rules that random runs rarely depend on. Each has its own scenario.
+    /// Only rules that have their own scenario, most of them because random runs rarely depend on them.
     #[arg(long, conflicts_with = "only_quick")]
     only_rare: bool,
-    /// Only the mutants that must be detected: no harmless rule, and redundant rules only in pairs.
+    /// Only the mutants that must be detected: no rule that only a scripted test finds, and redundant rules only in pairs.
     #[arg(long, conflicts_with_all = ["only_quick", "only_rare"])]
     only_necessary: bool,
     /// Only the rules given with `--without`, each on its own.
     #[command(flatten)]
     given: Given,
+}
+
+/// A protocol that lacks a rule.
+struct Mutant {
+    entry: Entry,
+    /// The partner of that rule, if it is disabled too.
+    partner: Option<Rule>,
 }
 
 /// How many seeds violated each invariant.
@@ -60,17 +66,22 @@ impl Mutants {
         std::panic::set_hook(Box::new(|_| {}));
         println!("{:<34}  {:>5}  {:>5}  {:>5}  {:>7}  violated", "disabled", "found", "tried", "first", "wall");
 
+        let mut by_profile: BTreeMap<String, Vec<Mutant>> = BTreeMap::new();
+        for mutant in self.mutants()? {
+            by_profile.entry(mutant.entry.profile.name()).or_default().push(mutant);
+        }
+
         let mut missed = Vec::new();
         let mut failing = 0;
-        for (profile, rules) in PROFILES {
-            let mutants: Vec<_> = self.mutants().into_iter().filter(|mutant| rules.contains(&mutant[0])).collect();
-            let name = format!("nothing, in {}", profile.name());
-            let runs = self.given.or_profile(profile);
-            if !mutants.is_empty() {
-                let clean = self.findings(&runs, &[], &Findings::default())?;
-                println!("{name:<34}  {clean}");
-                failing += clean.seeds.len();
-                missed.extend(self.undetected(&runs, mutants, &clean)?);
+        for (profile, mutants) in by_profile {
+            let runs = self.given.or_profile(mutants[0].entry.profile);
+            let clean = self.findings(&runs, &[], &Findings::default())?;
+            println!("{:<34}  {clean}", format!("nothing, in {profile}"));
+            failing += clean.seeds.len();
+            for mutant in mutants {
+                if !self.try_mutant(&runs, &mutant, &clean)? {
+                    missed.push(mutant.name());
+                }
             }
         }
 
@@ -82,46 +93,59 @@ impl Mutants {
         Ok(1)
     }
 
-    /// Tries these mutants, and returns the names of those that should have been detected.
-    fn undetected(&self, runs: &Given, mutants: Vec<Vec<Rule>>, clean: &Findings) -> Result<Vec<String>, Wrong> {
-        let mut missed = Vec::new();
-        for mutant in mutants {
-            let findings = self.findings(runs, &mutant, clean)?;
-            let name: Vec<String> = mutant.iter().map(|rule| format!("{rule:?}")).collect();
-            println!("{:<34}  {findings}", name.join("+"));
-            if findings.seeds.is_empty() && !self.excused(&mutant) {
-                missed.push(name.join("+"));
+    /// Prints what detects a mutant, and returns whether that is what its entry claims.
+    fn try_mutant(&self, runs: &Given, mutant: &Mutant, clean: &Findings) -> Result<bool, Wrong> {
+        let findings = self.findings(runs, &mutant.rules(), clean)?;
+        println!("{:<34}  {findings}", mutant.name());
+
+        // The scenario is run even if a seed has detected the mutant, or it could become useless unnoticed.
+        if !self.only_quick
+            && mutant.partner == mutant.entry.partner
+            && let Some(text) = mutant.entry.scenario
+        {
+            let result = mutant.violated_in(text.parse()?);
+            match &result {
+                Ok(invariant) => println!("    its scenario violates {invariant}"),
+                Err(reason) => println!("    its scenario shows nothing: {reason}"),
+            }
+            return Ok(result.is_ok());
+        }
+        if findings.seeds.is_empty()
+            && mutant.partner.is_none()
+            && let Some(excuse) = mutant.entry.excuse()
+        {
+            println!("    {excuse}");
+            return Ok(true);
+        }
+        Ok(!findings.seeds.is_empty())
+    }
+
+    /// Returns the mutants that the options select: rules on their own, and pairs of redundant rules.
+    fn mutants(&self) -> Result<Vec<Mutant>, Wrong> {
+        let mut mutants: Vec<Mutant> = Vec::new();
+        for rule in Rule::ALL {
+            let entry = Entry::of(rule)?;
+            let alone = Mutant { entry, partner: None };
+            let with_partner = Mutant { entry, partner: entry.partner };
+            if !self.given.without.is_empty() {
+                mutants.extend(self.given.without.contains(&rule).then_some(alone));
+            } else if self.only_quick {
+                mutants.extend(entry.is_quick.then_some(alone));
+            } else if self.only_rare {
+                mutants.extend(entry.scenario.is_some().then_some(with_partner));
+            } else {
+                if !self.only_necessary || entry.excuse().is_none() {
+                    mutants.push(alone);
+                }
+                // Two rules that name each other are one pair.
+                if let Some(partner) = entry.partner
+                    && !mutants.iter().any(|earlier| earlier.rules() == [partner, rule])
+                {
+                    mutants.push(with_partner);
+                }
             }
         }
-        Ok(missed)
-    }
-
-    /// Returns every rule on its own, then the pairs of redundant rules.
-    fn mutants(&self) -> Vec<Vec<Rule>> {
-        if !self.given.without.is_empty() {
-            return self.given.without.iter().map(|&rule| vec![rule]).collect();
-        }
-        if self.only_quick {
-            return QUICK.iter().map(|&rule| vec![rule]).collect();
-        }
-        if self.only_rare {
-            return RARE.iter().map(|&(rule, _)| with_partner(rule)).collect();
-        }
-        let alone =
-            Rule::ALL.iter().filter(|rule| !self.only_necessary || excuse(**rule).is_none()).map(|&rule| vec![rule]);
-        let together = TOGETHER.iter().filter(|(rule, other, _)| {
-            let mirrored = TOGETHER.iter().any(|(a, b, _)| (a, b) == (other, rule));
-            !mirrored || (*rule as u64) < *other as u64
-        });
-        alone.chain(together.map(|&(rule, other, _)| vec![rule, other])).collect()
-    }
-
-    /// Whether this mutant is expected to go undetected. Prints the reason.
-    fn excused(&self, mutant: &[Rule]) -> bool {
-        let [rule] = mutant else { return false };
-        let Some(why) = excuse(*rule) else { return false };
-        println!("    {why}");
-        true
+        Ok(mutants)
     }
 
     /// Runs the seeds without these rules. Invariants that also fail with all rules enabled are ignored.
@@ -135,33 +159,35 @@ impl Mutants {
             findings.add(seed, &ended.verdict, clean);
             without.is_empty() || !self.first || findings.seeds.is_empty()
         })?;
-
-        if findings.seeds.is_empty()
-            && let Some((_, text)) = RARE.iter().find(|(rule, _)| without == with_partner(*rule))
-        {
-            let mut scenario: Scenario = text.parse()?;
-            scenario.cluster.without.extend(without.iter().map(|rule| format!("{rule:?}")));
-            findings.add(scenario.seed, &scenario.run().verdict, clean);
-        }
         findings.took = began.elapsed();
         Ok(findings)
     }
 }
 
-/// Returns why the absence of a rule alone need not be detected.
-fn excuse(rule: Rule) -> Option<String> {
-    if let Some((_, why)) = HARMLESS.iter().find(|(other, _)| *other == rule) {
-        return Some(format!("harmless: {why}"));
+impl Mutant {
+    fn rules(&self) -> Vec<Rule> {
+        std::iter::once(self.entry.rule).chain(self.partner).collect()
     }
-    let (_, other, why) = TOGETHER.iter().find(|(one, ..)| *one == rule)?;
-    Some(format!("{other:?} upholds the invariant too: {why}"))
-}
 
-/// Returns a rule, followed by the other one that upholds the same promise, if there is one.
-fn with_partner(rule: Rule) -> Vec<Rule> {
-    match TOGETHER.iter().find(|(one, ..)| *one == rule) {
-        Some(&(_, other, _)) => vec![rule, other],
-        None => vec![rule],
+    fn name(&self) -> String {
+        let names: Vec<String> = self.rules().iter().map(|rule| format!("{rule:?}")).collect();
+        names.join("+")
+    }
+
+    /// Returns the invariant that this mutant violates in a scenario that otherwise passes, or else what has happened.
+    fn violated_in(&self, mut scenario: Scenario) -> Result<&'static str, String> {
+        let intact = scenario.run();
+        if intact.verdict != Verdict::Passed {
+            return Err(format!("with all rules enabled: {}", intact.headline()));
+        }
+
+        scenario.cluster.without.extend(self.rules().iter().map(|rule| format!("{rule:?}")));
+        let ran = scenario.run();
+        match self.entry.invariant {
+            Some(expected) if ran.violations.iter().any(|violation| violation.invariant == expected) => Ok(expected),
+            Some(expected) => Err(format!("{expected} holds: {}", ran.headline())),
+            None => ran.verdict.broken().ok_or_else(|| ran.headline()),
+        }
     }
 }
 

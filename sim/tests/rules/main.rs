@@ -4,6 +4,7 @@
 //! only the children's start and stop times, listings, and the results of commands and calls. A test therefore fails if its rule is lost
 //! from the code. Where two rules cover for each other, the test disables both and says so.
 
+mod entries;
 mod support;
 
 /// Calls to children, and watches.

@@ -32,12 +32,17 @@ pub(crate) const fn secs(secs: u64) -> Duration {
     Duration::from_secs(secs)
 }
 
+/// Returns what a test prints when its script has held with a rule and failed without it. `entries.rs` looks for that.
+pub(crate) fn proof_of(rule: Rule) -> String {
+    format!("The script needs {rule:?}.")
+}
+
 /// Asserts that the guarantee holds with all rules enabled, and is violated without this one.
 #[track_caller]
 pub(crate) fn needs(rule: Rule, script: impl Fn(Rules) -> Guarantee) {
     script(Rules::default()).unwrap_or_else(|seen| panic!("with all rules enabled: {seen}"));
     match script(Rules::without(rule)) {
-        Err(seen) => println!("without {rule:?}: {seen}"),
+        Err(seen) => println!("{} {seen}", proof_of(rule)),
         Ok(()) => panic!("the guarantee also holds without {rule:?}: the rule has no effect here"),
     }
 }
@@ -66,7 +71,7 @@ pub(crate) fn needs_one_of(one: Rule, other: Rule, script: impl Fn(Rules) -> Gua
         script(rules).unwrap_or_else(|seen| panic!("without {rules:?}: {seen}"));
     }
     match script(Rules::without(one).and(other)) {
-        Err(seen) => println!("without {one:?} and {other:?}: {seen}"),
+        Err(seen) => println!("{} {} Without both: {seen}", proof_of(one), proof_of(other)),
         Ok(()) => panic!("the guarantee also holds without {one:?} and {other:?}: they have no effect here"),
     }
 }

@@ -4,11 +4,11 @@
 ///
 /// `New = Old` keeps the released name of a variant working, in code and in scenario files. Variants that were merged have several.
 macro_rules! named {
-    ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[doc = $doc:literal])+ $variant:ident $(= $former:ident)*,)* }) => {
+    ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[doc = $doc:literal])* $variant:ident $(= $former:ident)*,)* }) => {
         $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         $vis enum $name {
-            $($(#[doc = $doc])+ $variant,)*
+            $($(#[doc = $doc])* $variant,)*
         }
 
         impl $name {
@@ -22,11 +22,17 @@ macro_rules! named {
             )*)*
 
             /// Returns the description of the variant. For a rule, that is the first paragraph of its documentation.
+            #[cfg(any(test, feature = "simulation"))]
             pub const fn statement(self) -> &'static str {
-                let doc = match self {
-                    $($name::$variant => concat!($($doc),+),)*
-                };
-                $crate::proto::simulation::named::first_paragraph(doc)
+                $crate::proto::simulation::named::first_paragraph(self.doc())
+            }
+
+            /// Returns the whole doc comment of the variant, without line breaks.
+            #[cfg(any(test, feature = "simulation"))]
+            const fn doc(self) -> &'static str {
+                match self {
+                    $($name::$variant => concat!($($doc),*),)*
+                }
             }
         }
 
@@ -60,6 +66,7 @@ pub(crate) use named;
 /// Returns a doc comment up to the label "Without it:", or all of it if there is no such label.
 ///
 /// The lines of `doc` are joined without line breaks, so the label is the only sign of where the second paragraph begins.
+#[cfg(any(test, feature = "simulation"))]
 pub(crate) const fn first_paragraph(doc: &str) -> &str {
     let mut rest = doc.as_bytes();
     while let [_, after @ ..] = rest {
@@ -73,6 +80,7 @@ pub(crate) const fn first_paragraph(doc: &str) -> &str {
 }
 
 /// The method of slices with this name is not `const`.
+#[cfg(any(test, feature = "simulation"))]
 const fn starts_with(text: &[u8], prefix: &[u8]) -> bool {
     if text.len() < prefix.len() {
         return false;

@@ -308,3 +308,13 @@ fn a_child_that_no_member_can_run_is_replaced() {
 fn a_removal_as_dormant_does_not_end_a_last_save() {
     scenario_needs(Rule::IdleEndsKeepLastSaves, "actor-is-removed-during-its-last-save");
 }
+
+/// Goal: a first call does not wait for an exchange. Method: calls with large arguments race in a large cluster, just after a node has
+/// joined, so the winning version is sent to the previous owner.
+#[test]
+fn a_large_version_that_wins_reaches_the_owner() {
+    needs(Rule::LargeWinnersAreSent, |rules| {
+        // The caller's check would deliver it too, but only after 0.4 s.
+        run_scenario("on-demand-large-version-wins", rules.and(Rule::CallersCheckTheirVersion))
+    });
+}

@@ -93,10 +93,11 @@ fn an_exchange_reports_a_missed_death() {
         cluster.now().since(first)
     };
     let total = |rules| -> Duration { (0..8).map(|seed| lag(rules, seed)).sum() };
-    let with = total(Rules::default());
-    let without = total(Rules::without(Rule::ExchangeTable));
-    println!("{with:?} with the rule, {without:?} without");
-    assert!(with * 3 < without * 2, "{with:?} with the rule, {without:?} without");
+    let by_probes = total(Rules::without(Rule::ExchangeTable));
+    needs(Rule::ExchangeTable, |rules| {
+        let lag = total(rules);
+        if lag * 3 < by_probes * 2 { Ok(()) } else { Err(format!("it takes {lag:?}, and {by_probes:?} by probes")) }
+    });
 }
 
 /// Checks that one of five nodes declares no member down while it receives nothing for `duration`.

@@ -70,9 +70,14 @@ fn a_runner_stops_only_when_it_is_asked() {
         let runs = runs(&cluster, &id);
         runs[1].began.since(runs[0].ended.expect("it has moved"))
     };
-    let with = gap(Rules::default());
-    let without = gap(Rules::without(Rule::StopOnlyWhenAsked));
-    assert!(with < millis(10) && without > millis(200), "{with:?} with the rule, {without:?} without");
+    needs(Rule::StopOnlyWhenAsked, |rules| {
+        let gap = gap(rules);
+        if gap < millis(10) {
+            return Ok(());
+        }
+        assert!(gap > millis(200), "the slow Ask does not explain a downtime of {gap:?}");
+        Err(format!("the child is down for {gap:?}"))
+    });
 }
 
 /// Goal: an answer says which members its sender knows, and Free counts only when the owner knows them too. Otherwise two new nodes that do
@@ -256,40 +261,57 @@ fn a_paused_node_does_not_start_against_its_successor() {
     needs_one_of(Rule::FreeExpires, Rule::PauseVoidsRounds, resumes_with_an_old_permission);
 }
 
-/// Goal: a permission expires before its receiver can be declared down, even without a pause. Method: a is partitioned in the middle of a
-/// round. c's answer arrives as soon as a is declared down and b runs the child.
+/// a has b's permission and is waiting for c's when it is cut off. Once the others have taken the child over and `meanwhile` has run, c's
+/// answer arrives.
+fn is_cut_off_with_an_old_permission(rules: Rules, meanwhile: impl Fn(&mut Cluster)) -> Guarantee {
+    // Which side declares the other down first is random. The test needs a seed where a is declared down first.
+    let script = |seed| -> Option<Guarantee> {
+        let config = Config { confirm_timeout: None, ..Config::default() };
+        let options = Options { seed, sabotage: rules, config, ..Options::default() };
+        let mut cluster = Cluster::new(options);
+        for name in ["a", "b", "c"] {
+            cluster.add_node(name);
+            // Varies the phase of the nodes' probes.
+            cluster.run_for(millis(100 * seed));
+        }
+        cluster.converge(RECOVERY);
+        let id = id_owned(&["a", "b", "c"], &[(2, "a"), (3, "a")]);
+        let late = late_answers(&mut cluster, &id);
+        let start = cluster.start(A, spec(&id, ""));
+        accepted(&mut cluster, start);
+        cluster.expect(millis(50), "c answers", |_| late.is_there());
+        cluster.run_for(millis(5));
+        cluster.split(&[A]);
+        let taken_over = |cluster: &mut Cluster| runs_on(cluster, &id, B) || runs_on(cluster, &id, C);
+        cluster.expect(RECOVERY, "a node starts it", |cluster| !runs(cluster, &id).is_empty());
+        if !taken_over(&mut cluster) || cluster.members(A).len() < 3 {
+            return None;
+        }
+        meanwhile(&mut cluster);
+        late.deliver(&mut cluster, C, A);
+        cluster.run_for(millis(20));
+        Some(no_overlap(&cluster))
+    };
+    (1..50).find_map(script).expect("a seed in which a is declared down first")
+}
+
+/// Goal: a permission expires before its receiver can be declared down, even without a pause. Method: the last answer of a round arrives
+/// while its receiver is still cut off.
 #[test]
 fn a_permission_expires_before_its_receiver_can_be_declared_down() {
-    needs(Rule::FreeExpires, |rules| {
-        // Which side declares the other down first is random. The test needs a seed where a is declared down first.
-        let script = |seed| -> Option<Guarantee> {
-            let config = Config { confirm_timeout: None, ..Config::default() };
-            let options = Options { seed, sabotage: rules, config, ..Options::default() };
-            let mut cluster = Cluster::new(options);
-            for name in ["a", "b", "c"] {
-                cluster.add_node(name);
-                // Varies the phase of the nodes' probes.
-                cluster.run_for(millis(100 * seed));
-            }
-            cluster.converge(RECOVERY);
-            let id = id_owned(&["a", "b", "c"], &[(2, "a"), (3, "a")]);
-            let late = late_answers(&mut cluster, &id);
-            let start = cluster.start(A, spec(&id, ""));
-            accepted(&mut cluster, start);
-            cluster.expect(millis(50), "c answers", |_| late.is_there());
-            cluster.run_for(millis(5));
-            cluster.split(&[A]);
-            let taken_over = |cluster: &mut Cluster| runs_on(cluster, &id, B) || runs_on(cluster, &id, C);
-            cluster.expect(RECOVERY, "a node starts it", |cluster| !runs(cluster, &id).is_empty());
-            if !taken_over(&mut cluster) || cluster.members(A).len() < 3 {
-                return None;
-            }
-            late.deliver(&mut cluster, C, A);
-            cluster.run_for(millis(20));
-            Some(no_overlap(&cluster))
-        };
-        (1..50).find_map(script).expect("a seed in which a is declared down first")
-    });
+    needs(Rule::FreeExpires, |rules| is_cut_off_with_an_old_permission(rules, |_| {}));
+}
+
+/// Goal: permissions from before a node was declared down do not count. Method: the last answer of a round arrives after its receiver has
+/// rejoined, and before it hears of the other run. Either of two rules is enough.
+#[test]
+fn a_node_that_was_declared_down_uses_no_old_permission() {
+    let rejoin = |cluster: &mut Cluster| {
+        cluster.drop_if(|packet| packet.to == A && has_message(packet, |_| true));
+        cluster.heal();
+        cluster.expect(RECOVERY, "a rejoins", |cluster| cluster.members(B).len() == 3);
+    };
+    needs_one_of(Rule::FreeExpires, Rule::RejoinVoidsRounds, |rules| is_cut_off_with_an_old_permission(rules, rejoin));
 }
 
 /// Goal: after a partition heals, the owner asks every other node that has the child to stop it. Otherwise a run that is newer than the

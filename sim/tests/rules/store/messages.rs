@@ -1,4 +1,4 @@
-//! The rules for durable messages that few random runs depend on. `mutants --only-quick` tries the others.
+//! The rules for durable messages that few random runs depend on. `mutants --only-rare` tries the others.
 
 use haulout::proto::Rule;
 
@@ -37,6 +37,11 @@ fn an_alarm_that_is_cancelled_after_its_fetch_is_not_delivered() {
 #[test]
 fn a_deleted_child_gets_no_alarm() {
     scenario_needs(Rule::DeletesCancelAlarms, "alarms-are-cancelled");
+}
+
+#[test]
+fn a_reminder_does_not_bring_an_erased_actor_back() {
+    scenario_needs(Rule::ErasuresTakeOwnMessages, "erased-account-has-a-reminder");
 }
 
 #[test]

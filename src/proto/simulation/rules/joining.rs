@@ -1,0 +1,158 @@
+//! The rules for joining a cluster, and catching up with its state.
+
+subject! {
+    // Settling
+    // Explained in: rules.md#settling
+
+    /// If other members have settled, a node settles only after it has pulled the state of one.
+    ///
+    /// Without it: A new node accepts an id that is already in use.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/sync/settling.rs` `handle_status`
+    /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `settling_takes_an_exchange`
+    /// - Profile: `swarm`
+    SettleByExchange,
+
+    /// A node of a large cluster that has taken a new identity before it settles needs no pulls beyond the one with which it settles.
+    ///
+    /// Without it: On a node that restarts at once at the same address, exclusive children start up to 3 s late.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/sync/settling.rs` `end_settling`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_quick_restart_delays_no_exclusive_child`
+    /// - Scenario: `sim/regressions/node-restarts-at-once-in-a-large-cluster.toml`
+    /// - Profile: `store`
+    SettlingEndsResync,
+
+    // Joining the cluster
+    // Explained in: rules.md#joining-the-cluster
+
+    /// A node that its seeds refuse, or whose datagrams do not get through, does not form its own cluster.
+    ///
+    /// Without it: A misconfigured node runs a second copy of every child.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/sync/settling.rs` `has_waited`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_refused_node_does_not_form_its_own_cluster`
+    /// - Profile: `swarm`
+    RefusedNodeFormsNoCluster = ShutOutWaits,
+
+    /// A node does not form its own cluster right after a connection has broken to a seed that refuses it.
+    ///
+    /// Without it: A refused node forms its own cluster after two connections are reset. With the rule it waits for 10 s.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/admission.rs` `note_broken`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_broken_connection_does_not_end_a_refusal`
+    /// - Scenario: `sim/regressions/resets-hide-a-refusal.toml`
+    /// - Profile: `swarm`
+    RefusalOutlastsResets,
+
+    /// A node that has members does not start a cluster with them right after a seed that is not among them has accepted it.
+    ///
+    /// Without it: In a cold start with broken connections, each of two seeds starts a cluster with the nodes that have joined it. With the
+    /// rule a node waits up to 10 s for a seed that has accepted it and has never been a member.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/sync/settling.rs` `misses_seed`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_with_a_member_still_waits_for_a_seed_that_has_accepted_it`
+    /// - Scenario: `sim/regressions/resets-split-a-cold-start.toml`
+    /// - Profile: `swarm`
+    AcceptingSeedsAreAwaited,
+
+    /// With a store, a node stops waiting for a seed that has accepted it when that seed has left, has crashed or was replaced.
+    ///
+    /// Without it: A new node waits 10 s for a seed that has accepted it and has then left or was replaced, although its store shows that
+    /// no other node is there, and its calls time out.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/admission.rs` `note_ended`; `src/proto/scope/sync/settling.rs` `misses_seed`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_seed_that_has_left_is_not_awaited`
+    /// - Scenario: `sim/regressions/store-only-member-leaves-during-a-cold-start.toml`
+    /// - Profile: `swarm`
+    GoneSeedsAreNotAwaited,
+
+    /// A node joins a seed only after datagrams have passed in both directions.
+    ///
+    /// Without it: A node behind a firewall becomes a member, and all others wait for its answers. This happens only if
+    /// `Rule::JoinersMustReceiveUdp` is disabled too, because either rule prevents it.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/admission.rs` `steps`; `src/proto/endpoint/handshake.rs` `send_hello`, `read_request`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_without_udp_delays_no_start`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: every start round waits for an unreachable new node until it is declared down, so children start late
+    DatagramsBeforeJoin,
+
+    /// A node that dials to join is admitted only if datagrams reach it.
+    ///
+    /// Without it: A node behind a firewall becomes a member, and all others wait for its answers. This happens only if
+    /// `Rule::DatagramsBeforeJoin` is disabled too, because either rule prevents it.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/compat/pending_joins.rs` `needs_check`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_without_udp_delays_no_start`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: as without `Rule::DatagramsBeforeJoin`; a node that visits its seeds first does not need it
+    JoinersMustReceiveUdp = DiallersAreHeard,
+
+    /// If its seeds do not call back, a node joins only after it has received an unsolicited datagram from another member.
+    ///
+    /// Without it: A node that can receive only replies joins a 0.1.0 cluster, declares all others down about 18 s later, and runs a second
+    /// copy of every child.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/admission.rs` `steps`; `src/proto/compat/greeting_packets.rs` `defers_membership`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_without_unsolicited_udp_is_not_admitted`
+    /// - Profile: `swarm`
+    GreetedBeforeJoin,
+
+    /// While DNS does not answer, seeds are contacted at their last resolved addresses.
+    ///
+    /// Without it: While DNS does not respond, a node whose first visits failed does not retry, and starts its own cluster.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/joining.rs` `resolve_seeds`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `seeds_are_retried_while_dns_does_not_answer`
+    /// - Scenario: `sim/regressions/name-service-falls-silent.toml`
+    /// - Profile: `swarm`
+    KnownSeedsAreVisited,
+
+    /// A node that can use no address of the other nodes that its seeds name runs nothing.
+    ///
+    /// Without it: A node that is bound to the wrong IP version starts a second cluster.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/admission.rs` `advertising`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_that_can_use_no_seed_runs_nothing`
+    /// - Scenario: `sim/regressions/seeds-of-the-other-ip-version.toml`
+    /// - Profile: `swarm`
+    UnusableSeedsAreAwaited,
+
+    /// The first child is not placed until `members_min` members are present.
+    ///
+    /// Without it: The first node of a cold start runs all children, and most of them move a moment later. A node that reaches no seed
+    /// runs a second copy of each.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/sync/settling.rs` `check_settling`
+    /// - Test: `sim/tests/rules/replication/scopes.rs` `the_first_child_waits_for_the_members_that_were_asked_for`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: the first nodes run everything until the others join
+    MembersAreAwaited,
+
+    // Exchanges
+    // Explained in: rules.md#exchanges
+
+    /// An exchange carries the member table.
+    ///
+    /// Without it: A node that missed a death detects it only by its own probes.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/sync/serve.rs` `serve_pull`
+    /// - Test: `sim/tests/rules/cluster/membership.rs` `an_exchange_reports_a_missed_death`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: a member's own probes find a death that it missed, so members agree later, but within the healing bound
+    ExchangeTable,
+}

@@ -1,0 +1,334 @@
+//! The rules for on-demand children and dormant actors.
+
+subject! {
+    // Calls: children on demand
+    // Explained in: protocol-of-calls.md#children-on-demand, protocol-of-calls.md#overload
+
+    /// A call whose on-demand child has ended before it took the request starts the child again.
+    ///
+    /// Without it: A call that meets an idle end fails with `NotFound`.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/rpc/lanes/lookups.rs` `found`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_call_that_meets_the_end_starts_the_child_again`
+    /// - Profile: `on-demand`, within a few seeds
+    EndedChildIsStartedAgain,
+
+    /// A member that was asked for a version that it has not merged permits no start against its own on-demand version, and writes none.
+    /// A node that has just joined searches before it writes one.
+    ///
+    /// Without it: A member that has permitted a start without receiving the record, or that joined during the start, writes a second
+    /// version, which replaces the run.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/api/on_demand.rs` `start_on_demand`; `src/proto/scope/runner/permission/answering.rs` `handle_ask`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_member_that_has_missed_the_record_does_not_start_the_child_again`
+    /// - Scenario: `sim/regressions/on-demand-joiner-misses-a-start.toml`
+    /// - Profile: `on-demand`
+    UnmergedAsksCount,
+
+    /// A node that is asked for a version sends the one of its own that has replaced it, even if that is large.
+    ///
+    /// Without it: After racing calls with large arguments, the owner gets the winning version only after the caller has waited for 0.4 s.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/runner/permission/answering.rs` `send_other_version`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_large_version_that_wins_reaches_the_owner`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: the child starts 0.4 s later
+    LargeWinnersAreSent,
+
+    /// A node whose call has waited long sends its version of an on-demand child to the owner, which answers if it has been removed.
+    ///
+    /// Without it: A node that has missed an idle end waits for that version until the next exchange, and its calls fail.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/waiters/demand.rs` `send_version`; `src/proto/scope/delivery/removals.rs` `repeat_removal`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_caller_learns_of_an_idle_end_that_it_has_missed`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: a call waits for the next exchange, and may fail as undelivered
+    CallersCheckTheirVersion,
+
+    /// A run is not idle while a caller waits for a reply or a stream.
+    ///
+    /// Without it: A child is stopped while it has subscribers.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/rpc/idle.rs` `idle_at`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_stream_keeps_its_child_alive`
+    /// - Profile: `on-demand`
+    OpenRepliesPreventIdle,
+
+    /// An on-demand run is not idle before its first request, for a second.
+    ///
+    /// Without it: With a short timeout, every run ends before its first request arrives.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/rpc/idle.rs` `open_on_demand`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_new_run_waits_for_its_first_request`
+    /// - Profile: `on-demand`
+    FirstRequestIsAwaited,
+
+    /// A run is stopped as idle only after the store has answered.
+    ///
+    /// Without it: A child is stopped when it can't save its state.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/stops/waits.rs` `can_save`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `an_idle_stop_waits_for_the_store`
+    /// - Profile: `on-demand`
+    /// - Part of: P1 in `docs/internals/store.md`
+    IdleStopsAwaitStore,
+
+    /// A run that may have been replaced does not remove its child as idle.
+    ///
+    /// Without it: A run that was replaced during a pause removes the child, and so stops its successor.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/stops.rs` `may_remove`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_run_that_was_paused_does_not_remove_its_child`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: after a pause, a child that is in use restarts once, as it may after any fault
+    StaleRunsRemoveNothing,
+
+    /// A run whose child may have been removed as idle is not told that it was terminated.
+    ///
+    /// Without it: After a partition, the copy that is in use is told that it was terminated, and may delete its state.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/delivery/removals.rs` `note_maybe_idle`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `an_idle_end_elsewhere_is_not_a_terminate`
+    /// - Profile: `on-demand`
+    IdleIsNoTerminate,
+
+    /// A stopping run keeps waiting for its last save if its child may have been removed as idle.
+    ///
+    /// Without it: After a partition, an actor gives up its last save because a node without a run has removed its record as dormant.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/reconcile.rs` `decide`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_removal_as_dormant_does_not_end_a_last_save`
+    /// - Scenario: `sim/regressions/actor-is-removed-during-its-last-save.toml`
+    /// - Profile: `on-demand`
+    IdleEndsKeepLastSaves,
+
+    /// A new on-demand child waits for room on its node.
+    ///
+    /// Without it: A node exceeds `on_demand_max`.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/stops/room.rs` `admit`
+    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_new_child_waits_for_room`
+    /// - Profile: `on-demand`, within a few seeds
+    OnDemandIsLimited,
+
+    /// When a waiting child gets room, the search for the next idle child is no longer delayed by earlier searches that found none.
+    ///
+    /// Without it: After a time without idle children, the queue for room waits up to half a second for the next search.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/runner/on_demand.rs` `admit_waiting`
+    /// - Test: `sim/tests/rules/calls/kinds_and_room.rs` `a_queue_for_room_moves_on_after_a_long_wait`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: a queue for room pauses once more, for up to half a second
+    AdmissionsSeekRoom,
+
+    /// A child that backs off does not count towards `on_demand_max`.
+    ///
+    /// Without it: Children that back off fill the limit, and calls to healthy ones time out.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/stops/room.rs` `vacate_room`
+    /// - Test: `sim/tests/rules/calls/kinds_and_room.rs` `a_failed_child_takes_no_room`
+    /// - Scenario: `sim/regressions/on-demand-failing-child-fills-a-node.toml`
+    /// - Profile: `on-demand`
+    FailedChildrenTakeNoRoom,
+
+    /// A new child does not inherit the room that the takeover of an earlier one with its id was given.
+    ///
+    /// Without it: A takeover that waits for the store learns of a new child with its id, and starts that beyond the limit.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/start_wait.rs` `has_inherited_room`
+    /// - Scenario: `sim/regressions/on-demand-takeover-finds-a-new-child.toml`
+    /// - Invariant: `nodes-keep-their-limit`
+    /// - Profile: `on-demand`
+    RoomIsNotInherited,
+
+    /// A restart that has waited for room or for the store asks for permission if another node has run the child meanwhile.
+    ///
+    /// Without it: A restart that has waited for room through the end of a partition begins without asking, beside the run that has
+    /// survived.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/start_wait.rs` `renews_permission`
+    /// - Scenario: `sim/regressions/restart-waits-while-the-child-runs-elsewhere.toml`
+    /// - Invariant: `no-overlap`
+    /// - Profile: `on-demand`
+    OvertakenRestartsAsk,
+
+    /// A child that another child waits for may start beyond `on_demand_max`.
+    ///
+    /// Without it: Children that call each other take all room, and none becomes idle.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/stops/room.rs` `hurry`
+    /// - Test: `sim/tests/rules/calls/kinds_and_room.rs` `a_child_that_another_waits_for_may_exceed_the_limit`
+    /// - Scenario: `sim/regressions/on-demand-caller-fills-a-node.toml`
+    /// - Profile: `on-demand`
+    AwaitedStartsExceedLimit,
+
+    /// While first calls keep expiring on a node that starts other children, those that it could not start in time are refused.
+    ///
+    /// Without it: Room and start slots go to children whose callers have just given up.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/waiters/demand.rs` `remind`
+    /// - Test: `sim/tests/rules/calls/overload.rs` `a_full_node_goes_on_answering_first_calls`,
+    ///   `a_node_with_slow_starts_goes_on_answering_first_calls`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: each timeout is a true error, and no invariant counts the first calls that an overloaded node answers
+    FirstCallsAreShed,
+
+    // Calls: kinds
+    // Explained in: protocol-of-calls.md#kinds
+
+    /// An on-demand call reaches neither a child nor a saved state of another type.
+    ///
+    /// Without it: A child carries out the calls for another kind, or overwrites the state of another kind.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/rpc/inboxes.rs` `enqueue`; `src/proto/scope/durability/commands.rs` `reply_without_change`;
+    ///   `src/proto/scope/runner/store_requests.rs` `load`
+    /// - Test: `sim/tests/rules/calls/kinds_and_room.rs` `a_call_does_not_reach_a_child_of_another_kind`,
+    ///   `a_call_does_not_start_a_child_on_the_state_of_another_kind`
+    /// - Profile: `on-demand`
+    /// - Part of: S6 in `docs/internals/store.md`
+    KindsDoNotMix,
+
+    // Dormant actors
+    // Explained in: protocol-of-calls.md#dormant-actors
+
+    /// The owner of an actor that has run before starts it only for a call or an offer.
+    ///
+    /// Without it: A crash loads every actor of that node again.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/runner/reconcile.rs` `lacks_demand`
+    /// - Scenario: `sim/regressions/actors-meet-a-crash.toml`
+    /// - Invariant: `idle-actors-stay-dormant`
+    /// - Profile: `on-demand`
+    IdleActorsStayDormant,
+
+    /// The owner of a dormant actor starts it for a call or a wake call.
+    ///
+    /// Without it: Calls to a dormant actor time out.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/reconcile.rs` `lacks_demand`
+    /// - Scenario: `sim/regressions/actors-meet-a-leave.toml`
+    /// - Invariant: `ends-go-unnoticed`
+    /// - Profile: `on-demand`
+    CallsWakeDormantActors,
+
+    /// A node offers the actors that belong elsewhere to their owners, or stops them.
+    ///
+    /// Without it: Actors stay on a node that leaves until its timeout.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/stops/dormancy.rs` `pass_on`
+    /// - Scenario: `sim/regressions/actors-meet-a-leave.toml`
+    /// - Invariant: `actors-are-passed-on`
+    /// - Profile: `on-demand`
+    RunnersPassActorsOn,
+
+    /// A node stops the actors that belong elsewhere and are not in use, and does not offer them to their owners.
+    ///
+    /// Without it: A deploy loads every actor again.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/stops/dormancy.rs` `pass_on`
+    /// - Scenario: `sim/regressions/actors-meet-a-leave.toml`
+    /// - Invariant: `idle-actors-stay-dormant`
+    /// - Profile: `on-demand`
+    UnusedActorsDoNotMove,
+
+    /// A leaving node does not offer unused actors to their owners, even if its leave has run out of time.
+    ///
+    /// Without it: A leave that runs out of time stops the remaining actors at once, and all are loaded again.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/stops/dormancy.rs` `keeps_pace_when_overdue`
+    /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `unused_actors_become_dormant_after_the_timeout_of_a_leave`
+    /// - Scenario: `sim/regressions/actors-meet-a-leave-without-time.toml`
+    /// - Invariant: `idle-actors-stay-dormant`
+    /// - Profile: `on-demand`
+    LateLeavesKeepActorsDormant,
+
+    /// A leaving node offers the actors in use without waiting for the stops of the others.
+    ///
+    /// Without it: Actors in use wait for the stops of the idle ones, and are still there if the process is killed.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/stops/dormancy.rs` `search_in_leave`
+    /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `an_actor_in_use_moves_before_the_unused_ones_have_stopped`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: an actor in use moves late in a leave, and answers its calls until then
+    UsedActorsMoveFirst,
+
+    /// A node that gives up a run which may have had work offers its actor, until there is another run.
+    ///
+    /// Without it: An actor whose move is called off too late is dormant, and its tasks wait for the next scan.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/runner/offers.rs` `offer_after`
+    /// - Scenario: `sim/regressions/actor-with-work-loses-its-new-owner.toml`
+    /// - Invariant: `actors-with-work-start-again`
+    /// - Profile: `on-demand`
+    EndedActorsAreOffered,
+
+    /// The owner of a dormant actor removes it after its idle timeout.
+    ///
+    /// Without it: The records of dormant actors accumulate with each deploy.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/expiry.rs` `schedule_expiry`
+    /// - Scenario: `sim/regressions/actors-meet-a-crash.toml`
+    /// - Invariant: `no-resurrection`
+    /// - Profile: `on-demand`
+    DormantActorsExpire,
+
+    /// An actor that was dormant before its owner had it is removed sooner, and so is any in a scope that is half full.
+    ///
+    /// Without it: The records of dormant actors accumulate if deploys come more often than the idle timeout.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/expiry.rs` `time_kept`
+    /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `an_actor_that_was_already_dormant_goes_before_its_idle_timeout`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: records stay while owners keep changing, and a run ends with a quiet time
+    DormantActorsDoNotPileUp,
+
+    /// A dormant actor waits for room like a new one.
+    ///
+    /// Without it: Each crash lets more actors run beyond `on_demand_max`.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/reconcile.rs` `wakes_from_dormancy`
+    /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `a_dormant_actor_waits_for_room`
+    /// - Scenario: `sim/regressions/actors-wake-on-a-full-node.toml`
+    /// - Invariant: `nodes-keep-their-limit`
+    /// - Profile: `on-demand`
+    DormantActorsWaitForRoom,
+
+    /// The on-demand children of a kind that no member has had for 10 minutes are removed.
+    ///
+    /// Without it: The actors of a removed kind are unplaced for ever.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/expiry.rs` `review_unplaced_kinds`
+    /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `the_records_of_a_kind_that_no_member_has_go_after_ten_minutes`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: records stay beyond 10 minutes, which is longer than a run
+    RemovedKindsAreForgotten,
+}
