@@ -24,7 +24,7 @@ pub(crate) struct Compare {
     /// The seed of the first day.
     #[arg(long, default_value_t = 0)]
     from: u64,
-    #[arg(long, default_value_t = 40)]
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..))]
     days: u64,
     /// What to judge. Default: all.
     #[arg(long, value_delimiter = ',')]
@@ -51,7 +51,7 @@ impl Compare {
                 if number >= self.days {
                     return;
                 }
-                let has_passed = self.judge_day(self.from + number);
+                let has_passed = self.judge_day(self.from.wrapping_add(number));
                 failed.fetch_add(u64::from(!has_passed), Ordering::Relaxed);
             }
         };
@@ -71,12 +71,13 @@ impl Compare {
         let mut report = String::new();
         let subjects = if self.only.is_empty() { Subject::value_variants() } else { &self.only };
         for &subject in subjects {
-            let finding = self.judge(&day, subject, &mut runs).unwrap_or_else(|error| Some(error.to_string()));
-            if let Some(finding) = finding {
-                let subject = name_of(subject);
-                report += &format!("WORSE: day {seed}, {subject}: {finding}\n");
-                report += &format!("  repeat: {} --from {seed} --days 1 --only {subject}\n", self.invoked_as);
-            }
+            let name = name_of(subject);
+            report += &match self.judge(&day, subject, &mut runs) {
+                Ok(None) => continue,
+                Ok(Some(finding)) => format!("WORSE: day {seed}, {name}: {finding}\n"),
+                Err(error) => format!("BROKEN: day {seed}, {name}: {error}\n"),
+            };
+            report += &format!("  repeat: {} --from {seed} --days 1 --only {name}\n", self.invoked_as);
         }
         if !report.is_empty() {
             println!("{report}{day}\n");
@@ -94,7 +95,7 @@ impl Compare {
             for run in pairs.len() as u64..count {
                 let before = runs.outcome(baseline, without, run)?;
                 let after = runs.outcome(&self.current, with, run)?;
-                pairs.push(Pair { before, after });
+                pairs.push(Pair { run, before, after });
             }
             measures = worse(day, &pairs, |measure, pair| price(subject, day, measure, pair));
             if measures.is_empty() {
@@ -102,8 +103,8 @@ impl Compare {
             }
         }
         pairs.sort_by(|one, other| one.loss(measures[0]).total_cmp(&other.loss(measures[0])));
-        let Pair { before, after } = &pairs[pairs.len() / 2];
-        Ok(Some(format!("{measures:?}\n  before:{before}\n  after: {after}")))
+        let Pair { run, before, after } = &pairs[pairs.len() / 2];
+        Ok(Some(format!("{measures:?}, as in run {run}\n  before:{before}\n  after: {after}")))
     }
 }
 
@@ -123,9 +124,15 @@ impl Runs {
         command.args(["day", &self.seed.to_string(), "--variant", &key.1, "--run", &run.to_string(), "--json"]);
         let output = command.output().map_err(|error| format!("cannot start {command:?}: {error}"))?;
         if !output.status.success() {
-            return Err(format!("{command:?} has failed: {}", String::from_utf8_lossy(&output.stderr)).into());
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            return Err(format!("{command:?} has failed with {}: {stderr}", output.status).into());
         }
-        let outcome: Outcome = serde_json::from_slice(&output.stdout)?;
+        let outcome: Outcome = serde_json::from_slice(&output.stdout)
+            .map_err(|error| format!("{command:?} has printed no outcome: {error}"))?;
+        // Two runs in which nothing works are equal, and would pass.
+        if outcome.answered() == 0.0 {
+            return Err(format!("{command:?} has answered no call").into());
+        }
         self.known.insert(key, outcome.clone());
         Ok(outcome)
     }

@@ -37,7 +37,7 @@ pub(crate) enum Style {
     Actors,
 }
 
-/// How long the parts of the user's code take.
+/// How long the parts of the user's code take. Actors have no `init` or `stop`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Code {
     pub(crate) init: Duration,
@@ -144,7 +144,7 @@ pub(crate) enum Fault {
         pause: Duration,
         lasts: Duration,
     },
-    /// The children of one node hang and report no load, for the rest of the day.
+    /// The work of one node's children hangs for the rest of the day. They report no load, but still answer calls.
     StalledNode,
     SlowStore {
         delay: Duration,
@@ -157,6 +157,8 @@ pub(crate) enum Fault {
 }
 
 impl Day {
+    pub(crate) const PROBE_INTERVAL: Duration = secs(1);
+
     pub(crate) fn draw(seed: u64) -> Day {
         let random = Random(seed);
         let length = secs(60 * random.pick("length", [4, 4, 10, 30]));
@@ -179,6 +181,11 @@ impl Day {
     /// Returns how many children have a load. The others are idle, which keeps a day with thousands of them quick.
     pub(crate) fn loaded_children(&self) -> u64 {
         self.service.children.min(60)
+    }
+
+    /// Returns how many probes are sent.
+    pub(crate) fn probes(&self) -> f64 {
+        self.length.div_duration_f64(Day::PROBE_INTERVAL)
     }
 
     pub(crate) fn needs_label(&self, child: u64) -> bool {

@@ -47,6 +47,8 @@ enum Options {
     },
     /// Compares many days, and fails if one is clearly worse.
     Compare(Compare),
+    /// Tests the verdict on a table of outcomes. `compare` begins with that too.
+    Check,
 }
 
 fn main() -> Result<ExitCode, BoxError> {
@@ -61,7 +63,14 @@ fn main() -> Result<ExitCode, BoxError> {
             }
             Ok(ExitCode::SUCCESS)
         }
-        Options::Compare(compare) => Ok(if compare.run() { ExitCode::SUCCESS } else { ExitCode::FAILURE }),
+        Options::Compare(compare) => {
+            verdict::cases::check();
+            Ok(if compare.run() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        }
+        Options::Check => {
+            verdict::cases::check();
+            Ok(ExitCode::SUCCESS)
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compares two revisions, and each protection with being off, on random bad days. See "bad_days" in benches/README.md.
 #   run.sh [PREVIOUS [CURRENT]] [OPTION...]
-# PREVIOUS and CURRENT are releases from 0.1.6 on. The defaults are the newest release and today's tree. The options are --from SEED,
+# PREVIOUS and CURRENT are releases from 0.1.6 on, or `today`. The defaults are the newest release and `today`. The options are --from SEED,
 # --days COUNT, and --only with any of release,shedding,quarantine,reserves,balancing.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -10,7 +10,7 @@ work=$CARGO_TARGET_DIR/bad-days
 
 # Builds the program against a release or `today`, as $work/NAME.
 build() {
-  local name=$1 tree=. commit program
+  local name=$1 tree=. target=$CARGO_TARGET_DIR commit program
   if [[ $name != today ]]; then
     commit=$(sed -n "s/^$name //p" tests/released/revisions)
     if [[ -z $commit ]]; then
@@ -22,6 +22,8 @@ build() {
       exit 0
     fi
     tree=$work/$commit
+    # In one target directory, cargo takes two trees with the same version for the same package, and would build only one of them.
+    target=$work/releases
     if [[ ! -d $tree ]]; then
       mkdir -p "$tree.part"
       git archive "$commit" | tar -x -C "$tree.part"
@@ -33,16 +35,20 @@ build() {
   fi
   # With this profile and feature, today's library is the one that the step `kit` builds.
   program=$(cargo build --manifest-path "$tree/Cargo.toml" --profile simulation -p haulout --features testing --bench bad_days \
-    --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
+    --target-dir "$target" --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
   mkdir -p "$work"
   cp -f "$program" "$work/$name"
 }
 
 versions=()
-while [[ ${1-} == [0-9]* ]]; do
+while [[ ${1-} == [0-9]* || ${1-} == today ]]; do
   versions+=("$1")
   shift
 done
+if ((${#versions[@]} > 2)); then
+  echo "expected at most two revisions, not ${versions[*]}" >&2
+  exit 2
+fi
 previous=${versions[0]-$(tail -n 1 tests/released/revisions | cut -d ' ' -f 1)}
 current=${versions[1]-today}
 build "$previous"

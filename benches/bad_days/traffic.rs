@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::children::{Account, BeginShifts, Publish, Read, Write};
-use crate::day::{Arrival, Callers, Rush, Style};
+use crate::day::{Arrival, Callers, Day, Rush, Style};
 use crate::outcome::Measure;
 use crate::service::worker_id;
 use crate::world::{KILLER, World};
@@ -59,7 +59,7 @@ impl Traffic {
         for number in 0.. {
             let child = first + day.random.of("probe", number).below("child", day.service.children - first);
             tokio::spawn(self.clone().call(child, callers, Measure::AnsweredProbes));
-            sleep(secs(1)).await;
+            sleep(Day::PROBE_INTERVAL).await;
         }
     }
 

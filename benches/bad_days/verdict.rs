@@ -1,14 +1,19 @@
 //! Decides whether a day is clearly worse in one form than in another.
 
+pub(crate) mod cases;
+
 use crate::day::Day;
 use crate::outcome::{Measure, Outcome};
 
 /// A difference of less than this fraction is not felt.
 const NOTICEABLE: f64 = 0.1;
+/// The smallest difference of downtime that counts, as a loss or as a gain.
+const DOWNTIME_SECS_MIN: f64 = 3.0;
 
 /// One run of a day, without and with what is being judged.
 #[derive(Clone, Debug)]
 pub(crate) struct Pair {
+    pub(crate) run: u64,
     pub(crate) before: Outcome,
     pub(crate) after: Outcome,
 }
@@ -32,7 +37,9 @@ impl Pair {
             // The calls that get further also include some that end in doubt.
             Measure::CallsInDoubt => self.after.answered() <= self.before.answered() * (1.0 + NOTICEABLE),
             // Children that are down neither move nor have a load.
-            Measure::Moves | Measure::BusiestLoad => !self.improves(Measure::DowntimeSecs),
+            Measure::Moves | Measure::BusiestLoad => {
+                !self.improves(Measure::DowntimeSecs) || -self.loss(Measure::DowntimeSecs) <= DOWNTIME_SECS_MIN
+            }
             _ => true,
         }
     }
@@ -49,7 +56,7 @@ fn thresholds(day: &Day) -> [(Measure, f64); 13] {
         (Measure::AnsweredProbes, 10.0),
         (Measure::CallsInDoubt, 30.0),
         (Measure::P99Millis, 1_000.0),
-        (Measure::DowntimeSecs, 3.0),
+        (Measure::DowntimeSecs, DOWNTIME_SECS_MIN),
         (Measure::Moves, (children / 10.0).max(5.0)),
         (Measure::DoubleRuns, 0.0),
         (Measure::TaskDelaySecs, 5.0),
@@ -64,10 +71,10 @@ fn thresholds(day: &Day) -> [(Measure, f64); 13] {
 pub(crate) fn worse(day: &Day, pairs: &[Pair], price: impl Fn(Measure, &Pair) -> f64) -> Vec<Measure> {
     let mut worse = Vec::new();
     for (measure, threshold) in thresholds(day) {
-        let before = pairs.iter().map(|pair| pair.before.of(measure));
-        let highest = before.clone().fold(0.0, f64::max);
-        let spread = highest - before.fold(highest, f64::min);
-        let tolerance = threshold.max(NOTICEABLE * highest).max(spread);
+        let (lowest, highest) = usual_range(pairs.iter().map(|pair| pair.before.of(measure)).collect());
+        // Probes go on all day, so a tenth of the answered ones would hide an outage of minutes. The unanswered ones are the scale.
+        let scale = if measure == Measure::AnsweredProbes { day.probes() - lowest } else { highest };
+        let tolerance = threshold.max(NOTICEABLE * scale).max(highest - lowest);
         let is_worse =
             |pair: &&Pair| pair.can_compare(measure) && pair.loss(measure) > tolerance + price(measure, pair);
         if 2 * pairs.iter().filter(is_worse).count() > pairs.len() {
@@ -75,4 +82,22 @@ pub(crate) fn worse(day: &Day, pairs: &[Pair], price: impl Fn(Measure, &Pair) ->
         }
     }
     worse
+}
+
+/// Returns the lowest and the highest value, without an outlier. Otherwise one unlucky run of the baseline would excuse the same harm in
+/// every run.
+fn usual_range(mut values: Vec<f64>) -> (f64, f64) {
+    values.sort_by(f64::total_cmp);
+    let last = values.len() - 1;
+    if values.len() >= 3 {
+        // An outlier accounts for more than three quarters of the range.
+        let gap_max = 0.75 * (values[last] - values[0]);
+        if values[1] - values[0] > gap_max {
+            return (values[1], values[last]);
+        }
+        if values[last] - values[last - 1] > gap_max {
+            return (values[0], values[last - 1]);
+        }
+    }
+    (values[0], values[last])
 }

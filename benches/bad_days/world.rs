@@ -35,8 +35,6 @@ pub(crate) struct State {
     /// The ids of the tasks whose latest attempt has not failed, so that another is a repeat.
     pub(crate) begun_tasks: BTreeSet<String>,
     children: BTreeMap<u64, ChildState>,
-    /// How many children work on each node, without the killer.
-    working: BTreeMap<String, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -45,7 +43,8 @@ struct ChildState {
     node: String,
     began: Duration,
     epoch: String,
-    copies: u32,
+    /// The nodes on which it is working.
+    copies: Vec<String>,
     load: f64,
 }
 
@@ -82,7 +81,7 @@ impl World {
         let epoch = format!("{:?}", ctx.epoch());
         let state = &mut *self.state();
         let known = state.children.entry(child).or_default();
-        if known.copies > 0 {
+        if !known.copies.is_empty() {
             state.outcome.add(Measure::DoubleRuns, 1.0);
         }
         if !known.node.is_empty() && known.node != node {
@@ -94,8 +93,7 @@ impl World {
         }
         known.node.clone_from(&node);
         known.epoch = epoch;
-        known.copies += 1;
-        *state.working.entry(node.clone()).or_default() += u64::from(child != KILLER);
+        known.copies.push(node.clone());
         Working { world: self.clone(), child, node }
     }
 }
@@ -113,27 +111,29 @@ impl Working {
 impl Drop for Working {
     fn drop(&mut self) {
         let mut state = self.world.state();
-        state.children.entry(self.child).or_default().copies -= 1;
-        *state.working.entry(self.node.clone()).or_default() -= u64::from(self.child != KILLER);
+        let copies = &mut state.children.entry(self.child).or_default().copies;
+        let index = copies.iter().position(|node| *node == self.node).expect("`begin_work` has added it");
+        copies.remove(index);
     }
 }
 
 impl State {
     /// Returns the node on which a child is working, and the age of its run.
     pub(crate) fn run_of(&self, child: u64) -> Option<(String, Duration)> {
-        let known = self.children.get(&child).filter(|known| known.copies > 0)?;
+        let known = self.children.get(&child).filter(|known| !known.copies.is_empty())?;
         Some((known.node.clone(), self.now - known.began))
     }
 
-    /// Returns how many children other than the killer work and don't hang.
+    /// Returns how many children other than the killer work and don't hang. A double run does not make up for a child that is down.
     pub(crate) fn healthy_children(&self) -> u64 {
-        let healthy = self.working.iter().filter(|(node, _)| self.stalled_node.as_ref() != Some(node));
-        healthy.map(|(_, children)| children).sum()
+        let is_healthy = |node| self.stalled_node.as_ref() != Some(node);
+        let harmless = self.children.iter().filter(|(number, _)| **number != KILLER);
+        harmless.filter(|(_, child)| child.copies.iter().any(is_healthy)).count() as u64
     }
 
     pub(crate) fn busiest_load(&self, loaded_children: u64) -> f64 {
         let mut loads = BTreeMap::new();
-        for (_, child) in self.children.range(..loaded_children).filter(|(_, child)| child.copies > 0) {
+        for (_, child) in self.children.range(..loaded_children).filter(|(_, child)| !child.copies.is_empty()) {
             *loads.entry(&child.node).or_default() += child.load;
         }
         loads.into_values().fold(0.0, f64::max)
