@@ -85,7 +85,6 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "outside-messages-are-sent-twice.toml",
     "pause-during-a-leave.toml",
     "placeholder-is-left-to-a-pull-that-breaks.toml",
-    "placeholder-loses-to-a-removed-one.toml",
     "plan-meets-staying-children.toml",
     "quarantined-child-is-stopped-on-trial.toml",
     "received-state-ties-with-a-later-one.toml",
@@ -138,5 +137,6 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "suspended-start-up-child-gets-other-arguments.toml",
     "temporary-start-waits-into-a-leave.toml",
     "terminate-just-before-a-leave.toml",
+    "terminate-on-a-node-with-another-list.toml",
     "two-of-three-hosts-are-lost.toml",
 ];

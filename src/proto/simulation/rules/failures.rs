@@ -82,7 +82,7 @@ subject! {
     ///
     /// Without it: A repaired host stays empty for minutes, if each child that it has passed on has also failed on another node.
     ///
-    /// - Protects: speed
+    /// - Protects: progress
     /// - Code: `src/proto/scope/runner/fitness/recovery.rs` `move_for_test`
     /// - Test: `sim/tests/rules/moves/declines.rs` `a_repaired_host_tests_itself_with_a_child_that_has_failed_elsewhere`
     /// - Scenario: `sim/regressions/only-faulty-children-are-left-for-a-test.toml`
@@ -142,7 +142,7 @@ subject! {
     /// Without it: Members take the run of that suspect for a sign that they have noticed the crash late. They convict nobody, so the
     /// culprit ends one more process.
     ///
-    /// - Protects: speed
+    /// - Protects: safety
     /// - Code: `src/proto/scope/evidence/accusation.rs` `was_tried_elsewhere`
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `harmless_suspects_do_not_delay_a_conviction`
     /// - Scenario: `sim/regressions/crashed-node-had-asked-for-another-suspect.toml`
@@ -155,7 +155,7 @@ subject! {
     /// Without it: Children that have missed only one of its crashes keep sharing its batch. Among thousands of children, the culprit ends
     /// about two more processes.
     ///
-    /// - Protects: speed
+    /// - Protects: safety
     /// - Code: `src/proto/scope/evidence/accusation.rs` `divide`
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `harmless_suspects_do_not_delay_a_conviction`
     /// - Profile: `faulty`
@@ -167,7 +167,7 @@ subject! {
     /// Without it: A member that has noticed a crash late computes another owner for a suspect, which delays a drain and makes `explain`
     /// wrong.
     ///
-    /// - Protects: progress
+    /// - Protects: safety
     /// - Code: `src/proto/scope/evidence/reports.rs` `announce_trials`
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_member_that_notices_a_crash_late_learns_of_the_suspects`
     /// - Scenario: `sim/regressions/crash-is-noticed-after-the-failover.toml`
@@ -179,7 +179,7 @@ subject! {
     /// Without it: A node that joins during a trial computes another owner for the suspect than the other members, for up to two minutes
     /// after the trial has ended.
     ///
-    /// - Protects: progress
+    /// - Protects: safety
     /// - Code: `src/proto/scope/evidence/trials.rs` `clear_passed`
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_newcomer_does_not_begin_a_trial_again`
     /// - Scenario: `sim/regressions/node-joins-during-a-trial.toml`
@@ -191,7 +191,7 @@ subject! {
     /// Without it: A member that sees a suspect move just before its own timer ends the trial begins a new trial, and computes another
     /// owner than the other members.
     ///
-    /// - Protects: progress
+    /// - Protects: safety
     /// - Code: `src/proto/scope/evidence/trials.rs` `clear_passed`
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_move_at_the_end_of_a_trial_begins_no_new_one`
     /// - Scenario: `sim/regressions/suspects-move-when-their-trials-end.toml`
@@ -239,7 +239,7 @@ subject! {
     ///
     /// Without it: In a quick series of crashes the members keep different evidence, and finding the culprit takes several crashes more.
     ///
-    /// - Protects: speed
+    /// - Protects: safety
     /// - Code: `src/proto/scope/evidence/reports.rs` `merge_suspects`
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `members_agree_between_quick_crashes`
     /// - Scenario: `sim/regressions/killer-in-a-group-strikes-at-once.toml`
@@ -250,7 +250,7 @@ subject! {
     ///
     /// Without it: A node that is drained and restarted three times returns as a reserve.
     ///
-    /// - Protects: speed
+    /// - Protects: safety
     /// - Code: `src/proto/scope/evidence/accusation.rs` `describe`
     /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_drained_node_that_restarts_is_not_flapping`
     /// - Scenario: `sim/regressions/drained-node-keeps-restarting.toml`

@@ -66,7 +66,7 @@ subject! {
     /// Without it: A new node waits 10 s for a seed that has accepted it and has then left or was replaced, although its store shows that
     /// no other node is there, and its calls time out.
     ///
-    /// - Protects: speed
+    /// - Protects: progress
     /// - Code: `src/proto/admission.rs` `note_ended`; `src/proto/scope/sync/settling.rs` `misses_seed`
     /// - Test: `sim/tests/rules/cluster/joining.rs` `a_seed_that_has_left_is_not_awaited`
     /// - Scenario: `sim/regressions/store-only-member-leaves-during-a-cold-start.toml`

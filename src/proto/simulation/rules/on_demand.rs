@@ -280,7 +280,7 @@ subject! {
     ///
     /// Without it: An actor whose move is called off too late is dormant, and its tasks wait for the next scan.
     ///
-    /// - Protects: speed
+    /// - Protects: progress
     /// - Code: `src/proto/scope/runner/offers.rs` `offer_after`
     /// - Scenario: `sim/regressions/actor-with-work-loses-its-new-owner.toml`
     /// - Invariant: `actors-with-work-start-again`

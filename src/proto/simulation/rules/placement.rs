@@ -131,7 +131,7 @@ subject! {
     ///
     /// Without it: A child that waits for its node is down while that node is drained.
     ///
-    /// - Protects: progress
+    /// - Protects: safety
     /// - Code: `src/proto/scope/placement/node_wait.rs` `awaited_after`
     /// - Test: `sim/tests/rules/moves/operators.rs` `a_child_does_not_wait_for_a_drained_node`
     /// - Scenario: `sim/regressions/operator-drains-a-node.toml`

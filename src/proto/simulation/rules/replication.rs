@@ -92,7 +92,7 @@ subject! {
     ///
     /// Without it: Of two starts with the same logical clock, each node keeps the one that it received first.
     ///
-    /// - Protects: progress
+    /// - Protects: safety
     /// - Code: `src/proto/crdt/replica.rs` `is_preferred`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `ties_are_decided_by_dot`
     /// - Profile: `swarm`, within a few seeds
@@ -154,7 +154,7 @@ subject! {
     ///
     /// Without it: A node that missed a terminate runs the child forever.
     ///
-    /// - Protects: progress
+    /// - Protects: safety
     /// - Code: `src/proto/crdt/replica.rs` `take_span`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `an_exchange_carries_removals`
     /// - Profile: `swarm`, within a few seeds
@@ -237,7 +237,7 @@ subject! {
     /// - Code: `src/proto/scope/desired/startup/lost_placeholders.rs` `restore_placeholders`
     /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_lost_placeholder_is_written_again`,
     ///   `an_updated_start_up_child_stays_terminated`
-    /// - Scenario: `sim/regressions/placeholder-loses-to-a-removed-one.toml`
+    /// - Scenario: `sim/regressions/terminate-on-a-node-with-another-list.toml`
     /// - Profile: `swarm`
     LostPlaceholdersReturn,
 
