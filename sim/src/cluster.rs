@@ -9,6 +9,7 @@ mod keys;
 mod options;
 mod process;
 mod pulls;
+mod releases;
 mod scopes;
 mod store;
 #[cfg(test)]
@@ -39,6 +40,7 @@ pub(crate) use options::HostNetwork;
 pub(crate) use options::address;
 pub use options::{NodeOptions, Options, Resume};
 use process::{Input, Process};
+pub(crate) use releases::{RELEASE_LABEL, parse_release};
 pub use store::{Backup, Passage, SAVES, SAVES_MUCH, STORE, StoreMessage, StorePath};
 pub use traffic::Traffic;
 use workload::commands::LOOK;

@@ -32,7 +32,7 @@ pub use store::STORE_HOST;
 
 use crate::base::random::Range;
 use crate::children::{Plan, Start};
-use crate::cluster::{FIRST_RELEASE, Options, Resume};
+use crate::cluster::{FIRST_RELEASE, Options, RELEASE_LABEL, Resume, parse_release};
 use crate::network::Link;
 
 /// More nodes must be a typo. They would exhaust the machine's memory before anything runs.
@@ -45,6 +45,16 @@ fn check_seeds(nodes: &[NodePlan]) -> Result<(), ScenarioError> {
     let lists = nodes.iter().filter_map(|node| node.labels.get(SEEDS_LABEL));
     match lists.flat_map(|list| list.split_whitespace()).find(|seed| seed.parse::<SocketAddr>().is_err()) {
         Some(wrong) => Err(ScenarioError(format!("{SEEDS_LABEL} must list IP addresses with ports, not {wrong}"))),
+        None => Ok(()),
+    }
+}
+
+fn check_releases(nodes: &[NodePlan]) -> Result<(), ScenarioError> {
+    let mut releases = nodes.iter().filter_map(|node| node.labels.get(RELEASE_LABEL));
+    match releases.find(|release| parse_release(release).is_none()) {
+        Some(wrong) => {
+            Err(ScenarioError(format!("{RELEASE_LABEL} must be an earlier release from 0.1.1 on, not {wrong}")))
+        }
         None => Ok(()),
     }
 }
@@ -455,6 +465,7 @@ impl Scenario {
 
         self.check_scopes(&nodes)?;
         self.check_kinds(&nodes)?;
+        check_releases(&nodes)?;
         check_seeds(&nodes)?;
         self.check_store()?;
         self.check_on_demand(&nodes)?;

@@ -204,15 +204,7 @@ impl Context {
 
     /// Returns the capabilities of this node: all of them, unless it simulates an older version.
     pub(crate) fn capabilities(&self) -> Capabilities {
-        if self.rules.lacks(Rule::ListsAreFollowed) {
-            Capabilities::default()
-        } else if self.rules.lacks(Rule::StateIsChunked) {
-            Capabilities::V0_1_1
-        } else if self.rules.lacks(Rule::OverridesAreAnnounced) {
-            Capabilities::ALL.without(super::crdt::Capability::Overrides)
-        } else {
-            Capabilities::ALL
-        }
+        self.rules.release().and_then(Capabilities::of_release).unwrap_or(Capabilities::ALL)
     }
 }
 

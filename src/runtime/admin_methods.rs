@@ -258,6 +258,9 @@ macro_rules! admin_methods {
             /// calls to it fail at once. The suspension lasts through updates, crashes and deploys, and ends with the child. See
             /// [placement](crate::manual::placement#suspending-a-child).
             ///
+            /// A suspend and a resume count as updates. Without a store, either brings back a child that was terminated on the other side
+            /// of a partition.
+            ///
             /// # Errors
             /// [`AdminError::NotFound`]. [`AdminError::Refused`] if the child is temporary, on demand or an actor, if its node selector is
             /// full, if a member runs 0.1.6 or earlier, or if the store fails. After [`AdminError::NotDurable`] it is suspended, and after

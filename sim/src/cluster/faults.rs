@@ -202,6 +202,7 @@ impl Cluster {
 
     #[track_caller]
     pub(super) fn boot(&mut self, node: NodeIdx) {
+        let rules = self.rules_of(node);
         let slot = &mut self.slots[node.0];
         assert!(slot.process.is_none(), "{} runs already", slot.name);
         let drawn = InstanceId::new(slot.boot_random.bits());
@@ -215,7 +216,7 @@ impl Cluster {
             instance,
             seed: slot.boot_random.seed(),
             wall_ms_at_zero: wall_ms.saturating_sub(ahead.as_millis() as u64),
-            rules: self.options.sabotage,
+            rules,
             fault_sites: self.options.fault_sites,
             fanout: self.options.fanout,
         };

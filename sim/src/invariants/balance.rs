@@ -44,15 +44,19 @@ pub(super) fn balanced_children_rest(evidence: &Evidence<'_>) -> Checked {
         return Ok(cases);
     }
     let causes = other_causes(evidence);
+    let faults = Disturbances::without_crashes(view.cluster, evidence.bounds);
     let mut last_moves: BTreeMap<&ChildId, Time> = BTreeMap::new();
     for run in view.journal.runs().iter().filter(|run| matches!(run.reason, StartReason::Moved { .. })) {
-        if !cases.judges(causes.affect(run.began, run.began)) {
+        if causes.affect(run.began, run.began) {
+            cases.excused += 1;
             continue;
         }
+        let before = last_moves.insert(&run.id, run.began);
         // A partition may hide the first move from the node that makes the second.
-        if let Some(before) = last_moves.insert(&run.id, run.began)
+        let may_be_hidden = before.is_some_and(|before| faults.affect(before, run.began));
+        if cases.judges(may_be_hidden)
+            && let Some(before) = before
             && run.began.since(before) < REST
-            && view.history.faults_between(before, run.began).next().is_none()
         {
             let detail = format!("{} was moved again after {:?}", run.id, run.began.since(before));
             return Err(Violation::safety("balanced-children-rest", run.began, detail).on(run.node).of(&run.id));
@@ -70,7 +74,7 @@ pub(super) fn loads_are_balanced(evidence: &Evidence<'_>) -> Checked {
     let now = cluster.now();
     let since = now - BALANCED_AFTER;
     let is_changing = cluster.loads.changed > since || other_causes(evidence).affect(since, now);
-    if view.scope != cluster.scope() || !cases.judges(is_changing) {
+    if view.scope != cluster.scope() {
         return Ok(cases);
     }
 
@@ -91,7 +95,7 @@ pub(super) fn loads_are_balanced(evidence: &Evidence<'_>) -> Checked {
     for &(node, load, weight) in &nodes {
         // A heavy child moves as soon as its rest has ended, which may be long after the last change.
         let is_new = |run: &Run| run.node == node && now.since(run.began) < RELIEVED_AFTER;
-        if view.journal.alive().any(is_new) {
+        if !cases.judges(is_changing || view.journal.alive().any(is_new)) {
             continue;
         }
         let runs = view.journal.alive().filter(|run| run.node == node).filter(may_move);

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use haulout::proto::{Command, InstanceId, Reply, Time};
-use haulout::{ChildId, DurabilityError, Spec, StartError, UpdateError};
+use haulout::proto::{Command, InstanceId, Override, Reply, Time};
+use haulout::{AdminError, ChildId, DurabilityError, Spec, StartError, UpdateError};
 
 use super::facts::END;
 use crate::checker::history::{Call, History};
@@ -108,6 +108,20 @@ pub(super) fn by_child(history: &History) -> BTreeMap<&ChildId, Vec<Entry<'_>>> 
         calls.entry(id).or_default().push(entry);
     }
     calls
+}
+
+/// Returns the suspends and resumes of a child that may have written its record, as an update does.
+pub(super) fn toggles<'a>(history: &'a History, child: &'a ChildId) -> impl Iterator<Item = &'a Call> {
+    history.calls.iter().filter(move |call| {
+        let Command::Override { id, change: Override::Suspend | Override::Resume, .. } = &call.command else {
+            return false;
+        };
+        let may_have_written = match &call.answer {
+            Some((_, Reply::Overridden(result))) => matches!(result, Ok(true) | Err(AdminError::NotDurable(_))),
+            _ => true,
+        };
+        id == child && may_have_written
+    })
 }
 
 /// Whether nodes have listed a start-up child differently, or some not at all. An operator's command about it may then no longer hold.

@@ -135,6 +135,29 @@ pub(super) fn may_be_moved<'a>(view: &'a View<'_>, evidence: Option<&Evidence<'_
     moved
 }
 
+/// The moves that operators have asked for.
+pub(super) struct Moves<'a>(Option<Orders<'a>>);
+
+impl<'a> Moves<'a> {
+    pub(super) fn of(evidence: &Evidence<'a>) -> Self {
+        Moves(Orders::of(evidence))
+    }
+
+    /// Whether a move of a child may have been in effect at some time from `from` to `to`.
+    pub(super) fn may_apply(&self, id: &ChildId, from: Time, to: Time) -> bool {
+        let Some(orders) = &self.0 else { return false };
+        let Some(of_child) = orders.by_child.get(id) else { return false };
+        let undoes = |end: &Order<'_>, moved: &Order<'_>| {
+            matches!(end.change, Change::MoveBack | Change::Terminate)
+                && moved.done < end.called
+                && end.confirmed.is_some_and(|confirmed| confirmed < from)
+                && !orders.faults.affect(end.called, end.done)
+        };
+        let mut moves = of_child.iter().filter(|order| matches!(order.change, Change::MoveTo(_)) && order.called <= to);
+        moves.any(|moved| !of_child.iter().any(|end| undoes(end, moved)))
+    }
+}
+
 /// Checks `suspended-stays-down`: when a suspend returns, every run has been told to stop, and none begins until a resume or a terminate.
 pub(super) fn suspended_stays_down(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
@@ -146,9 +169,12 @@ pub(super) fn suspended_stays_down(evidence: &Evidence<'_>) -> Checked {
             let ends = of_child.iter().filter(|order| matches!(order.change, Change::Resume | Change::Terminate));
             let until = ends.filter(|end| end.done >= suspend.called).map(|end| end.called).min().unwrap_or(END);
             let until = until.min(unlisted_from(view, id, suspend.called));
-            if !cases.judges(until <= confirmed || orders.faults.affect(suspend.called, confirmed)) {
+            if until <= confirmed {
+                cases.excused += 1;
                 continue;
             }
+            // The runs before a fault are still checked, but the case counts as judged only if every run would have been.
+            cases.judges(!orders.keeps_records(suspend.called, until.min(view.cluster.now())));
 
             let goes_on = |run: &&Run| {
                 run.began < until

@@ -79,6 +79,9 @@ impl Default for Link {
 }
 
 impl Link {
+    /// The longest delay that is not a fault. Zones of one region, and regions of one continent, are this close.
+    pub(crate) const ORDINARY_DELAY_MAX: Duration = Duration::from_millis(25);
+
     /// Whether it only delays, loses and duplicates packets.
     pub fn is_plain(&self) -> bool {
         let rare = [self.tail, self.burst_loss, self.replay, self.corrupt, self.truncate, self.reset];

@@ -347,6 +347,17 @@ impl Draw {
         }
     }
 
+    /// Returns the delay of a network without faults: that of a local one, or a longer one with or without much reordering.
+    fn ordinary_delay(&self) -> Range {
+        let mut random = self.stream("ordinary delay");
+        let slowest = round(random.duration(Range::new(Duration::from_millis(2), Link::ORDINARY_DELAY_MAX)));
+        match random.below(3) {
+            0 => Link::default().delay,
+            1 => Range::new(Duration::from_micros(300), slowest),
+            _ => Range::new(slowest - Duration::from_millis(1), slowest),
+        }
+    }
+
     fn cluster(&self, faults: &BTreeMap<String, f64>) -> ClusterPlan {
         let mut random = self.stream("cluster");
         let lateness = round(random.duration(Range::millis(0, 5)));

@@ -95,6 +95,16 @@ pub enum Capability {
 impl Capability {
     /// The newest capability.
     const LAST: Capability = Capability::OptionalShedding;
+    /// The newest capability of each release from 0.1.1 on. A release adds its entry here.
+    const LAST_OF_RELEASES: [Capability; 7] = [
+        Capability::FollowedLists,
+        Capability::Admin,
+        Capability::WakeCalls,
+        Capability::WakeCalls,
+        Capability::Lingering,
+        Capability::Quarantine,
+        Capability::Overrides,
+    ];
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
         [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
@@ -109,6 +119,13 @@ impl Capabilities {
     pub const ALL: Capabilities = Capabilities((2 << Capability::LAST as u8) - 1);
     /// The capabilities of 0.1.1.
     pub const V0_1_1: Capabilities = Capabilities((1 << Capability::LABELLED.len()) - 1);
+
+    /// Returns the capabilities of the release 0.1.`patch`, or `None` if that is not an earlier release.
+    pub fn of_release(patch: u8) -> Option<Capabilities> {
+        let Some(index) = patch.checked_sub(1) else { return Some(Capabilities::default()) };
+        let last = Capability::LAST_OF_RELEASES.get(usize::from(index))?;
+        Some(Capabilities((2 << *last as u8) - 1))
+    }
 
     /// Whether the set contains a capability.
     pub const fn has(self, capability: Capability) -> bool {
@@ -496,6 +513,15 @@ mod tests {
         record.labels.pop();
         record.add_capabilities(Capabilities::ALL.without(Capability::NamedArguments), 7);
         assert_eq!((record.capabilities(), record.list()), (Capabilities::default(), 7));
+    }
+
+    /// Goal: the simulator can play every earlier release, with the bits that it has really sent.
+    #[test]
+    fn each_release_has_its_capabilities() {
+        let this_patch: u8 = env!("CARGO_PKG_VERSION_PATCH").parse().unwrap();
+        let bits: Vec<u32> = (0..this_patch).map(|patch| Capabilities::of_release(patch).unwrap().0).collect();
+        assert_eq!(bits, [0, 0x3, 0x1ff, 0x7ff, 0x7ff, 0xfff, 0x3fff, 0x3_ffff]);
+        assert_eq!(Capabilities::of_release(this_patch), None);
     }
 
     /// Goal: the parts of the label do not disturb each other, whatever their order. Method: all of them are set twice and read back.

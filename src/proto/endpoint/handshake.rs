@@ -108,7 +108,8 @@ impl Request {
         } else if self.call_back.is_some() {
             cx.count().encode(&mut frame, &Message::Settled(has_settled));
         } else if self.hello.purpose.carries_calls() && matches!(answer, Message::Welcome(_)) {
-            cx.count().encode(&mut frame, &Message::Capabilities(Capabilities::ALL));
+            let capabilities = Message::Capabilities(cx.capabilities());
+            cx.count().encode(&mut frame, &capabilities);
         }
         cx.connections().answer(self.conn, frame, self.hello.nonce);
     }
@@ -256,7 +257,8 @@ impl Handshake<'_> {
         if cx.codec().is_keyed() || purpose == Purpose::Calls {
             let mut proof = cx.frame();
             if purpose == Purpose::Calls {
-                cx.count().encode(&mut proof, &Message::Capabilities(Capabilities::ALL));
+                let capabilities = Message::Capabilities(cx.capabilities());
+                cx.count().encode(&mut proof, &capabilities);
             }
             cx.connections().prove(conn, welcome.nonce, proof);
         }

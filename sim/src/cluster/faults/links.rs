@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::NodeIdx;
 use crate::checker::history::FaultKind;
 use crate::cluster::{Cluster, Origin, Scheduled};
-use crate::network::{Class, Link, LostTo};
+use crate::network::{Class, Link, LostTo, Severity};
 
 /// How many bytes of datagrams wait for a clogged link.
 const CLOG_BYTES_MAX: usize = 64 * 1024;
@@ -166,7 +166,8 @@ impl Cluster {
         let kind = FaultKind::Degraded(from, to);
         self.history.end_faults(self.now, |other| other == kind);
         let usual = self.network.default_link().severity();
-        if link.is_some_and(|link| link.severity().is_worse_than(&usual)) {
+        let severity = link.map(|link| link.severity());
+        if severity.is_some_and(|severity| severity.is_worse_than(&usual) && severity.is_worse_than(&ordinary())) {
             self.history.begin_fault(kind, self.now);
         }
     }
@@ -185,7 +186,7 @@ impl Cluster {
         }
     }
 
-    /// Records the quality of the default link as faults: one for loss, and one for anything else that is worse than a good local
+    /// Records the quality of the default link as faults: one for loss, and one for anything else that is worse than an ordinary
     /// network.
     pub(in crate::cluster) fn note_weather(&mut self) {
         let now = self.now;
@@ -195,8 +196,13 @@ impl Cluster {
             self.history.begin_fault(FaultKind::Loss(link.loss), now);
         }
         let lossless = Link { loss: 0.0, ..link }.severity();
-        if lossless.is_worse_than(&Link::default().severity()) {
+        if lossless.is_worse_than(&ordinary()) {
             self.history.begin_fault(FaultKind::Weather(link.severity()), now);
         }
     }
+}
+
+/// Returns the severity of the worst link that is not a fault.
+fn ordinary() -> Severity {
+    Severity { delay_max: Link::ORDINARY_DELAY_MAX, ..Link::default().severity() }
 }

@@ -6,35 +6,31 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use haulout::commands::AdminError;
 use haulout::proto::placement::{Candidate, beats, hash_key};
-use haulout::proto::{Command, InstanceId, Override, Reply, Time};
+use haulout::proto::{Command, InstanceId, Time};
 use haulout::{ChildId, Event, MemberInfo};
 
 use super::placement::{has_home, is_able};
 use crate::base::trace::At;
-use crate::checker::history::Call;
 use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
 use crate::invariants::facts::Facts;
+use crate::invariants::overrides::Moves;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Every member knows after this time which node runs a child.
 const KNOWN_AFTER: Duration = Duration::from_secs(3);
 
-/// Whether an operator's command was not refused outright.
-fn may_have_effect(call: &Call) -> bool {
-    let Some((_, Reply::Overridden(Err(error)))) = &call.answer else { return true };
-    !matches!(error, AdminError::NotFound | AdminError::UnknownNode { .. } | AdminError::TooOld { .. })
-}
-
 /// Checks `nodes-are-awaited`: a child that waits for its node starts elsewhere only after that wait, unless the node was drained.
 pub(in crate::invariants) fn nodes_are_awaited(evidence: &Evidence<'_>) -> Checked {
-    nobody_starts_what_waits(&Facts::of(evidence.view, evidence.bounds))
+    let moves = Moves::of(evidence);
+    // An operator who moves a waiting child wants it to start there.
+    let is_moved = |before: &Run, run: &Run| moves.may_apply(&run.id, before.ended.unwrap_or(run.began), run.began);
+    nobody_starts_what_waits(&Facts::of(evidence.view, evidence.bounds), is_moved)
 }
 
 /// Checks that a child whose node is gone starts elsewhere only after the wait in its spec.
-fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
+fn nobody_starts_what_waits(facts: &Facts<'_>, is_moved: impl Fn(&Run, &Run) -> bool) -> Checked {
     let mut cases = Cases::default();
     let mut members: BTreeMap<InstanceId, &MemberInfo> = BTreeMap::new();
     for report in &facts.reports {
@@ -52,7 +48,7 @@ fn nobody_starts_what_waits(facts: &Facts<'_>) -> Checked {
         let home = |member: &MemberInfo| Candidate::new(member.name.clone(), member.weight);
         // A child waits only for a node that would get it back: one that can run it, and ranks above the next node.
         let may_return = is_able(&run.spec, gone) && beats(hash_key(run.id.as_bytes()), &home(gone), &home(next));
-        if may_return && cases.judges(is_excused(facts, before, run)) && run.began < until {
+        if may_return && cases.judges(is_moved(before, run) || is_excused(facts, before, run)) && run.began < until {
             let detail = format!(
                 "{} started on {} although it had to wait for {} until {}",
                 run.id,
@@ -78,14 +74,6 @@ fn waits_until(facts: &Facts<'_>, before: &Run, run: &Run) -> Option<Time> {
     let is_same = before.instance != run.instance && before.spec == run.spec && before.epoch.birth == run.epoch.birth;
     let ended = before.ended?;
     if !is_same || ended > run.began {
-        return None;
-    }
-    // An operator who moves a waiting child wants it to start there.
-    let is_move = |call: &&Call| match &call.command {
-        Command::Override { id, change: Override::Move(Some(_)), .. } => *id == run.id && call.called <= run.began,
-        _ => false,
-    };
-    if facts.history.calls.iter().filter(is_move).any(may_have_effect) {
         return None;
     }
     let gone = facts.life(before.instance)?.to?;
@@ -155,7 +143,7 @@ mod tests {
             if let Some(fault) = fault {
                 fixture.fault(fault, 99, 99);
             }
-            nobody_starts_what_waits(&fixture.facts()).is_ok()
+            nobody_starts_what_waits(&fixture.facts(), |_, _| false).is_ok()
         };
         assert!(!check(101, 30, None) && !check(128, 30, None));
         assert!(check(130, 30, None) && check(101, 1, None));

@@ -100,13 +100,14 @@ fn what_is_wrong(
     let since = ended - facts.bounds.reach;
     let may_be_hidden = is_relisted && facts.disturbed(since, run.began);
     let is_excused = may_be_hidden || is_touched(ended) || facts.touched(holder.node, since, run.began);
-    if !cases.judges(is_excused) {
+    if is_excused {
+        cases.excused += 1;
         return None;
     }
 
     // Even mild loss can hit one segment several times. The wait for a state is counted in asks, so it may end a little early.
     let has_stalled = facts.stalled(run.node, ended, run.began) >= STATE_TIMEOUT * 3 / 4;
-    if has_waited_for(facts, holder, run) && !has_stalled {
+    if cases.judges(has_stalled || !has_waited_for(facts, holder, run)) {
         return Some(format!("began {} without the state of {}", run.epoch, last.epoch));
     }
     let is_silent = journal.state_status(place) == StateStatus::NoState && !facts.disturbed(ended, run.began);

@@ -18,7 +18,7 @@ use crate::checker::history::{History, Life, scope_of};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::knowledge;
 use crate::checker::verdict::Violation;
-use crate::invariants::command_index::{Entry, What, by_child, has_entry_changed, startup_specs};
+use crate::invariants::command_index::{Entry, What, by_child, has_entry_changed, startup_specs, toggles};
 use crate::invariants::facts::{Facts, Report, began_to_end};
 use crate::invariants::{Cases, Checked, END, Evidence};
 
@@ -110,6 +110,18 @@ impl<'a> Knowledge<'a> {
     /// Whether two commands may have been concurrent, each sent without knowledge of the other.
     pub(in crate::invariants) fn have_crossed(&self, one: &Entry<'_>, other: &Entry<'_>) -> bool {
         one.call.request != other.call.request && !self.had_heard(one, other) && !self.had_heard(other, one)
+    }
+
+    /// Whether a fault may have kept a command and a suspend or resume of its child from knowing of each other.
+    fn has_crossed_toggle(&self, id: &ChildId, entry: &Entry<'_>) -> bool {
+        toggles(self.facts.history, id).any(|toggle| {
+            let Some(instance) = toggle.instance else { return false };
+            let done = toggle.answer.as_ref().map_or(END, |(at, _)| *at);
+            let since = toggle.called.min(entry.call.called) - self.facts.catch_up_time();
+            self.facts.harmed(since, done.max(entry.done()))
+                && !self.reaches(instance, done, entry.instance, entry.call.called)
+                && !self.was_notified(entry, instance, toggle.called)
+        })
     }
 
     /// Whether a start may have lost to another version whose end its node did not know of. That end is a terminate or a run in `done`.
@@ -295,6 +307,7 @@ fn terminated_children_are_gone(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
             end.removed()
                 && starts().all(|start| knowledge.covers(end, start, entries))
                 && knowledge.survives(end, core)
+                && !knowledge.has_crossed_toggle(id, end)
         };
 
         let is_of_set = || sets.values().flatten().any(|(set, _)| set.children().iter().any(|child| child.id() == id));

@@ -60,7 +60,8 @@ pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
                 || all.is_leaving(ask.instance, over)
                 || all.is_being_ended(&run.id, run.began, over)
                 || all.is_failing(&run.id, ended, ended);
-            if !cases.judges(is_excused) {
+            if is_excused {
+                cases.excused += 1;
                 continue;
             }
 
@@ -68,14 +69,12 @@ pub(in crate::invariants) fn streams_end(evidence: &Evidence<'_>) -> Checked {
             let stalled = all.cluster.stalled(ask.node, ended, over);
             let reading = stream.plan.pause * stream.plan.items as u32;
             let due = all.disturbances.deadline(ended, reading + stalled + ENDED_WITHIN);
+            // A node that leaves does not wait for a connection on which nothing arrives.
+            let may_be_lost = all.is_leaving(run.instance, over) && stalled >= haulout::proto::rpc::LINGER;
+            cases.judges(may_be_lost);
             let wrong = match &stream.ended {
                 None if over > due => "outlived its run".into(),
-                // A node that leaves does not wait for a connection on which nothing arrives.
-                Some((_, Some(StreamError::Lost)))
-                    if all.is_leaving(run.instance, over) && stalled >= haulout::proto::rpc::LINGER =>
-                {
-                    continue;
-                }
+                Some((_, Some(StreamError::Lost))) if may_be_lost => continue,
                 Some((_, Some(error))) if *error != StreamError::Moved => format!("ended: {error}"),
                 _ => continue,
             };

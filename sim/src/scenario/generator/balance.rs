@@ -33,6 +33,7 @@ impl Draw {
         scenario.config.profile = self.timings.unwrap_or(haulout::Profile::Lan);
         scenario.cluster.seeds = count;
         scenario.cluster.fanout = pick(&mut random, &[scenario.cluster.fanout, scenario.cluster.fanout, 3]);
+        scenario.network.delay = self.ordinary_delay();
         scenario.network.loss = pick(&mut random, &[0.0, 0.0, 0.01]);
         let names = Vec::from_iter((0..count).map(|number| format!("node-{number}")));
         for name in &names {

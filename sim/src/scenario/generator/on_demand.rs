@@ -211,7 +211,7 @@ impl Draw {
             sync_interval: self.sync_interval.unwrap_or(scenario.config.sync_interval),
             ..scenario.config
         };
-        scenario.network = Link { loss: setup.loss, ..Link::default() };
+        scenario.network = Link { delay: self.ordinary_delay(), loss: setup.loss, ..Link::default() };
         scenario.cluster.count = 0;
         scenario.cluster.nodes = (0..setup.nodes).map(|number| NodePlan::named(format!("node-{number}"))).collect();
         if setup.is_large {

@@ -17,7 +17,7 @@ const STARTED_AT: Duration = Duration::from_secs(4);
 impl Draw {
     /// Generates a scenario in which operators suspend, resume, move, update and terminate children. A quarter of the seeds have the faults
     /// of [`scenario`](Self::scenario), and a quarter those of [`store_scenario`](Self::store_scenario). The others are gentle, some with
-    /// crashes, and half of those have a good local network.
+    /// crashes, and half of those have a network without faults.
     ///
     /// ```
     /// use haulout_sim::scenario::Draw;
@@ -31,14 +31,15 @@ impl Draw {
         if random.chance(0.3) {
             gentle.faults.insert("crash".into(), 2.0);
         }
-        let (mut scenario, has_faults) = match self.seed % 4 {
-            0 => (self.scenario(), true),
-            1 => (self.store_scenario(), true),
-            _ => (gentle.scenario(), false),
+        let mut scenario = match self.seed % 4 {
+            0 => self.scenario(),
+            1 => self.store_scenario(),
+            _ => gentle.scenario(),
         };
-        // The delays of a gentle network count as a fault for the whole run, which excuses nearly every check of suspensions and moves.
+        // Many gentle networks are slow or lossy enough to count as a fault, which excuses nearly every check of suspensions and moves.
         if self.seed % 4 == 2 && self.faults.is_empty() {
-            scenario.network = Link { loss: scenario.network.loss.min(0.01), ..Link::default() };
+            let loss = scenario.network.loss.min(0.01);
+            scenario.network = Link { delay: self.ordinary_delay(), loss, ..Link::default() };
         }
 
         let nodes: Vec<String> = scenario.nodes().into_iter().map(|node| node.name).collect();
@@ -48,10 +49,7 @@ impl Draw {
         let spec = SpecPlan { node_selector, ..SpecPlan::default() };
         let mut operator = Operator { random, nodes, spec, end: self.duration, events: Vec::new() };
         for number in 0..CHILDREN {
-            // The checks of terminates regard only a start or an update as a write that may outlast one across a fault.
-            let is_suspended = !has_faults || number % 2 == 0;
-            let is_terminated = !has_faults || !is_suspended;
-            operator.use_child(&format!("own-{number}"), is_suspended, is_terminated);
+            operator.use_child(&format!("own-{number}"));
         }
         for number in 0..scenario.cluster.startup {
             let id = format!("startup-{number}");
@@ -115,20 +113,20 @@ impl Operator {
         Act::Start { id: id.into(), on: self.node(), replicated: 1, spec: self.spec.clone() }
     }
 
-    fn use_child(&mut self, id: &str, may_suspend: bool, may_terminate: bool) {
+    fn use_child(&mut self, id: &str) {
         let start = self.start(id);
         self.events.push((STARTED_AT, start));
         let mut is_suspended = false;
         for at in self.times() {
             let choice = self.random.below(10);
             // The last choice is an update that races with a suspend or a resume.
-            if matches!(choice, 0..=3 | 9) && may_suspend {
+            if matches!(choice, 0..=3 | 9) {
                 let toggle = self.toggle(id, &mut is_suspended);
                 self.events.push((at, toggle));
             }
             let act = match choice {
-                0..=3 if may_suspend => continue,
-                7 if may_terminate => {
+                0..=3 => continue,
+                7 => {
                     let start = self.start(id);
                     self.events.push((self.end.min(at + Duration::from_millis(700)), start));
                     is_suspended = false;

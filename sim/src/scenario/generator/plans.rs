@@ -44,6 +44,7 @@ impl Draw {
         let mut random = self.stream("plans");
         scenario.config.profile = self.timings.unwrap_or(scenario.config.profile);
         scenario.config.sync_interval = self.sync_interval.unwrap_or(scenario.config.sync_interval);
+        scenario.network.delay = self.ordinary_delay();
         let nodes = self.nodes.unwrap_or(random.between(2, 6));
         let children = self.children.unwrap_or(random.between(10, 80));
 

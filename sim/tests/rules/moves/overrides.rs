@@ -125,6 +125,32 @@ fn an_older_member_is_named_and_ends_no_suspension() {
     });
 }
 
+/// Goal: a suspend and a resume count as updates, as the guarantees say, and a second terminate ends the child for good. Method: each of
+/// them, or nothing, beyond a partition from the terminate.
+#[test]
+fn only_a_change_beyond_a_partition_outlasts_a_terminate() {
+    for change in [None, Some(Override::Suspend), Some(Override::Resume)] {
+        let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
+        run_child(&mut cluster, A, spec("x", ""));
+        if !matches!(change, Some(Override::Suspend)) {
+            assert_eq!(carry_out(&mut cluster, A, "x", Override::Suspend), Ok(true));
+        }
+        cluster.split(&[A, B]);
+        let terminate = cluster.terminate(A, "x");
+        accepted(&mut cluster, terminate);
+        let is_changed = change.is_some();
+        if let Some(change) = change {
+            assert_eq!(carry_out(&mut cluster, C, "x", change), Ok(true));
+        }
+        cluster.heal();
+        assert_eq!(cluster.converge(RECOVERY).len(), usize::from(is_changed));
+
+        let terminate = cluster.terminate(A, "x");
+        _ = cluster.wait(terminate);
+        assert_eq!(is_gone(&mut cluster, "x"), Ok(()));
+    }
+}
+
 /// Goal: a preference outlasts its place for 10 minutes and no longer, and a member that has missed it catches up.
 #[test]
 fn a_preference_waits_ten_minutes_for_its_place() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use haulout::proto::{InstanceId, Time};
 
-use super::killers::{HELD_MAX, has_related_crashes};
+use super::killers::{HELD_MAX, RELATED_WITHIN, has_related_crashes};
 use super::{HEARD_WITHIN, RESERVE_MAX, SETTLED_WITHIN, crashes, is_alive_between, is_killed};
 use crate::NodeIdx;
 use crate::checker::history::{Fault, FaultKind, History, Life, LifeEnd};
@@ -155,14 +155,16 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
             let is_shared =
                 2 * hit.len() >= nodes.len() && hit.iter().all(|other| crashes_of(*other) == crashes_of(node));
 
+            let must_share = is_shared && first_run.is_some_and(|run| !is_late_for_other_cause(view, run, back));
+
             let has_gap = series.windows(2).any(|pair| pair[1].0.since(pair[0].0) >= DOWNS_WITHIN);
             let is_excused = is_unusual || has_gap || has_other_trouble(view, since, until);
-            if !cases.judges(is_excused || !is_alone && !is_shared) {
+            if !cases.judges(is_excused || !is_alone && !must_share) {
                 continue;
             }
             let detail = if is_alone && let Some(run) = early_run(view, instance, back) {
                 format!("{} has started there although the node had just gone down three times", run.id)
-            } else if is_shared && first_run.is_some_and(|run| is_as_late_as_on_reserve(view, run, back)) {
+            } else if must_share && first_run.is_some_and(|run| is_late(run, back)) {
                 "it was a reserve although half of the nodes had gone down with it".to_owned()
             } else {
                 continue;
@@ -187,10 +189,10 @@ pub(in crate::invariants) fn reserves_spare_the_others(evidence: &Evidence<'_>) 
 
             // Any later down, and the end of a trial, may be what has given the node its first child.
             let is_calm = nodes_hit(view, calm_since + HEARD_WITHIN, run.began).is_empty();
-            let is_late = run.began.since(back) >= RESERVE_FOR;
+            let is_late = is_late(run, back);
             let has_other_cause = is_late && (!is_calm || has_related_crashes(&view.history, run.began, HELD_MAX));
             let is_excused = is_unusual || has_other_cause || has_other_trouble(view, Time::ZERO, run.began);
-            if cases.judges(is_excused) && is_as_late_as_on_reserve(view, run, back) {
+            if cases.judges(is_excused || is_late_for_other_cause(view, run, back)) && is_late {
                 let detail = format!("it was a reserve although {reason}");
                 return Err(Violation::safety("reserves-spare-the-others", back, detail).on(node));
             }
@@ -236,9 +238,14 @@ fn early_run<'a>(view: &'a View<'_>, instance: InstanceId, back: Time) -> Option
     runs.find(|run| (from..back + RESERVE_FOR).contains(&run.began) && !was_declined(run))
 }
 
-/// Whether the first run on a node came [`RESERVE_FOR`] or more after its return, and nothing else explains that.
-fn is_as_late_as_on_reserve(view: &View<'_>, run: &Run, back: Time) -> bool {
-    if run.began.since(back) < RESERVE_FOR {
+/// Whether the first run on a node came [`RESERVE_FOR`] or more after its return.
+fn is_late(run: &Run, back: Time) -> bool {
+    run.began.since(back) >= RESERVE_FOR
+}
+
+/// Whether that run is late, and something other than a time as a reserve may explain it.
+fn is_late_for_other_cause(view: &View<'_>, run: &Run, back: Time) -> bool {
+    if !is_late(run, back) {
         return false;
     }
     // A command may have given the node its first child, and with a store also a message or the end of an outage.
@@ -253,19 +260,20 @@ fn is_as_late_as_on_reserve(view: &View<'_>, run: &Run, back: Time) -> bool {
         .any(|other| has_failed_or_declined(other) && is_alive_between(other, back, run.began));
     // Children that prefer other places do not come back by themselves, so the balancer may be the first to send one.
     let may_be_balanced = view.cluster.loads.of.contains_key(&run.id);
-    !is_commanded && !may_follow_store && !has_other_failure && !may_be_balanced && !has_awaited_trial(view, run, back)
+    is_commanded || may_follow_store || has_other_failure || may_be_balanced || has_awaited_trial(view, run, back)
 }
 
-/// Whether the child was in two crashes, and has run nowhere from `back` until this run. A reserve can't cause that, because its share
-/// runs on the other nodes.
+/// Whether the child was in two crashes within a minute, and has run nowhere from `back` until this run. A reserve can't cause that,
+/// because its share runs on the other nodes.
 fn has_awaited_trial(view: &View<'_>, run: &Run, back: Time) -> bool {
     let earlier: Vec<&Run> = view.journal.of(&run.id).filter(|other| other.began < run.began).collect();
     let has_run = earlier.iter().any(|other| is_alive_between(other, back, run.began));
     let was_on = |life: &Life, at: Time| {
         earlier.iter().any(|other| other.instance == life.instance && is_alive_between(other, at, at))
     };
-    let its_crashes = crashes(view).filter(|(life, at)| was_on(life, *at)).count();
-    !has_run && its_crashes >= 2
+    let mut its_crashes: Vec<Time> = crashes(view).filter(|(life, at)| was_on(life, *at)).map(|(_, at)| at).collect();
+    its_crashes.sort_unstable();
+    !has_run && its_crashes.windows(2).any(|pair| pair[1].since(pair[0]) <= RELATED_WITHIN)
 }
 
 #[cfg(test)]
