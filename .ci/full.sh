@@ -410,6 +410,7 @@ step_seeds() {
   for profile in gentle store on-demand messages plans faulty overrides balance "${rare[@]}"; do
     unused=$(comm -12 - <(unused_invariants "$profile") <<<"$unused")
   done
+  .ci/judged-shares check target/failed-seeds/*.log || status=$?
   [[ -z $unused ]] || fail "these invariants checked no case: $unused"
   simulate run --seed "$first" --check-determinism
   simulate run --seed "$first" --profile store --check-determinism
