@@ -50,13 +50,10 @@ fn check_seeds(nodes: &[NodePlan]) -> Result<(), ScenarioError> {
 }
 
 fn check_releases(nodes: &[NodePlan]) -> Result<(), ScenarioError> {
-    let mut releases = nodes.iter().filter_map(|node| node.labels.get(RELEASE_LABEL));
-    match releases.find(|release| parse_release(release).is_none()) {
-        Some(wrong) => {
-            Err(ScenarioError(format!("{RELEASE_LABEL} must be an earlier release from 0.1.1 on, not {wrong}")))
-        }
-        None => Ok(()),
+    for release in nodes.iter().filter_map(|node| node.labels.get(RELEASE_LABEL)) {
+        parse_release(release).map_err(ScenarioError)?;
     }
+    Ok(())
 }
 
 /// The complete description of a run.
