@@ -166,8 +166,7 @@ impl Cluster {
         let kind = FaultKind::Degraded(from, to);
         self.history.end_faults(self.now, |other| other == kind);
         let usual = self.network.default_link().severity();
-        let severity = link.map(|link| link.severity());
-        if severity.is_some_and(|severity| severity.is_worse_than(&usual) && severity.is_worse_than(&ordinary())) {
+        if link.is_some_and(|link| is_fault_beside(link.severity(), usual)) {
             self.history.begin_fault(kind, self.now);
         }
     }
@@ -196,13 +195,35 @@ impl Cluster {
             self.history.begin_fault(FaultKind::Loss(link.loss), now);
         }
         let lossless = Link { loss: 0.0, ..link }.severity();
-        if lossless.is_worse_than(&ordinary()) {
+        if is_fault_beside(lossless, Link::default().severity()) {
             self.history.begin_fault(FaultKind::Weather(link.severity()), now);
         }
     }
 }
 
-/// Returns the severity of the worst link that is not a fault.
-fn ordinary() -> Severity {
-    Severity { delay_max: Link::ORDINARY_DELAY_MAX, ..Link::default().severity() }
+/// Whether a link is worse than the usual one by more than an ordinary delay.
+fn is_fault_beside(link: Severity, usual: Severity) -> bool {
+    let delay_max = usual.delay_max.max(Link::ORDINARY_DELAY_MAX);
+    link.is_worse_than(&Severity { delay_max, ..usual })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Options, Range};
+
+    /// Goal: an ordinary delay excuses nothing. Method: one link gets it and then all do, in networks with and without loss.
+    #[test]
+    fn only_a_delay_above_25_ms_is_a_fault() {
+        for (loss, delay, expected) in [(0.0, 25, 0), (0.01, 25, 0), (0.0, 26, 2), (0.01, 26, 2)] {
+            let usual = Link { loss, ..Link::default() };
+            let mut cluster = Cluster::new(Options { link: usual, ..Options::default() });
+            let [a, b] = ["a", "b"].map(|name| cluster.add_node(name));
+            let slower = Link { delay: Range::millis(1, delay), ..usual };
+            cluster.set_link_between(a, b, Some(slower));
+            cluster.set_link(slower);
+            let faults = cluster.history().faults.iter().filter(|fault| !matches!(fault.kind, FaultKind::Loss(_)));
+            assert_eq!(faults.count(), expected, "{slower:?}");
+        }
+    }
 }
