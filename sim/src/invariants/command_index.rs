@@ -110,17 +110,20 @@ pub(super) fn by_child(history: &History) -> BTreeMap<&ChildId, Vec<Entry<'_>>> 
     calls
 }
 
+/// Whether a command is a suspend, resume or move that has failed without any effect.
+pub(super) fn is_refused_override(call: &Call) -> bool {
+    let Some((_, Reply::Overridden(Err(error)))) = &call.answer else { return false };
+    !matches!(error, AdminError::NotDurable(_))
+}
+
 /// Returns the suspends and resumes of a child that may have written its record, as an update does.
 pub(super) fn toggles<'a>(history: &'a History, child: &'a ChildId) -> impl Iterator<Item = &'a Call> {
     history.calls.iter().filter(move |call| {
         let Command::Override { id, change: Override::Suspend | Override::Resume, .. } = &call.command else {
             return false;
         };
-        let may_have_written = match &call.answer {
-            Some((_, Reply::Overridden(result))) => matches!(result, Ok(true) | Err(AdminError::NotDurable(_))),
-            _ => true,
-        };
-        id == child && may_have_written
+        let is_unchanged = matches!(call.answer, Some((_, Reply::Overridden(Ok(false)))));
+        id == child && !is_unchanged && !is_refused_override(call)
     })
 }
 

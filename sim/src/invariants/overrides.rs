@@ -9,6 +9,7 @@ use haulout::proto::{Command, Override, Reply, Time};
 use haulout::{ChildId, ChildInfo, ChildState, StartReason};
 
 use super::children::placement::is_able;
+use super::command_index::is_refused_override;
 use super::disturbances::Disturbances;
 use super::{Cases, Checked, END, Evidence};
 use crate::checker::history::{Call, Life};
@@ -51,11 +52,11 @@ impl<'a> Order<'a> {
             Command::Terminate { id, .. } => (id, Change::Terminate),
             _ => return None,
         };
+        if is_refused_override(call) {
+            return None;
+        }
         let confirmed = match &call.answer {
             Some((at, Reply::Overridden(Ok(_)) | Reply::Terminated(Ok(())))) => Some(*at),
-            Some((_, Reply::Overridden(Err(error)))) if !matches!(error, haulout::AdminError::NotDurable(_)) => {
-                return None;
-            }
             _ => None,
         };
         // What a node has sent before its end may still be on its way.

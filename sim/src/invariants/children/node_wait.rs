@@ -120,9 +120,9 @@ mod tests {
     use haulout::Outcome;
 
     use super::*;
-    use crate::NodeIdx;
     use crate::checker::history::{FaultKind, LifeEnd};
     use crate::invariants::testing::{Fixture, at, epoch, instance, spec};
+    use crate::{NodeIdx, Scenario};
 
     /// Goal: a child that does not wait is detected, unless a fault explains it. Method: its node leaves at second 100, and it starts
     /// on a node that placement ranks lower.
@@ -148,5 +148,32 @@ mod tests {
         assert!(!check(101, 30, None) && !check(128, 30, None));
         assert!(check(130, 30, None) && check(101, 1, None));
         assert!(check(101, 30, Some(FaultKind::Paused(NodeIdx(1)))));
+    }
+
+    /// Goal: only a move that is in effect excuses a child that does not wait. Method: no child waits, and its node crashes at second 20.
+    #[test]
+    fn only_a_move_in_effect_is_an_excuse() {
+        let violated = |moves: &[&str]| {
+            let moves = moves.join(",");
+            let text = format!(
+                "duration = '30s'
+                cluster = {{ count = 3, seeds = 3, without = ['NodesAreAwaited'] }}
+                events = [
+                    {{ at = '3s', do = 'start', id = 'e', on = 'node-0', spec.node_selector.'haulout:node-wait' = '20000' }},
+                    {{ at = '20s', do = 'down', node = 'node-2', for = '9s' }},
+                    {moves}
+                ]"
+            );
+            let scenario: Scenario = text.parse().expect("a scenario");
+            scenario.run().verdict.broken()
+        };
+        let moved = "{ at = '5s', do = 'move', id = 'e', on = 'node-0', to = 'node-1' }";
+        let moved_back = "{ at = '7s', do = 'move', id = 'e', on = 'node-0' }";
+        let moved_in_time = "{ at = '20001ms', do = 'move', id = 'e', on = 'node-0', to = 'node-1' }";
+        let moved_too_late = "{ at = '28s', do = 'move', id = 'e', on = 'node-0', to = 'node-1' }";
+        for moves in [&[][..], &[moved, moved_back], &[moved_too_late]] {
+            assert_eq!(violated(moves), Some("nodes-are-awaited"), "{moves:?}");
+        }
+        assert_eq!(violated(&[moved, moved_back, moved_in_time]), None);
     }
 }

@@ -278,7 +278,12 @@ fn has_awaited_trial(view: &View<'_>, run: &Run, back: Time) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::borrow::Cow;
+
     use super::super::testing::judged;
+    use super::{View, has_awaited_trial};
+    use crate::invariants::testing::{Fixture, at, scope};
+    use crate::{Cluster, Options};
 
     /// Goal: the crash of another node excuses a reserve only if it is near. Method: it comes while the node is a reserve, and afterwards.
     #[test]
@@ -294,5 +299,24 @@ mod tests {
             judged("flapping-nodes-rest", "100s", &events)
         };
         assert_eq!(["60s", "95s"].map(with_crash_at), [0, 1]);
+    }
+
+    /// Goal: a late start is put down to a trial only if the crashes were close enough to make the child a suspect. Method: its second
+    /// crash is at second 200, and it starts again at second 300.
+    #[test]
+    fn only_related_crashes_excuse_a_late_start() {
+        let cluster = Cluster::new(Options::default());
+        let is_excused = |first_crash: u64, back: u64| {
+            let mut fixture = Fixture::new(3);
+            fixture.run("x", 0, 1, first_crash).crash(0, first_crash);
+            fixture.run("x", 1, first_crash + 1, 200).crash(1, 200);
+            fixture.run("x", 2, 300, 0);
+            let journal = Cow::Borrowed(&fixture.journal);
+            let view = View { cluster: &cluster, scope: scope(), journal, history: Cow::Borrowed(&fixture.history) };
+            has_awaited_trial(&view, &view.journal.runs()[2], at(back))
+        };
+        assert!(is_excused(125, 210));
+        assert!(!is_excused(124, 210));
+        assert!(!is_excused(125, 190), "it has run since the node came back");
     }
 }
