@@ -1,6 +1,6 @@
 //! The losses that are accepted on purpose, each with its bound and the page of the manual that states it.
 
-use crate::day::{Day, Rush};
+use crate::day::{Change, Day, Rush};
 use crate::outcome::Measure;
 use crate::subject::Subject;
 use crate::verdict::Pair;
@@ -13,11 +13,23 @@ pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) 
     let before = pair.before.of(measure);
     let answers_more = pair.after.answered() > pair.before.answered();
     match (subject, measure) {
-        // calls.md: calls get up to half of an actor's time, so a backlog of tasks takes up to twice as long.
-        (Subject::Release, Measure::TaskDelaySecs) if VERSION == "0.1.8" && answers_more => before,
+        // calls.md: calls get half of an actor's time, so a backlog of tasks takes twice as long. Slow calls get up to eight ninths.
+        (Subject::Release, Measure::TaskDelaySecs) if VERSION == "0.1.8" && answers_more => {
+            let handler = day.code.finish.max(day.code.attempt_failed);
+            before * day.code.write.div_duration_f64(handler).clamp(1.0, 8.0)
+        }
         // calls.md: quick refusals wait a timeout for their evidence, and the queue is too long for impatient callers until then.
         (Subject::Release, Measure::AnsweredDashboard) if VERSION == "0.1.8" && answers_more => {
             day.rush.writers.timeout.div_duration_f64(Rush::DASHBOARD_INTERVAL)
+        }
+        // calls.md: refused callers use up their attempts at once. Others wait a timeout for each, and may outlast the overload.
+        (Subject::Shedding, Measure::AnsweredWrites) if day.rush.percent > 150 && day.rush.writers.retries > 0 => {
+            let patience = day.rush.writers.timeout * (day.rush.writers.retries + 1);
+            patience.div_duration_f64(day.code.write)
+        }
+        // failures.md: a suspect may start away from its owner, and moves there when it is cleared.
+        (Subject::Quarantine, Measure::Moves) if day.change.what == Change::KillingDeploy => {
+            day.service.children as f64 / day.service.nodes as f64
         }
         // placement.md: relieving the busiest node costs a move for each child with a load, at most.
         (Subject::Balancing, Measure::Moves) if pair.improves(Measure::BusiestLoad) => day.loaded_children() as f64,

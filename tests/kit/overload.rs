@@ -372,6 +372,26 @@ fn cheap_requests_are_not_refused() {
     });
 }
 
+/// Goal: the short queue of an overload does not leave a child without work between bursts. Method: three times the capacity arrives every
+/// 2 s, and cheap calls arrive all the time.
+#[test]
+fn bursts_beside_cheap_requests_use_the_capacity() {
+    seeds(1, async |cluster| {
+        let hot = worker(&cluster).await?.child("hot");
+        let polls = load(millis(200), secs(40), |number| {
+            if number % 10 == 0 {
+                for _ in 0..60 {
+                    tokio::spawn(hot.call(Work { millis: 100 }).into_future());
+                }
+            }
+            hot.call(Poll { millis: 0 })
+        });
+        let handled = polls.await.into_iter().filter_map(|poll| poll.result.ok()).max();
+        assert!(handled >= Some(380), "{handled:?} of 400 possible requests are handled");
+        Ok(())
+    });
+}
+
 /// Goal: the capacity of an actor is also answered through others that call it. Method: 5 or 15 of them pass on three times as much.
 #[test]
 #[ignore = "slow"]

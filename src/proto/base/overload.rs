@@ -118,15 +118,13 @@ impl Overload {
     /// Records the turn of a request, and whether it has waited for that.
     pub(crate) fn note_served(&mut self, now: Time, has_waited: bool) {
         self.has_served = true;
-        if let Some(took) = self.speed.note_served(now, has_waited) {
-            self.costs.note_cost(took);
-        }
+        self.speed.note_served(now, has_waited);
         self.limit.note_served(now);
     }
 
-    /// Records the name of the request whose turn was just [noted](Self::note_served).
-    pub(crate) fn note_name(&mut self, name: &[u8]) {
-        self.costs.note_turn(name);
+    /// Records the name of a request that has its turn, and when it came.
+    pub(crate) fn note_name(&mut self, now: Time, name: &[u8], since: Time) {
+        self.costs.note_turn(now, name, since);
     }
 
     /// Whether refusing requests with this name would free time for others.
@@ -152,6 +150,12 @@ impl Overload {
     /// Records a new request, whether or not it is admitted, and whether it has found the queue empty. Returns whether the queue has become
     /// stricter, so that all waiting requests have to be judged again.
     pub(crate) fn note_arrival(&mut self, now: Time, is_empty: bool) -> bool {
+        self.limit.note_work(now);
+        self.note_cheap_arrival(now, is_empty)
+    }
+
+    /// Like [`note_arrival`](Self::note_arrival), for a request that is not [costly](Self::is_costly).
+    pub(crate) fn note_cheap_arrival(&mut self, now: Time, is_empty: bool) -> bool {
         if is_empty {
             self.misses.note_empty();
         }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::proto::base::time::Time;
+
 /// Callers choose the names, so their number is bounded. Further types count as costly.
 const TYPES_MAX: usize = 32;
 /// A type is cheap if its requests take less than this fraction of the mean. All cheap ones together thus take less than that of the time.
@@ -12,6 +14,7 @@ pub(super) struct Costs {
     types: Vec<RequestType>,
     /// The position of the type that has had the latest turn.
     latest: Option<usize>,
+    latest_turn: Time,
 }
 
 #[derive(Debug)]
@@ -23,13 +26,19 @@ struct RequestType {
 
 impl Costs {
     /// Records how long the latest request has taken.
-    pub(super) fn note_cost(&mut self, took: Duration) {
+    fn note_cost(&mut self, took: Duration) {
         let Some(latest) = self.latest else { return };
         let cost = self.types[latest].cost.get_or_insert(took);
         *cost = (*cost * 15 + took) / 16;
     }
 
-    pub(super) fn note_turn(&mut self, name: &[u8]) {
+    /// Records the turn of a request that came at `since`.
+    pub(super) fn note_turn(&mut self, now: Time, name: &[u8], since: Time) {
+        // A child with an empty inbox turns to other work, such as its tasks. That time is no cost of its latest request.
+        if since <= self.latest_turn {
+            self.note_cost(now.since(self.latest_turn));
+        }
+        self.latest_turn = now;
         self.latest = self.position(name);
         if self.latest.is_none() && self.types.len() < TYPES_MAX {
             self.latest = Some(self.types.len());

@@ -39,7 +39,7 @@ pub(super) struct Limit {
     /// How far the arrivals are ahead of the served requests, each with its weight.
     surplus: u32,
     arrived: Option<Time>,
-    /// The longest recent time between two arrivals.
+    /// The longest recent time between two arrivals of work.
     gap: Duration,
 }
 
@@ -66,13 +66,16 @@ impl Limit {
         }
     }
 
-    /// Records a new request. Returns whether the limit begins with it.
-    pub(super) fn note_arrival(&mut self, now: Time, pace: Duration, may_begin: bool) -> bool {
+    /// Records that a new request brings work. Cheap requests between two bursts would hide that the server has none.
+    pub(super) fn note_work(&mut self, now: Time) {
         if let Some(previous) = self.arrived {
             self.gap = self.gap.max(now.since(previous));
         }
         self.arrived = Some(now);
+    }
 
+    /// Records a new request. Returns whether the limit begins with it.
+    pub(super) fn note_arrival(&mut self, now: Time, pace: Duration, may_begin: bool) -> bool {
         if matches!(self.phase, Phase::Limited { until } if until <= now) {
             self.begin_probe(now);
         }

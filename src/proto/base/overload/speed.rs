@@ -38,20 +38,18 @@ impl Speed {
         self.latency + self.latency / 8 + self.deviation * 2
     }
 
-    /// Records the turn of a request. If it has waited for that, returns the time since the previous turn, which that request has taken.
-    pub(super) fn note_served(&mut self, now: Time, has_waited: bool) -> Option<Duration> {
-        let previous = self.served.replace(now)?;
+    /// Records the turn of a request. Only if it has waited for that has the queue been busy since the previous turn.
+    pub(super) fn note_served(&mut self, now: Time, has_waited: bool) {
+        let Some(previous) = self.served.replace(now) else { return };
         if !has_waited {
-            return None;
+            return;
         }
         if self.busy >= PACE_WINDOW && self.busy_with >= PACE_REQUESTS_MIN {
             self.busy /= 2;
             self.busy_with /= 2;
         }
-        let took = now.since(previous);
-        self.busy += took;
+        self.busy += now.since(previous);
         self.busy_with = self.busy_with.saturating_add(1);
-        Some(took)
     }
 
     /// Records the reply to a request that had its turn at `served`.

@@ -31,7 +31,11 @@ impl<W> Inbox<W> {
         self.overload.take_if(|overload| overload.is_over(now, self.waiting.is_empty()));
         let Some(overload) = &mut self.overload else { return true };
 
-        let is_stricter = overload.note_arrival(now, self.waiting.is_empty());
+        let is_stricter = if overload.is_costly(new.request.name.as_bytes()) {
+            overload.note_arrival(now, self.waiting.is_empty())
+        } else {
+            overload.note_cheap_arrival(now, self.waiting.is_empty())
+        };
         self.shed(now, if is_stricter { usize::MAX } else { 1 }, to, conns);
         let is_admitted = self.overload.as_ref().is_none_or(|known| new.is_admitted(now, known, self.waiting.len()));
         if !is_admitted {
@@ -94,7 +98,7 @@ impl<W> Inbox<W> {
         if let Some(overload) = &mut self.overload {
             let has_waited = now.since(taken.since) >= TAKEN_AT_ONCE || overload.was_queued(taken.since);
             overload.note_served(now, has_waited);
-            overload.note_name(taken.request.name.as_bytes());
+            overload.note_name(now, taken.request.name.as_bytes(), taken.since);
         }
     }
 }
