@@ -55,13 +55,17 @@ pub(crate) fn scenario_needs(rule: Rule, name: &str) {
 
 /// Runs a scenario of `regressions/` with these rules.
 pub(crate) fn run_scenario(name: &str, rules: Rules) -> Guarantee {
+    let ran = read_scenario(name, rules).run();
+    if ran.verdict == Verdict::Passed { Ok(()) } else { Err(ran.headline()) }
+}
+
+/// Returns a scenario of `regressions/` with these rules.
+pub(crate) fn read_scenario(name: &str, rules: Rules) -> Scenario {
     let path = format!("{}/regressions/{name}.toml", env!("CARGO_MANIFEST_DIR"));
     let mut scenario = Scenario::read(path).expect("a scenario");
     let disabled = Rule::ALL.iter().filter(|rule| rules.and(**rule) == rules);
     scenario.cluster.without.extend(disabled.map(|rule| format!("{rule:?}")));
-
-    let ran = scenario.run();
-    if ran.verdict == Verdict::Passed { Ok(()) } else { Err(ran.headline()) }
+    scenario
 }
 
 /// Asserts that either of two rules is enough to keep the guarantee, and that it is violated without both.

@@ -182,3 +182,12 @@ fn the_records_of_a_kind_that_no_member_has_go_after_ten_minutes() {
 fn a_dormant_actor_waits_for_room() {
     scenario_needs(Rule::DormantActorsWaitForRoom, "actors-wake-on-a-full-node");
 }
+
+#[test]
+fn an_evicted_actor_stays_down_in_the_last_leave() {
+    needs(Rule::ServedCallsWakeNoActor, |rules| {
+        let ran = read_scenario("actors-are-evicted-in-the-last-leave", rules).run();
+        let runs = ran.cluster.journal().runs().len();
+        if runs == 4 { Ok(()) } else { Err(format!("4 calls have caused {runs} runs")) }
+    });
+}

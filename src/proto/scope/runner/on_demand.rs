@@ -30,6 +30,10 @@ impl Runner<'_> {
         run.note_idle_stop();
         self.stops.note_idle_stop(run);
         cx.count().stops_idle += 1;
+        // A leaving node keeps the record, and still owns it if all members leave. Calls that the run has served must not wake it again.
+        if cx.is_draining() && !cx.lacks(Rule::ServedCallsWakeNoActor) {
+            self.waiters.note_served(key);
+        }
         self.stop_to_save(cx, key, StopReason::Idle);
     }
 

@@ -354,6 +354,12 @@ impl Waiters {
         }
     }
 
+    /// Forgets the demand for a child whose run has become idle. A call that still waits reminds this node again.
+    pub(crate) fn note_served(&mut self, key: &ChildKey) {
+        self.demand.wanted.remove(key);
+        self.demand.refusable.remove(key);
+    }
+
     /// Forgets the demand for a child that is not started because of an overload. Returns the nodes of its callers.
     pub(crate) fn note_shed(&mut self, now: Time, key: &ChildKey) -> InstanceSet {
         self.demand.wanted.remove(key);

@@ -321,6 +321,17 @@ subject! {
     /// - Profile: `on-demand`
     DormantActorsWaitForRoom,
 
+    /// A leaving node forgets which calls have waited for an actor when it stops that as idle.
+    ///
+    /// Without it: While all members leave, an evicted actor starts again without a call, and evicts the next.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/runner/on_demand.rs` `stop_idle`
+    /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `an_evicted_actor_stays_down_in_the_last_leave`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: the needless runs do no harm, and only one seed in hundreds has an eviction that nothing else explains
+    ServedCallsWakeNoActor,
+
     /// The on-demand children of a kind that no member has had for 10 minutes are removed.
     ///
     /// Without it: The actors of a removed kind are unplaced for ever.
