@@ -54,8 +54,8 @@ impl Limit {
 
     /// Returns the longest wait for a new request, while the queue is limited.
     pub(super) fn wait_max(&self) -> Option<Duration> {
-        // Requests that come in bursts must last until the next burst.
-        let between_bursts = self.gap + self.gap / 4;
+        // Requests that come in bursts must last until the next burst, also if cheap ones among them make the queue look longer.
+        let between_bursts = (self.gap + self.gap / 4).max((self.gap * 2).saturating_sub(SHORT_WAIT));
         self.is_on().then_some(SHORT_WAIT.max(between_bursts))
     }
 
