@@ -353,7 +353,7 @@ step_kit() {
 }
 
 step_bad_days() {
-  may_skip all timeout 3600 benches/bad_days/run.sh --only release,shedding,quarantine,reserves
+  may_skip all timeout 3600 benches/bad_days/run.sh
 }
 
 step_simulator() {

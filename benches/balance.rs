@@ -1,4 +1,4 @@
-//! Measures what balancing gains with a few hot children: `cargo bench --bench balance`. It takes three minutes.
+//! Measures what balancing gains with a few hot children: `cargo bench --bench balance`. It takes seven minutes.
 //!
 //! Two clusters of three processes run side by side, and one of them balances. The requests of a node share one resource that each holds
 //! for a fixed time, like a connection to a database. So a node has a capacity of its own, whatever cores the machine has.
@@ -30,8 +30,8 @@ const USUAL_INTERVAL: Duration = Duration::from_millis(250);
 /// For how long a request holds the resource.
 const COST: Duration = Duration::from_millis(5);
 /// How long the calls go on, and from when on they are counted.
-const LASTS: Duration = Duration::from_secs(170);
-const COUNTED_FROM: Duration = Duration::from_secs(140);
+const LASTS: Duration = Duration::from_secs(380);
+const COUNTED_FROM: Duration = Duration::from_secs(350);
 
 static RESOURCE: Mutex<()> = Mutex::const_new(());
 

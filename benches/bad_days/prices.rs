@@ -1,12 +1,17 @@
 //! The losses that are accepted on purpose, each with its bound and the page of the manual that states it.
 
-use crate::day::{Change, Day, Rush};
+use std::time::Duration;
+
+use crate::day::{Change, Day, Rush, Shape};
 use crate::outcome::Measure;
+use crate::secs;
 use crate::subject::Subject;
 use crate::verdict::Pair;
 
 /// The price of a release is paid once, so it names its version.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// How long a node must be too busy before it balances.
+const PATIENCE: Duration = secs(240);
 
 /// Returns by how much a measure may be worse, beyond the tolerance.
 pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) -> f64 {
@@ -33,6 +38,12 @@ pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) 
         }
         // placement.md: relieving the busiest node costs a move for each child with a load, at most.
         (Subject::Balancing, Measure::Moves) if pair.improves(Measure::BusiestLoad) => day.loaded_children() as f64,
+        // placement.md: phases of work that outlast the patience are followed, although they may end before that has paid.
+        (Subject::Balancing, Measure::Moves)
+            if day.loads.shape == Shape::Periodic && day.loads.time_scale > PATIENCE =>
+        {
+            2.0 * day.loaded_children() as f64 * day.length.div_duration_f64(secs(3_600))
+        }
         _ => 0.0,
     }
 }

@@ -62,7 +62,7 @@ pub struct HeavyChild {
     pub id: ChildId,
     /// The name of its node.
     pub node: Arc<str>,
-    /// Its load, without short bursts. It shows a lasting change within about two minutes.
+    /// Its mean load in the last minute.
     pub load: f64,
 }
 

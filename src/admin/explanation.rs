@@ -33,8 +33,11 @@ pub struct Explanation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Preference {
-    /// The [place](crate::MemberInfo::place).
+    /// The [place](crate::MemberInfo::place). For a child that waits for its node, it is the name of that node.
     pub place: Arc<str>,
+    /// The name of the node that holds this place now. `None` if no member does, or a node of 0.1.7 has answered.
+    #[serde(default)]
+    pub node: Option<Arc<str>>,
     /// Who has moved the child, or `None` for the balancer.
     pub by: Option<Arc<str>>,
     /// Whether the preference decides the child's owner now. It does not while the place is gone or can't have the child.

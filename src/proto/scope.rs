@@ -471,8 +471,8 @@ impl Scope {
         if !changed.is_empty() {
             self.runner().kinds().mark_declined_without_owner();
             self.transfers().copy_suspended_states(cx);
-            if let Some(balance) = &mut self.balance {
-                balance.note_change(cx.now());
+            if let Some(mut balancer) = self.balancer() {
+                balancer.members_changed(cx);
             }
         }
 

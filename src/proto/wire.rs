@@ -21,7 +21,7 @@ use smallvec::SmallVec;
 use self::delta::DELTA_TAG;
 pub use self::delta::Delta;
 use self::evidence::{DownReport, SuspectReport};
-use self::preferences::{BUCKETS, NodeLoad, PreferenceReport};
+use self::preferences::{BUCKETS, Load, LoadDetails, NodeLoad, PreferenceReport};
 use self::state_chunks::{Chunk, Receipt};
 use super::crdt::comparison::SeenStep;
 use super::crdt::replica::{Record, Span};
@@ -399,6 +399,10 @@ pub enum ScopeMessage {
     },
     /// The load of the sender, which balances.
     Load(NodeLoad),
+    /// Follows a [`Load`](Self::Load), to members with `Capability::OldLoads`.
+    LoadDetails(LoadDetails),
+    /// The loads that children have had on the sender, which now belong on the receiver. It has `Capability::OldLoads`.
+    OldLoads(Vec<(ChildKey, Load)>),
 }
 
 /// What a member knows about a watched child.

@@ -139,6 +139,7 @@ fn a_suspended_startup_child_follows_its_list_and_keeps_its_state_and_a_moved_on
         assert_eq!(places(), expected);
         let moves = supervisor.plan(Plan::default().without(&*expected[0])).await?;
         assert!(moves.iter().any(|planned| planned.id.to_string() == "feed/0"), "{moves:?}");
+        assert_eq!(supervisor.plan(Plan::default()).await?.len(), 0, "a plan leaves a moved child where it is");
         let events = Vec::from_iter(supervisor.history().read().await?.into_iter().map(|entry| entry.event));
         assert!(events.contains(&HistoryEvent::Suspended) && events.contains(&HistoryEvent::MoveRequested));
 
@@ -147,6 +148,9 @@ fn a_suspended_startup_child_follows_its_list_and_keeps_its_state_and_a_moved_on
         let supervisor = any(&cluster);
         let explanation = supervisor.explain("feed/0").await?;
         assert!(explanation.summary.ends_with("because the service has moved it there"), "{}", explanation.summary);
+        let preference = explanation.preference.unwrap();
+        assert_eq!(*preference.place, *expected[0]);
+        assert_eq!(preference.node.as_deref(), Some(cluster.node_of("s", "feed/0").name()));
         assert_eq!(supervisor.child("feed/0").call(Count {}).await?.0, 2);
         assert_eq!(supervisor.move_child_back("feed/0").await, Ok(true));
         assert_eq!(supervisor.explain("feed/0").await?.preference, None);
@@ -201,7 +205,7 @@ fn busy_actors_on_one_node_are_shared_out_and_their_loads_are_shown() {
                 rooms.push(room);
             }
         }
-        for round in 2..40 {
+        for round in 2..85 {
             for room in &rooms {
                 assert_eq!(room.call(Count {}).await?.0, round);
             }

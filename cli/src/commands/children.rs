@@ -204,7 +204,8 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
     let messages = |count| format!("{count}{} pending", if count >= 1_000 { " or more" } else { "" });
 
     let preference = description.explanation.as_ref().and_then(|explanation| explanation.preference.as_ref());
-    let moved = |Preference { place, by, .. }: &Preference| {
+    let moved = |Preference { place, node, by, .. }: &Preference| {
+        let place = node.as_ref().unwrap_or(place);
         format!("to the place of {place}, by {}", by.as_deref().unwrap_or("the balancer"))
     };
 

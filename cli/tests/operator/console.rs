@@ -166,6 +166,7 @@ impl haulout::Child for Order {
     const KIND: &'static str = "order";
 
     async fn run(self, ctx: haulout::ChildContext) -> Result<(), haulout::BoxError> {
+        ctx.set_load(731.0);
         ctx.stopping().await;
         Ok(())
     }
@@ -197,5 +198,7 @@ async fn a_mounted_console_asks_for_its_token_and_shows_exact_arguments() {
     jobs.start_child(haulout::ChildSpec::new("order", &Order { number: (1 << 53) + 1 }).unwrap()).await.unwrap();
     browser.open(&format!("http://{addr}/ops/console/#/child?id=order")).await;
     browser.shows(r#""number": 9007199254740993"#).await;
+    browser.shows("731").await;
+    assert_eq!(browser.evaluate("document.querySelector('tr.owner').cells[3].textContent").await, "731");
     assert_eq!(browser.errors, [Value::Null; 0]);
 }

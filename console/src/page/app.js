@@ -4,7 +4,7 @@ const POLL_MS = 1000;
 // A request that takes longer means that the cluster or the console is not answering.
 const SLOW_MS = 3500;
 
-const app = { scope: null, scopes: null, mayChange: false, overview: null, previous: null, extra: null, paint: null, turn: 0, timer: 0 };
+const app = { scope: null, scopes: null, mayChange: false, overview: null, previous: null, extras: {}, paint: null, turn: 0, timer: 0 };
 const find = (selector) => document.querySelector(selector);
 
 async function request(path, parameters = {}, body = null, asBearer = false) {
@@ -56,7 +56,8 @@ function showLink(problem) {
 // Asks for a part that the page does not wait for. Its `answer` is filled in later, and may be an error.
 function extra(path, parameters) {
   const key = href(path, parameters);
-  const part = app.extra?.key === key ? app.extra : (app.extra = { key });
+  if (app.extras[path]?.key !== key) app.extras[path] = { key };
+  const part = app.extras[path];
   part.pending ??= request(path, parameters).catch((error) => ({ error: error.message })).then((answer) => {
     [part.answer, part.pending] = [answer, null];
     app.paint?.();
@@ -72,14 +73,12 @@ async function content(page, parameters) {
     const found = await request("children", { ...filter, limit: PAGE_SIZE, ignore_case: true });
     return (overview) => childrenPage(overview, filter, found);
   }
-  if (page !== "child") {
-    const activity = extra("activity");
-    return (overview) => overviewPage(overview, activity.answer);
-  }
+  const activity = extra("activity");
+  if (page !== "child") return (overview) => overviewPage(overview, activity.answer);
   const id = parameters.get("id");
   const stored = app.hasStore && extra("stored", { id });
   const child = await request("child", { id }).catch((error) => (error.status === 404 ? { id, history: [], missing: [] } : Promise.reject(error)));
-  return () => childPage(child, stored?.answer);
+  return () => childPage(child, stored?.answer, activity.answer?.busiest);
 }
 
 async function render(turn) {

@@ -58,7 +58,7 @@ function taskTable(tasks = []) {
   return tasks.length > 0 && section("Tasks", table(["Task", "State", "Attempt", "Age", "Waits for", "Last error"], tasks.map(row)));
 }
 
-function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest }, stored) {
+function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest }, stored, busiest) {
   const child = explanation?.child;
   const isSuspended = child?.condition === "suspended";
   const canMove = spec?.restart !== "temporary";
@@ -76,12 +76,17 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
   const isWell = !hangs && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "suspended", "moving", "starting", "stopping"].includes(child.condition));
   const moveButton = (node, verdict) =>
     canMove && ["eligible", "group_share_taken"].includes(verdict) && changeButton("Move here", "move", id, () => `Move ${id} to ${node}?`, { to: node });
+  const hasLoads = busiest?.members?.length > 0;
+  const loadOf = (entry) => entry && compact(entry.load);
+  const loadCell = (node) => hasLoads && el("td.tight", loadOf(busiest.members.find((it) => it.node === node)));
+  const headings = ["", "Member", "Verdict", ...(hasLoads ? ["Load"] : []), ""];
   const candidate = ({ node, verdict, text }, at) =>
-    el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text), el("td.tight", moveButton(node, verdict)));
+    el(verdict === "owner" ? "tr.owner" : "tr", el("td.tight", at + 1), el("td", nodeLink(node)), el("td", text), loadCell(node), el("td.tight", moveButton(node, verdict)));
   const details = facts([
     ["Kind", child?.kind],
     ["Node", nodeLink(child?.node)],
-    ["Moved", preference && `to the place of ${preference.place}, by ${preference.by ?? "the balancer"}`],
+    ["Moved", preference && `to the place of ${preference.node ?? preference.place}, by ${preference.by ?? "the balancer"}`],
+    ["Load", loadOf(busiest?.by_load?.find((it) => it.id === id))],
     ...failureFacts(child ?? {}),
     ["Last error", child?.last_error],
     ...handlerFacts(rest),
@@ -99,7 +104,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
     spec && section("Arguments", argumentsOf({ ...rest, spec })),
     storedPart("Saved state", stored, "state", savedState),
     stored?.tables && stored.tables.length !== 0 && storedPart("Tables", stored, "tables", actorTables),
-    spec && section("Candidates, in order", table(["", "Member", "Verdict", ""], explanation?.candidates.map(candidate) ?? [])),
+    spec && section("Candidates, in order", table(headings, explanation?.candidates.map(candidate) ?? [])),
   ];
   const right = [taskTable(rest.tasks), storedPart("Pending messages", stored, "messages", pendingMessages), section("What has happened", events(history, false), missing(names))];
   return [

@@ -897,7 +897,14 @@ pub(super) const ROWS: &[Row] = &[
         "loads-are-balanced",
         balance::loads_are_balanced,
         "15 minutes after the last change, no node has over 1.2 times its share of the load while its children would fit elsewhere, \
-         unless it has just been handed a child",
+         unless it has just been handed a child, or a child may have reported less after a move",
+    ),
+    row!(
+        Safety,
+        "operators",
+        "moves-must-show",
+        balance::moves_must_show,
+        "the balancer moves no child to a node on which a fifth of its share has arrived and reports no load",
     ),
     row!(
         Safety,

@@ -90,6 +90,10 @@ impl Actions {
                 send_override(cluster, on, id, Override::Move(to.as_deref().map(Into::into)))
             }
             Action::Load { id, load } => cluster.set_load(id, *load),
+            Action::ScaleLoads { factor, on: None, younger_than } => cluster.scale_loads(*factor, None, *younger_than),
+            Action::ScaleLoads { factor, on: Some(on), younger_than } => {
+                cluster.scale_loads(*factor, Some(cluster.named(on)?), *younger_than);
+            }
         }
         None
     }

@@ -106,11 +106,19 @@ pub(crate) enum Action {
     },
     /// The runs of a child report this load from now on.
     Load { id: String, load: f64 },
+    /// The loads of the runs that are on a node and younger than an age are multiplied from now on.
+    ScaleLoads {
+        factor: f64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        on: Option<String>,
+        #[serde(default, with = "span::option", skip_serializing_if = "Option::is_none")]
+        younger_than: Option<Duration>,
+    },
 }
 
 impl Action {
     /// The values of `do`.
-    pub(super) const NAMES: [&str; 15] = [
+    pub(super) const NAMES: [&str; 16] = [
         "call",
         "subscribe",
         "delete",
@@ -126,6 +134,7 @@ impl Action {
         "resume",
         "move",
         "load",
+        "scale-loads",
     ];
 
     pub(crate) fn at(self, at: Duration) -> Timed {
@@ -149,6 +158,7 @@ impl Action {
             | Action::DeleteMessages { .. }
             | Action::Drain { .. }
             | Action::Inspect { .. }
+            | Action::ScaleLoads { .. }
             | Action::Plan { .. } => None,
         }
     }
@@ -164,6 +174,7 @@ impl Action {
             | Action::Suspend { on, .. }
             | Action::Resume { on, .. }
             | Action::Inspect { on } => vec![on],
+            Action::ScaleLoads { on, .. } => on.iter().collect(),
             Action::Move { on, to, .. } => to.iter().chain([on]).collect(),
             Action::Plan { on, with, like, without } => {
                 [with, like, without].into_iter().flatten().chain([on]).collect()
@@ -203,6 +214,11 @@ impl Action {
             && !(0.0..1e24).contains(load)
         {
             return Err(ScenarioError(format!("a load must be 0 or more, and below 1e24, not {load}")));
+        }
+        if let Action::ScaleLoads { factor, .. } = self
+            && !(0.0..=1_000.0).contains(factor)
+        {
+            return Err(ScenarioError(format!("a factor for loads must be from 0 to 1000, not {factor}")));
         }
         if let Action::Plan { with, like, without, .. } = self
             && (with.is_some() == without.is_some() || like.is_some() && with.is_none())

@@ -33,6 +33,7 @@ mod cluster {
 /// Placement, state transfer and draining.
 mod moves {
     pub(crate) mod balance;
+    pub(crate) mod changing_loads;
     pub(crate) mod declines;
     pub(crate) mod groups;
     pub(crate) mod handed_over_state;

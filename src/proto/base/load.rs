@@ -9,55 +9,37 @@ use crate::spec::ChildId;
 
 /// How often the load of each run is sampled.
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
-/// The number of samples in the short and in the long average: a minute, and ten.
-const SHORT_SAMPLES: u8 = 12;
-const LONG_SAMPLES: u8 = 120;
-/// How many periods are remembered, and how many samples each has. A burst of up to 30 s touches only two.
-const PERIODS: usize = 5;
-const PERIOD_SAMPLES: u8 = 6;
+/// The number of samples in the average, which cover a minute.
+const SAMPLES: usize = 12;
 /// How many children a report names.
-const NAMED_MAX: usize = 1_024;
+pub(crate) const NAMED_MAX: usize = 1_024;
 
-/// The recent load of one run.
+/// The mean load of one run in the last minute.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LoadAverage {
-    short: f64,
-    long: f64,
-    samples: u8,
-    /// The means of the last periods, the latest first.
-    periods: [f32; PERIODS],
-    /// The sum and the number of the samples since the last period ended.
-    open_sum: f64,
-    open_samples: u8,
+    /// The latest first.
+    samples: [f32; SAMPLES],
+    count: u8,
 }
 
 impl LoadAverage {
-    /// Adds a sample. The first ones weigh more, so that a run which has just moved here counts with its full load.
+    /// Adds a sample.
     pub fn add(&mut self, sample: f64) {
-        self.samples = LONG_SAMPLES.min(self.samples + 1);
-        self.short += (sample - self.short) / f64::from(self.samples.min(SHORT_SAMPLES));
-        self.long += (sample - self.long) / f64::from(self.samples);
-
-        self.open_sum += sample;
-        self.open_samples += 1;
-        if self.open_samples == PERIOD_SAMPLES {
-            self.periods.rotate_right(1);
-            self.periods[0] = (self.open_sum / f64::from(PERIOD_SAMPLES)) as f32;
-            self.open_sum = 0.0;
-            self.open_samples = 0;
+        self.samples.rotate_right(1);
+        self.samples[0] = sample as f32;
+        if !self.is_full() {
+            self.count += 1;
         }
     }
 
-    /// Returns the load without its bursts, which no move could follow.
-    ///
-    /// The second lowest period ignores bursts, and follows a lasting rise in two minutes. But it would miss a load that consists mostly of
-    /// bursts, so the long average counts as far as it is well above that period. The short average limits the long one after a lasting
-    /// fall.
-    fn steady(&self) -> f64 {
-        let mut periods = self.periods;
-        sort_by(&mut periods, f32::total_cmp);
-        let base = f64::from(periods[1]);
-        base.max(self.short.min(self.long) - 2.0 * base)
+    fn is_full(&self) -> bool {
+        usize::from(self.count) == SAMPLES
+    }
+
+    /// Only the samples so far count, so a run that has just moved here has its full load at once.
+    fn mean(&self) -> f64 {
+        let sum: f64 = self.samples.iter().copied().map(f64::from).sum();
+        sum / f64::from(self.count.max(1))
     }
 }
 
@@ -80,16 +62,16 @@ pub struct LoadReport {
     /// The heaviest children. After [`finish`](Self::finish) they are in descending order.
     pub heaviest: Vec<LoadedChild>,
     /// A child with this load or less is not among the heaviest.
-    cutoff: f64,
+    pub(crate) cutoff: f64,
 }
 
 impl LoadReport {
     /// Adds a run.
     pub fn add(&mut self, id: &ChildId, average: LoadAverage) {
-        let load = average.steady();
+        let load = average.mean();
         self.total += load;
         if load > self.cutoff {
-            let is_established = average.samples >= SHORT_SAMPLES;
+            let is_established = average.is_full();
             self.heaviest.push(LoadedChild { id: id.clone(), load, is_established });
         }
         if self.heaviest.len() >= 2 * NAMED_MAX {

@@ -90,11 +90,15 @@ pub enum Capability {
     Overrides,
     /// Refuses no calls in front of a full inbox whose node has shedding off.
     OptionalShedding,
+    /// Counts a child that has moved to it with its old load, until that shows.
+    OldLoads,
+    /// Reads the preference of a child that waits for its node as the name of a node.
+    MovesByName,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::OptionalShedding;
+    const LAST: Capability = Capability::MovesByName;
     /// The newest capability of each release from 0.1.1 on. A release adds its entry here.
     const LAST_OF_RELEASES: [Capability; 7] = [
         Capability::FollowedLists,

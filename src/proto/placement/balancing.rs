@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::proto::Time;
+use crate::proto::{Rule, Rules, Time};
 
 /// A node begins to hand children over above the first multiple of its share, and ends at the second.
 const BEGIN: f64 = 1.2;
@@ -13,8 +13,10 @@ const END: f64 = 1.08;
 const GAIN_MIN: f64 = 0.03;
 /// A child with less than this part of its node's share is as good as idle, and not worth a restart.
 const LOAD_MIN: f64 = 1e-5;
-/// How long a node must be too busy before it begins.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long a node must be too busy before it begins. A move can't follow work that lasts only a few minutes.
+const PATIENCE: Duration = Duration::from_secs(240);
+/// A node takes no children while this part of its share has moved to it and has not shown there.
+pub(crate) const UNSHOWN_MAX: f64 = 0.2;
 /// The most children that one step moves.
 pub(crate) const MOVES_MAX: usize = 256;
 
@@ -24,10 +26,23 @@ pub(crate) struct Scale {
     pub(crate) load: f64,
     /// The load that it could get down to, by handing over all children that may move but the heaviest.
     pub(crate) floor: f64,
+    /// The old loads of the children that have moved to it, or are on their way, and have not reported as much there.
+    pub(crate) unshown: f64,
     pub(crate) weight: f64,
 }
 
 impl Scale {
+    /// Adds the load of children that are on their way to it.
+    pub(crate) fn add_incoming(&mut self, load: f64) {
+        self.load += load;
+        self.floor += load;
+        self.unshown += load;
+    }
+
+    fn takes_more(self, standing: &Standing) -> bool {
+        self.unshown <= UNSHOWN_MAX * standing.mean * self.weight || standing.rules.lacks(Rule::MovesMustShow)
+    }
+
     fn level_with(self, more: f64) -> f64 {
         (self.load + more) / self.weight
     }
@@ -47,6 +62,7 @@ pub(crate) struct Standing {
     pub(crate) mean: f64,
     /// The load below which a node is not worth relieving.
     pub(crate) load_min: f64,
+    pub(crate) rules: Rules,
 }
 
 impl Standing {
@@ -75,7 +91,8 @@ impl Pressure {
     pub(crate) fn update(&mut self, now: Time, standing: &Standing) -> bool {
         let is_high = standing.own.load > standing.begins_at();
         self.high_since = if is_high { self.high_since.or(Some(now)) } else { None };
-        let begins = self.high_since.is_some_and(|since| now.since(since) >= PATIENCE);
+        let is_hasty = standing.rules.lacks(Rule::BalanceIsPatient);
+        let begins = self.high_since.is_some_and(|since| now.since(since) >= PATIENCE || is_hasty);
         self.is_relieving = begins || self.is_relieving && standing.own.load > standing.ends_at();
         self.is_relieving
     }
@@ -110,10 +127,18 @@ pub(crate) fn plan(
     if standing.own.load <= BEGIN * standing.share() {
         return Vec::new();
     }
-    // Two heavy children may have to part although no node has room for one. That node then makes room.
+    // Two heavy children may have to part although no node has room for one. That node then makes room. One that is about as busy as this
+    // node would have done so already if it could.
+    let can_make_room = |partner: usize| {
+        let is_idler = BEGIN * partners[partner].level_with(0.0) <= standing.own.level_with(0.0);
+        is_idler || standing.rules.lacks(Rule::OnlyIdlerNodesMakeRoom)
+    };
+    let may_displace = |child, partner| can_make_room(partner) && may_go(child, partner);
     let emptied = Vec::from_iter(partners.iter().map(|partner| partner.after_making_room()));
     let best = best_move(standing, partners, children, &may_go);
-    Vec::from_iter(best.or_else(|| best_move(standing, &emptied, children, &may_go)))
+    let best = best.or_else(|| best_move(standing, &emptied, children, may_displace));
+    // The best partner is worth waiting for, because its last moves usually show within seconds.
+    Vec::from_iter(best.filter(|handover| partners[handover.partner].takes_more(standing)))
 }
 
 /// Returns the partner that would be least busy with a child.
@@ -142,11 +167,12 @@ fn fitting_moves(
         if own.load <= standing.ends_at() || moves.len() == MOVES_MAX || load < LOAD_MIN * standing.share() {
             break;
         }
-        let Some(partner) = idlest(&partners, load, |partner| may_go(child, partner)) else { continue };
+        let takes_it = |partner: usize| partners[partner].takes_more(standing) && may_go(child, partner);
+        let Some(partner) = idlest(&partners, load, takes_it) else { continue };
         let level = partners[partner].level_with(load);
         if level <= END * standing.mean {
             own.load -= load;
-            partners[partner].load += load;
+            partners[partner].add_incoming(load);
             moves.push(Handover { child, partner });
         }
     }

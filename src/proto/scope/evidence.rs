@@ -74,6 +74,12 @@ impl EvidenceState {
         placement.trials().next().is_some() || self.flapping.is_on()
     }
 
+    /// Returns how long ago a process has last gone without leaving.
+    pub(crate) fn since_crash(&self, now: Time) -> Option<Duration> {
+        let latest = self.downs.latest(now, |down| down.cause != DownCause::Leave)?;
+        Some(latest.at.age(now))
+    }
+
     /// Forgets the downs that are too old to matter.
     pub(crate) fn expire(&mut self, now: Time) {
         self.downs.expire(now);

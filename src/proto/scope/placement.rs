@@ -23,7 +23,7 @@ mod verdicts;
 use groups::Groups;
 use node_wait::NodeWaits;
 use preferences::Preferences;
-pub(crate) use preferences::{Choice, PREFERENCES_MAX};
+pub(crate) use preferences::{Choice, PLACE_WAIT, PREFERENCES_MAX};
 use review::Review;
 pub(crate) use trials::{Hold, Trial};
 
@@ -56,6 +56,11 @@ impl Owners<'_> {
         if let Some(owner) = self.chosen_owner(key, spec, version) {
             return Some(owner);
         }
+        self.find_unmoved(key, spec, version)
+    }
+
+    /// Like [`find`](Self::find), without preferences and trials.
+    fn find_unmoved(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
         self.find_staying(key, spec, version).or_else(|| self.find_lingering(key, spec, version))
     }
 

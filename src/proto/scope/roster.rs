@@ -205,10 +205,19 @@ impl Roster {
         self.others().filter(|(_, member)| member.is_eligible(spec)).map(|(instance, _)| instance)
     }
 
+    pub(super) fn has_member_named(&self, name: &str) -> bool {
+        self.names.contains_key(name)
+    }
+
     /// Whether a member of this name may own children.
     pub(super) fn has_candidate_named(&self, name: &str) -> bool {
-        let holders = self.names.get(name).into_iter().flatten();
-        holders.filter_map(|instance| self.get(*instance)).any(Member::is_candidate)
+        self.candidate_named(name).is_some()
+    }
+
+    /// Returns the member of this name, if it may own children.
+    pub(super) fn candidate_named(&self, name: &str) -> Option<InstanceId> {
+        let mut holders = self.names.get(name)?.iter().copied();
+        holders.find(|instance| self.get(*instance).is_some_and(Member::is_candidate))
     }
 
     /// Whether a member is known to have a capability.
@@ -344,11 +353,15 @@ impl Roster {
         }
     }
 
+    fn common_capabilities(&self) -> Capabilities {
+        let present = self.members.values().filter(|member| !member.record.left);
+        present.fold(Capabilities::ALL, |all, member| all.and(member.capabilities))
+    }
+
     /// Updates what is derived from the members. Most changes, such as the arrival of an unsettled member, don't affect placement.
     fn member_changed(&mut self, instance: InstanceId, affects_placement: bool) {
         self.has_changed = true;
-        let present = self.members.values().filter(|member| !member.record.left);
-        let capabilities = present.fold(Capabilities::ALL, |all, member| all.and(member.capabilities));
+        let capabilities = self.common_capabilities();
         let before = std::mem::replace(&mut self.capabilities, capabilities);
         if before.knows_options() != capabilities.knows_options() {
             self.succession.mark_all();
@@ -363,6 +376,9 @@ impl Roster {
         }
         // Preferences are followed only if all members do, and suspended children are then spread with their groups.
         if before.has(Capability::Overrides) != capabilities.has(Capability::Overrides) {
+            self.dirty_members.insert(instance);
+        }
+        if before.has(Capability::MovesByName) != capabilities.has(Capability::MovesByName) {
             self.dirty_members.insert(instance);
         }
         self.has_staged_leave = self.members.values().any(|member| member.leave_stage.is_some());

@@ -148,9 +148,9 @@ impl Scope {
                 self.placement.expire_preferences(cx.now(), &self.table, &self.roster);
                 self.syncer().handle_sums(cx, from, &sums, is_reply);
             }
-            ScopeMessage::Load(load) => {
+            ScopeMessage::Load(_) | ScopeMessage::LoadDetails(_) | ScopeMessage::OldLoads(_) => {
                 if let Some(balance) = &mut self.balance {
-                    balance.handle_load(cx.now(), &self.roster, sender, &load);
+                    balance.handle(cx, &self.roster, sender, message);
                 }
             }
         }

@@ -71,7 +71,7 @@ impl Scope {
             ScopeTimer::Fitness => self.runner().review_fitness(cx),
             ScopeTimer::Preferences(token) => self.delivery().retry_announcement(cx, token),
             ScopeTimer::Balance => {
-                let health = self.health();
+                let health = self.health(cx);
                 if let Some(mut balancer) = self.balancer() {
                     balancer.take_turn(cx, health);
                 }
@@ -84,13 +84,14 @@ impl Scope {
         }
     }
 
-    fn health(&self) -> Health {
+    fn health(&self, cx: &Context) -> Health {
         let is_store_failing = self.roster.get(self.table.me()).is_some_and(|me| me.is_store_failing());
         Health {
             running: self.table.count(Activity::Running),
             failing: self.table.count(Activity::BackingOff) + self.table.declined_here_len(),
             failures: self.runner.failures(),
             is_unfit: is_store_failing || self.runner.broken_kinds_len() > 0,
+            since_crash: self.evidence.since_crash(cx.now()),
         }
     }
 

@@ -74,6 +74,8 @@ impl ScopeMessage {
             | ScopeMessage::Downs(_)
             | ScopeMessage::Suspects(_)
             | ScopeMessage::Load(_)
+            | ScopeMessage::LoadDetails(_)
+            | ScopeMessage::OldLoads(_)
             | ScopeMessage::Absent { .. } => Topic::Handover,
             ScopeMessage::Put(..)
             | ScopeMessage::PutDirect(..)

@@ -23,7 +23,7 @@ pub enum Mover {
 /// The place on which a child should run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preference {
-    /// `None` if the preference has ended.
+    /// `None` if the preference has ended. For a child that waits for its node, it is the name of that node.
     pub place: Option<Arc<str>>,
     /// Who has asked for it; empty for the balancer.
     pub by: Arc<str>,
@@ -78,4 +78,13 @@ pub struct NodeLoad {
     pub accepts: bool,
     /// The loads that it has just handed to other members, which their own reports don't show yet.
     pub gives: Vec<(InstanceId, Load)>,
+}
+
+/// What a member that balances adds to its [`NodeLoad`], unless it is empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoadDetails {
+    /// The old loads of the children that have moved to it, and have not reported as much there.
+    pub unshown: Load,
+    /// The hashes of the places that have no holder at the moment, each with the time since it had one.
+    pub vacant_places: Vec<(u64, Duration)>,
 }

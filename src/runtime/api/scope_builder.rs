@@ -480,7 +480,7 @@ impl ScopeBuilder {
     /// whose load is at most `load_min`, in the same unit, is not worth relieving: choose what a node carries with ease, such as half of
     /// its capacity. 0, a negative number and NaN mean that every imbalance counts.
     ///
-    /// A node begins when it has had 1.2 times its share for a minute, and a moved child is left alone for 10 minutes. Each member sends
+    /// A node begins when it has had 1.2 times its share for 4 minutes, and a moved child is left alone for 10 minutes. Each member sends
     /// every other one a small message every 10 s. See [placement](crate::manual::placement#balancing-by-load).
     ///
     /// # Example

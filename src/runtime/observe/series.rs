@@ -52,7 +52,7 @@ pub(crate) const CHILD_LOAD: Family = Family::gauge(
 pub(crate) const SCOPE_LOAD: Family = Family::gauge(
     "haulout_scope_load",
     &["scope"],
-    "The sum of the loads that the children on this node report, without short bursts.",
+    "The sum of the loads that the children on this node report, as the mean of the last minute.",
 );
 pub(crate) const KIND_CHILDREN: Family = Family::gauge(
     "haulout_kind_children",

@@ -43,7 +43,7 @@ pub(super) struct Measured {
     pub(super) balanced: f64,
     /// The moves for each child and hour in that time.
     pub(super) moves: f64,
-    /// How long after the 15th minute the busiest node was first within 1.25 times the best.
+    /// How long after the start, or after the change, the busiest node was first within 1.25 times the best.
     pub(super) recovery: Duration,
 }
 
@@ -151,9 +151,7 @@ pub(super) fn measure(shape: Shape, nodes: usize, children: usize, seed: u64) ->
                 loads.base[child] *= 2.0;
             }
         }
-        if at >= BEGIN {
-            ratios.push(loads.ratio(&hosts, nodes, at));
-        }
+        ratios.push(loads.ratio(&hosts, nodes, at));
         for (child, id) in ids.iter().enumerate() {
             cluster.set_load(id, loads.reported(child, at));
         }
@@ -163,10 +161,12 @@ pub(super) fn measure(shape: Shape, nodes: usize, children: usize, seed: u64) ->
 
     let moves = cluster.journal().runs().len() - runs_before;
     let hours = (END - BEGIN).as_secs_f64() / 3_600.0;
-    let steps = ratios.iter().take_while(|ratio| **ratio > RATIO_MAX).count();
+    let measured = &ratios[BEGIN.div_duration_f64(STEP) as usize..];
+    let since_change = if shape == Shape::Change { measured } else { &ratios };
+    let steps = since_change.iter().take_while(|ratio| **ratio > RATIO_MAX).count();
     Measured {
         hashed,
-        balanced: ratios.iter().sum::<f64>() / ratios.len() as f64,
+        balanced: measured.iter().sum::<f64>() / measured.len() as f64,
         moves: moves as f64 / children as f64 / hours,
         recovery: STEP * steps as u32,
     }

@@ -122,6 +122,7 @@ const OPERATORS: &[Mutant] = &[
     ("suspended-states-are-kept", Rule::SuspendedStatesAreCopied, "operators-suspend-and-move"),
     ("moves-are-followed", Rule::PreferencesAreCompared, "operators-suspend-and-move"),
     ("balanced-children-rest", Rule::MovedChildrenRest, "loads-change-and-are-balanced"),
+    ("moves-must-show", Rule::MovesMustShow, "loads-vanish-on-one-node"),
     ("loads-are-balanced", Rule::PreferencesAreFollowed, "loads-change-and-are-balanced"),
 ];
 

@@ -1,5 +1,6 @@
 //! Generates a random scenario with children of unequal loads, on nodes that balance. Loads and members change in its first ten minutes,
-//! and the rest is quiet, because a moved child rests for as long.
+//! and the rest is quiet, because a moved child rests for as long. Loads that depend on the node or on the age of the run change with
+//! each move, so in such a scenario the quiet time begins only when that dependence ends.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -82,6 +83,9 @@ impl Draw {
             _ => scenario,
         }
         .lasting(DURATION);
+        if random.chance(0.4) {
+            scenario = with_scaled_loads(scenario, &mut random, &names[0]);
+        }
         scenario.events.sort_by_key(|timed| timed.at);
         scenario
     }
@@ -99,4 +103,17 @@ fn time(random: &mut Random) -> Duration {
 /// Returns a load from 1 to 256, mostly a small one.
 fn load(random: &mut Random) -> f64 {
     f64::from(1 << random.below(9).min(random.below(12)))
+}
+
+/// Adds a node that stalls or is slow, or runs that warm up or catch up, for the whole usual duration.
+fn with_scaled_loads(scenario: Scenario, random: &mut Random, node: &str) -> Scenario {
+    let (factor, on, younger_than) = if random.chance(0.5) {
+        (pick(random, &[0.0, 0.0, 0.3, 2.0]), Some(node.to_owned()), None)
+    } else {
+        (pick(random, &[0.1, 5.0]), None, Some(time(random)))
+    };
+    scenario
+        .at(CHILDREN_AT, Action::ScaleLoads { factor, on: on.clone(), younger_than }.into())
+        .at(DURATION, Action::ScaleLoads { factor: 1.0, on, younger_than }.into())
+        .lasting(2 * DURATION - CHANGES.max)
 }

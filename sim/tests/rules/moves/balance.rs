@@ -1,24 +1,26 @@
 //! Rules of the balancer, and its promises for deploys and heavy children.
 
-use std::time::Duration;
-
 use haulout::proto::{Override, Rule, Rules};
 use haulout::{ChildSpec, Restart};
 use haulout_sim::{Cluster, NodeIdx, Options};
 
-use super::overrides::order;
+use super::overrides::{order, restart_as};
 use crate::support::*;
 
-const NAMES: [&str; 3] = ["a", "b", "c"];
+pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
 
-fn add(cluster: &mut Cluster, name: &str) -> NodeIdx {
+pub(super) fn add(cluster: &mut Cluster, name: &str) -> NodeIdx {
     let mut options = cluster.node_options();
     options.labels.insert("@balance".into(), "0".into());
     cluster.add_node_with(name, options)
 }
 
 /// Returns three nodes that balance, of which a has children with these loads.
-fn with_loads(rules: Rules, loads: &[f64], spec_of: impl Fn(usize, &str) -> ChildSpec) -> (Cluster, Vec<String>) {
+pub(super) fn with_loads(
+    rules: Rules,
+    loads: &[f64],
+    spec_of: impl Fn(usize, &str) -> ChildSpec,
+) -> (Cluster, Vec<String>) {
     let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
     for name in NAMES {
         add(&mut cluster, name);
@@ -32,15 +34,15 @@ fn with_loads(rules: Rules, loads: &[f64], spec_of: impl Fn(usize, &str) -> Chil
     (cluster, ids)
 }
 
-fn plain(_: usize, id: &str) -> ChildSpec {
+pub(super) fn plain(_: usize, id: &str) -> ChildSpec {
     spec(id, "")
 }
 
-fn count_on(cluster: &Cluster, ids: &[String], node: NodeIdx) -> usize {
+pub(super) fn count_on(cluster: &Cluster, ids: &[String], node: NodeIdx) -> usize {
     ids.iter().filter(|id| runs_on(cluster, id, node)).count()
 }
 
-fn moves(cluster: &Cluster) -> u64 {
+pub(super) fn moves(cluster: &Cluster) -> u64 {
     cluster.total_stats().balance_moves
 }
 
@@ -62,7 +64,7 @@ fn bound_children_are_left_alone() {
         };
         let (mut cluster, ids) = with_loads(rules, &[2.0, 2.0, 2.0, 2.0, 1.0, 1.0, 1.0, 1.0], bind);
         _ = order(&mut cluster, A, &ids[3], Override::Move(Some("a".into())));
-        cluster.run_for(secs(200));
+        cluster.run_for(secs(380));
         match (count_on(&cluster, &ids[..4], A), count_on(&cluster, &ids[4..], A), moves(&cluster)) {
             (4, 0, 4) => Ok(()),
             other => Err(format!("bound children on a, others on a, and moves: {other:?}")),
@@ -75,6 +77,7 @@ fn bound_children_are_left_alone() {
 fn a_failing_node_attracts_no_child() {
     needs(Rule::FailingNodesAttractNone, |rules| {
         let (mut cluster, ids) = with_loads(rules, &[1.0; 12], |_, id| spec(id, "connects:run"));
+        cluster.run_for(secs(225));
         cluster.children().lack(C, true);
         for id in ids_owned(&NAMES, "c", 4) {
             _ = cluster.start(A, spec(&id, "connects:run"));
@@ -91,7 +94,7 @@ fn a_failing_node_attracts_no_child() {
 fn nothing_is_balanced_while_members_change() {
     needs(Rule::BalanceWaitsForCalm, |rules| {
         let (mut cluster, _) = with_loads(rules, &[1.0; 12], plain);
-        for _ in 0..6 {
+        for _ in 0..12 {
             let leave = cluster.leave(C);
             _ = cluster.wait(leave);
             cluster.run_for(secs(5));
@@ -99,7 +102,7 @@ fn nothing_is_balanced_while_members_change() {
             cluster.run_for(secs(20));
         }
         let during = moves(&cluster);
-        cluster.run_for(secs(120));
+        cluster.run_for(secs(340));
         assert!(moves(&cluster) >= 7);
         if during == 0 { Ok(()) } else { Err(format!("{during} children were moved")) }
     });
@@ -109,7 +112,7 @@ fn nothing_is_balanced_while_members_change() {
 #[test]
 fn a_deploy_keeps_the_balance_around_a_heavy_child() {
     let (mut cluster, ids) = with_loads(Rules::default(), &[30.0, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0], plain);
-    cluster.run_for(secs(200));
+    cluster.run_for(secs(380));
     let counts = |cluster: &Cluster, nodes: [NodeIdx; 3]| nodes.map(|node| count_on(cluster, &ids, node));
     assert_eq!((counts(&cluster, [A, B, C]), runs(&cluster, &ids[0]).len()), ([1, 3, 3], 1));
 
@@ -122,7 +125,7 @@ fn a_deploy_keeps_the_balance_around_a_heavy_child() {
         let leave = cluster.leave(old);
         _ = cluster.wait(leave);
     }
-    cluster.run_for(Duration::from_secs(200));
+    cluster.run_for(secs(380));
     let mut after = counts(&cluster, successors);
     after.sort_unstable();
     assert_eq!((after, cluster.journal().runs().len() - before), ([1, 3, 3], ids.len()));
@@ -132,7 +135,7 @@ fn a_deploy_keeps_the_balance_around_a_heavy_child() {
 #[test]
 fn a_deploy_without_balance_undoes_its_moves() {
     let (mut cluster, ids) = with_loads(Rules::default(), &[1.0; 6], plain);
-    cluster.run_for(secs(150));
+    cluster.run_for(secs(330));
     assert_eq!(count_on(&cluster, &ids, A), 2);
     for node in [A, B, C] {
         let leave = cluster.leave(node);
@@ -143,4 +146,88 @@ fn a_deploy_without_balance_undoes_its_moves() {
         cluster.run_for(secs(15));
     }
     assert_eq!(count_on(&cluster, &ids, A), 6);
+}
+
+/// Goal: nodes that alone can run the heavy children, and share them evenly, keep them. Method: c lacks their label, and lowers the mean.
+#[test]
+fn equally_busy_nodes_keep_their_children() {
+    needs(Rule::OnlyIdlerNodesMakeRoom, |rules| {
+        let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
+        let mut options = cluster.node_options();
+        options.labels = [("@balance".into(), "0".into()), ("gpu".into(), "yes".into())].into();
+        cluster.add_node_with("a", options.clone());
+        cluster.add_node_with("b", options);
+        add(&mut cluster, "c");
+        cluster.converge(RECOVERY);
+        for name in ["a", "b"] {
+            let ids = ids_owned(&NAMES, name, 7);
+            run_child(&mut cluster, A, spec(&ids[0], ""));
+            cluster.set_load(&ids[0], 1.0);
+            for id in &ids[1..] {
+                run_child(&mut cluster, A, spec(id, "").node_selector([("gpu", "yes")]).unwrap());
+                cluster.set_load(id, 100.0);
+            }
+        }
+        cluster.run_for(secs(300));
+        has_moved(&cluster, 0)
+    });
+}
+
+pub(super) fn has_moved(cluster: &Cluster, expected: u64) -> Guarantee {
+    if moves(cluster) == expected { Ok(()) } else { Err(format!("{} children were balanced", moves(cluster))) }
+}
+
+/// Goal: a new node gets the children that the hash gives it, and no other child moves.
+#[test]
+fn a_new_node_gets_its_share_of_balanced_children() {
+    needs(Rule::NewPlacesEndBalancing, |rules| {
+        let (mut cluster, ids) = with_loads(rules, &[1.0; 24], plain);
+        cluster.run_for(secs(380));
+        let before = cluster.journal().runs().len();
+        let new = add(&mut cluster, "d");
+        cluster.run_for(secs(30));
+        let hashed = ids_owned(&["a", "b", "c", "d"], "d", 200);
+        let share = ids.iter().filter(|id| hashed.contains(id)).count();
+        let found = (count_on(&cluster, &ids, new), cluster.journal().runs().len() - before);
+        if found == (share, share) { Ok(()) } else { Err(format!("children on d and moves: {found:?}, not {share}")) }
+    });
+}
+
+/// Goal: a node that comes back is no new place, also for one that has never seen it. Method: b restarts while a is away.
+#[test]
+fn overlapping_restarts_keep_the_balance() {
+    needs(Rule::VacantPlacesAreTold, |rules| {
+        let (mut cluster, ids) = with_loads(rules, &[1.0; 6], plain);
+        cluster.run_for(secs(330));
+        for node in [A, B] {
+            let leave = cluster.leave(node);
+            _ = cluster.wait(leave);
+            cluster.run_for(secs(3));
+        }
+        for node in [B, A] {
+            cluster.restart(node);
+            cluster.run_for(secs(40));
+        }
+        let counts = [A, B, C].map(|node| count_on(&cluster, &ids, node));
+        if counts == [2, 2, 2] { Ok(()) } else { Err(format!("the nodes have {counts:?} children")) }
+    });
+}
+
+/// Goal: a deploy to nodes with the capabilities of 0.1.7, and one from them, keep the balance. Method: each node restarts under its name
+/// with another version, so they exchange their places.
+#[test]
+fn a_rollback_and_an_upgrade_keep_the_balance() {
+    let (mut cluster, ids) = with_loads(Rules::default(), &[1.0; 6], plain);
+    cluster.run_for(secs(330));
+    for (version, release) in [("2", Some("0.1.7")), ("3", None)] {
+        for node in [A, B, C] {
+            let options = cluster.node_options_mut(node);
+            options.labels.remove("@release");
+            options.labels.extend(release.map(|release| ("@release".into(), release.into())));
+            restart_as(&mut cluster, node, version);
+        }
+        cluster.run_for(secs(60));
+        cluster.converge(RECOVERY);
+        assert_eq!([A, B, C].map(|node| count_on(&cluster, &ids, node)), [2, 2, 2]);
+    }
 }

@@ -174,3 +174,33 @@ fn a_preference_waits_ten_minutes_for_its_place() {
         assert!(runs_on(&cluster, &id, expected), "after {absence:?}");
     }
 }
+
+/// Has a node leave, and come back under its name with another version of the service.
+pub(super) fn restart_as(cluster: &mut Cluster, node: NodeIdx, version: &str) {
+    let leave = cluster.leave(node);
+    _ = cluster.wait(leave);
+    cluster.run_for(secs(10));
+    cluster.set_version(version);
+    cluster.restart(node);
+    cluster.run_for(secs(15));
+}
+
+/// Goal: such a child runs nowhere else, although the nodes exchange their places. Method: a move and a deploy, twice.
+#[test]
+fn a_waiting_child_keeps_the_name_to_which_it_was_moved() {
+    needs(Rule::WaitingChildrenMoveByName, |rules| {
+        let mut cluster = cluster(rules, &["a", "b", "c"]);
+        let id = &ids_owned(&["a", "b", "c"], "a", 1)[0];
+        run_child(&mut cluster, A, spec(id, "").wait_for_node(secs(60)).unwrap());
+        for (name, version) in [("b", "2"), ("c", "3")] {
+            carry_out(&mut cluster, A, id, Override::Move(Some(name.into()))).unwrap();
+            cluster.run_for(secs(5));
+            for node in [C, B, A] {
+                restart_as(&mut cluster, node, version);
+            }
+            cluster.run_for(secs(70));
+        }
+        let hosts = Vec::from_iter(runs(&cluster, id).iter().map(|run| run.node));
+        if hosts == [A, B, B, C, C] { Ok(()) } else { Err(format!("it has run on {hosts:?}")) }
+    });
+}

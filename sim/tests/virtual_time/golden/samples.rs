@@ -10,7 +10,7 @@ use haulout::proto::crdt::trie::Sums;
 use haulout::proto::crdt::{Capabilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
 use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::evidence::{Batch, Down, DownCause, DownReport, Release, SuspectReport, Suspicion};
-use haulout::proto::wire::preferences::{BUCKETS, Load, Mover, NodeLoad, Preference, PreferenceReport};
+use haulout::proto::wire::preferences::{BUCKETS, Load, LoadDetails, Mover, NodeLoad, Preference, PreferenceReport};
 use haulout::proto::wire::{
     Answer, Ask, Delta, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Snap,
     Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
@@ -260,6 +260,8 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::PreferencesHeld", ScopeMessage::PreferencesHeld(9)),
         ("ScopeMessage::PreferenceSums", ScopeMessage::PreferenceSums { sums: Box::new([3; BUCKETS]), is_reply: true }),
         ("ScopeMessage::Load", node_load()),
+        ("ScopeMessage::LoadDetails", load_details()),
+        ("ScopeMessage::OldLoads", ScopeMessage::OldLoads(vec![(key(), Load::new(3.0))])),
     ]
 }
 
@@ -274,6 +276,10 @@ fn preference(mover: Mover) -> ScopeMessage {
 fn node_load() -> ScopeMessage {
     let gives = vec![(InstanceId::new(7), Load::new(0.5))];
     ScopeMessage::Load(NodeLoad { load: Load::new(3.0), floor: Load::new(1.0), accepts: true, gives })
+}
+
+fn load_details() -> ScopeMessage {
+    ScopeMessage::LoadDetails(LoadDetails { unshown: Load::new(0.5), vacant_places: vec![(9, Duration::from_secs(4))] })
 }
 
 fn down(cause: DownCause) -> ScopeMessage {

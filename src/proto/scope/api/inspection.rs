@@ -114,7 +114,13 @@ impl Listing<'_> {
         let mut movers = followed.into_iter().chain([Mover::Operator, Mover::Balancer]);
         let (mover, held) = movers.find_map(|mover| Some((mover, self.0.placement.preferences().get(mover, key)?)))?;
         let by = (mover == Mover::Operator).then(|| held.by.clone());
-        Some(Preference { place: held.place.clone()?, by, is_followed: followed.is_some() })
+        let place = held.place.clone()?;
+        let roster = self.0.roster;
+        // A member that is drained or flapping has a place too, although it gets no children.
+        let unavailable = roster.iter().find(|(_, member)| member.candidate.name == place && !member.lacks_place);
+        let holder = self.0.holder_of(&place, &record.value.spec).or(unavailable.map(|(instance, _)| instance));
+        let node = holder.and_then(|holder| roster.name_of(holder));
+        Some(Preference { place, node, by, is_followed: followed.is_some() })
     }
 
     /// Says how the store affects a child that is running, if it does.
@@ -151,7 +157,7 @@ impl Listing<'_> {
             let run = best(entry.claims());
             let spec = &record.value.spec;
             let from = run.map(|(instance, _)| instance);
-            let owner = planned.0.compute_owner(key, record, &mut groups);
+            let owner = planned.0.compute_owner(self.0.roster, key, record, &mut groups);
 
             let remaining = run.filter(|(instance, _)| roster.get(*instance).is_some());
             let stays = |(instance, claim): &(InstanceId, &Claim)| {
@@ -248,7 +254,8 @@ fn why_there(child: &ChildSummary, spec: &Spec, candidates: &[Candidate], prefer
         _ => "the first candidate that can run it".into(),
     };
     match preference {
-        Some(Preference { place, is_followed: false, .. }) => {
+        Some(Preference { place, node: holder, is_followed: false, .. }) => {
+            let place = holder.as_ref().unwrap_or(place);
             format!("it runs on {node}, {reason}; it was moved to the place of {place}, which can't have it now")
         }
         _ => format!("it runs on {node}, {reason}"),

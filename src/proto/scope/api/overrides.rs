@@ -146,6 +146,7 @@ impl Api<'_> {
         };
         match self.owners().why_not_on(key, record, instance) {
             Some(verdict) => Err(refused(format!("the child was not moved, because {node} {verdict}"))),
+            None if self.owners().moves_by_name(&record.value.spec) => Ok(member.record.name.clone()),
             None => Ok(member.candidate.name.clone()),
         }
     }

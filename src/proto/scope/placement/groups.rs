@@ -178,13 +178,25 @@ impl Owners<'_> {
     /// Computes the owners of children for which the same members are eligible.
     pub(super) fn spread(self, children: &[(ChildKey, Dot)]) -> Vec<(ChildKey, Option<InstanceId>)> {
         let Some(first) = children.first().and_then(|(key, _)| self.table.record(key)) else { return Vec::new() };
+        let mut owners = self.seats(children);
+        // A child with a chosen owner keeps its seat, so that no other child moves.
+        for ((key, version), (_, owner)) in children.iter().zip(&mut owners) {
+            *owner = self.chosen_owner(key, &first.value.spec, *version).or(*owner);
+        }
+        owners
+    }
+
+    /// Like [`spread`](Self::spread), without preferences and trials.
+    pub(super) fn seats(self, children: &[(ChildKey, Dot)]) -> Vec<(ChildKey, Option<InstanceId>)> {
+        let Some(first) = children.first().and_then(|(key, _)| self.table.record(key)) else { return Vec::new() };
         let is_eligible =
             |(instance, _): &&(InstanceId, Candidate)| self.roster.is_eligible(*instance, &first.value.spec);
         let [candidates, reserve] = self.roster.candidates();
         let candidates = if candidates.iter().any(|candidate| is_eligible(&candidate)) { candidates } else { reserve };
         if !candidates.iter().any(|candidate| is_eligible(&candidate)) {
             // Members that linger spread no groups.
-            let place = |(key, version): &(ChildKey, Dot)| (key.clone(), self.find(key, &first.value.spec, *version));
+            let place =
+                |(key, version): &(ChildKey, Dot)| (key.clone(), self.find_unmoved(key, &first.value.spec, *version));
             return children.iter().map(place).collect();
         }
 
@@ -205,13 +217,11 @@ impl Owners<'_> {
 
         let mut owners = Vec::with_capacity(children.len());
         for ((key, version), member) in children.iter().zip(members) {
-            // A child with a chosen owner keeps its seat, so that no other child moves.
-            let owner = match (self.chosen_owner(key, &first.value.spec, *version), member) {
-                (Some(owner), _) => Some(owner),
-                (None, Some(member)) => Some(instances[member]),
+            let owner = match member {
+                Some(member) => Some(instances[member]),
                 // All candidates have declined it, but a reserve may not have.
-                (None, None) if keeps_siblings => self.find(key, &first.value.spec, *version),
-                (None, None) => None,
+                None if keeps_siblings => self.find_unmoved(key, &first.value.spec, *version),
+                None => None,
             };
             owners.push((key.clone(), owner));
         }

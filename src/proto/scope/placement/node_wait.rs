@@ -72,6 +72,11 @@ impl NodeWaits {
         }
     }
 
+    /// Whether a node of this name has gone less than `within` ago.
+    pub(super) fn is_absent(&self, now: Time, name: &str, within: Duration) -> bool {
+        self.absent.get(name).is_some_and(|absent| absent.since.age(now) < within)
+    }
+
     /// Returns the children whose owner may change because these members have.
     pub(super) fn unsure(&self, table: &Table, roster: &Roster, changed: &OrdSet<InstanceId>) -> Vec<ChildKey> {
         let present = changed.iter().filter_map(|instance| roster.get(*instance));
@@ -109,14 +114,16 @@ impl<'a> Owners<'a> {
         let owner = self.roster.get(self.table.owner(key)?)?;
         let preferred = self.preference(Mover::Operator, key).and_then(|preference| preference.place.as_deref());
         let is_placed = self.placed_owner(key).is_some();
+        let is_by_name = self.moves_by_name(spec);
         let would_own = |record: &MemberRecord, candidate: &Candidate| {
             let place = record.place().filter(|place| !place.is_empty()).unwrap_or(&record.name);
             let comes_first = preferred == Some(place) || rendezvous::beats(key.hash(), candidate, &owner.by_name);
+            // A neighbour that has taken the place of the preferred node only stands in for it.
+            let is_named = is_by_name && preferred == Some(&record.name) && owner.record.name != record.name;
             record.capabilities().knows_options_of(spec)
                 && record.kinds.binary_search(&spec.kind).is_ok()
                 && spec.selects(&record.labels)
-                && comes_first
-                && !is_placed
+                && (is_named || comes_first && !is_placed)
         };
         let absent = |absent: &'a Absent| {
             let until = absent.since.after(wait);

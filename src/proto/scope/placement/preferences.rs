@@ -21,7 +21,7 @@ use crate::spec::{NAME_BYTES_MAX, Spec};
 /// The most entries that operators can write, and the same for the balancer. Each costs about 200 bytes on every member.
 pub(crate) const PREFERENCES_MAX: usize = 32_768;
 /// For how long an entry outlasts its place.
-const PLACE_WAIT: Duration = Duration::from_secs(600);
+pub(crate) const PLACE_WAIT: Duration = Duration::from_secs(600);
 /// For how long an entry that has ended is remembered.
 const ENDED_KEPT_FOR: Duration = Duration::from_secs(3_600);
 /// The highest logical clock that is accepted, so that a later write can always be higher.
@@ -109,7 +109,16 @@ impl Preferences {
     }
 
     pub(crate) fn has_room(&self, mover: Mover, key: &ChildKey) -> bool {
-        self.entries[mover as usize].len() < PREFERENCES_MAX || self.entry(mover, key).is_some()
+        self.room(mover) > 0 || self.has_entry(mover, key)
+    }
+
+    /// Returns how many entries can be added.
+    pub(crate) fn room(&self, mover: Mover) -> usize {
+        PREFERENCES_MAX.saturating_sub(self.entries[mover as usize].len())
+    }
+
+    pub(crate) fn has_entry(&self, mover: Mover, key: &ChildKey) -> bool {
+        self.entry(mover, key).is_some()
     }
 
     pub(crate) fn report(&self, now: Time, mover: Mover, key: &ChildKey) -> Option<PreferenceReport> {
@@ -163,22 +172,40 @@ impl<'a> Owners<'a> {
         is_followed.then_some(preference)
     }
 
+    /// Whether the preference of such a child names a node. A name comes back in a restart, while its place may have gone to a neighbour.
+    pub(crate) fn moves_by_name(self, spec: &Spec) -> bool {
+        spec.node_wait().is_some()
+            && self.roster.capabilities().has(Capability::MovesByName)
+            && !self.placement.rules.lacks(Rule::WaitingChildrenMoveByName)
+    }
+
+    /// Returns the member that a preference for this place means, unless that is a reserve.
+    pub(crate) fn holder_of(self, place: &str, spec: &Spec) -> Option<InstanceId> {
+        // Without a member of that name it counts as a place, which is also what 0.1.7 has written.
+        if self.moves_by_name(spec)
+            && let Some(named) = self.roster.candidate_named(place)
+        {
+            return (!self.roster.get(named)?.is_flapping).then_some(named);
+        }
+        let [candidates, _] = self.roster.candidates();
+        let (holder, _) = candidates.iter().find(|(_, candidate)| *candidate.name == *place)?;
+        Some(*holder)
+    }
+
     /// Returns the member that owns a child because it was moved there, and who has moved it.
     pub(crate) fn preferred_owner(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<(InstanceId, Mover)> {
         if self.placement.preferences.is_empty() {
             return None;
         }
-        let [candidates, _] = self.roster.candidates();
         let holder_for = |mover: Mover| {
             // An update may have made it wait for its node since the balancer has moved it.
             if mover == Mover::Balancer && spec.node_wait().is_some() {
                 return None;
             }
             let place = self.preference(mover, key)?.place.as_ref()?;
-            let (holder, _) = candidates.iter().find(|(_, candidate)| candidate.name == *place)?;
-            let may_own =
-                self.roster.is_eligible(*holder, spec) && !self.table.decliners(key, version).contains(*holder);
-            may_own.then_some((*holder, mover))
+            let holder = self.holder_of(place, spec)?;
+            let may_own = self.roster.is_eligible(holder, spec) && !self.table.decliners(key, version).contains(holder);
+            may_own.then_some((holder, mover))
         };
         MOVERS.into_iter().find_map(holder_for)
     }
@@ -278,8 +305,11 @@ impl Placement {
         for mover in MOVERS {
             let mut expired = Vec::new();
             for (key, entry) in self.preferences.entries[mover as usize].iter_mut() {
-                let has_place = entry.preference.place.as_deref().is_some_and(|place| places.contains(&place));
-                let is_used = has_place && table.live(key).is_some();
+                let target = entry.preference.place.as_deref().zip(table.live(key));
+                let is_used = target.is_some_and(|(place, record)| {
+                    let has_node = |wait| roster.has_member_named(place) || self.node_waits.is_absent(now, place, wait);
+                    places.contains(&place) || record.value.spec.node_wait().is_some_and(has_node)
+                });
                 entry.unused_since = if is_used { None } else { entry.unused_since.or(Some(Past::at(now))) };
                 if entry.has_expired(now) {
                     expired.push(key.clone());

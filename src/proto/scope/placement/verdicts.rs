@@ -6,13 +6,31 @@ use crate::proto::InstanceId;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement as rendezvous;
+use crate::proto::scope::roster::Roster;
+use crate::proto::wire::preferences::Mover;
 
-/// The owners of the children of the groups that have been spread so far.
+/// The seats of the children of the groups that have been spread so far.
 pub(crate) type SpreadGroups<'a> = OrdMap<&'a str, OrdMap<ChildKey, Option<InstanceId>>>;
 
 impl Owners<'_> {
-    /// Computes the owner of a child from the roster alone, so that the roster may be an assumed one.
+    /// Computes the owner of a child from this roster alone, which is assumed to follow the `present` one.
     pub(crate) fn compute_owner<'a>(
+        self,
+        present: &Roster,
+        key: &ChildKey,
+        record: &'a Record<Desired>,
+        groups: &mut SpreadGroups<'a>,
+    ) -> Option<InstanceId> {
+        let unmoved = self.unmoved_owner(key, record, groups);
+        let is_new = unmoved.is_some_and(|owner| present.get(owner).is_none());
+        let preferred = self.preferred_owner(key, &record.value.spec, record.dot);
+        // The balancer gives a child up to a new place.
+        let lasting = preferred.filter(|(_, mover)| *mover == Mover::Operator || !is_new);
+        self.trial_owner(key).or(lasting.map(|(owner, _)| owner)).or(unmoved)
+    }
+
+    /// Computes the owner that a child would have without preferences and trials.
+    pub(crate) fn unmoved_owner<'a>(
         self,
         key: &ChildKey,
         record: &'a Record<Desired>,
@@ -20,12 +38,12 @@ impl Owners<'_> {
     ) -> Option<InstanceId> {
         let spec = &record.value.spec;
         if let Some(name) = spec.group() {
-            let owners = groups.entry(name).or_insert_with(|| self.spread(&self.to_spread(name)).into_iter().collect());
+            let owners = groups.entry(name).or_insert_with(|| self.seats(&self.to_spread(name)).into_iter().collect());
             if let Some(owner) = owners.get(key) {
                 return *owner;
             }
         }
-        self.find(key, spec, record.dot)
+        self.find_unmoved(key, spec, record.dot)
     }
 
     /// Returns all members in placement order, each with its verdict.
@@ -71,7 +89,7 @@ impl Owners<'_> {
             Some(obstacle) => Some(obstacle),
             None if member.is_leaving() => Some(Verdict::Leaving),
             None if member.is_flapping => Some(Verdict::Flapping),
-            None if member.lacks_place => Some(Verdict::WaitsForPlace),
+            None if member.lacks_place && !self.moves_by_name(&record.value.spec) => Some(Verdict::WaitsForPlace),
             None => None,
         }
     }

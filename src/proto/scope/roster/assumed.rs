@@ -44,7 +44,9 @@ impl Roster {
             roster.members.insert(instance, member);
         }
 
+        roster.capabilities = roster.common_capabilities();
         for (instance, member) in &roster.members {
+            roster.names.entry(member.record.name.clone()).or_default().insert(*instance);
             let list = if member.is_reserve() { &mut roster.reserve } else { &mut roster.candidates };
             list.set(*instance, member.is_candidate().then_some(&member.candidate));
         }
