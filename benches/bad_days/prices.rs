@@ -36,14 +36,19 @@ pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) 
         (Subject::Quarantine, Measure::Moves) if day.change.what == Change::KillingDeploy => {
             day.service.children as f64 / day.service.nodes as f64
         }
-        // placement.md: relieving the busiest node costs a move for each child with a load, at most.
-        (Subject::Balancing, Measure::Moves) if pair.improves(Measure::BusiestLoad) => day.loaded_children() as f64,
-        // placement.md: phases of work that outlast the patience are followed, although they may end before that has paid.
-        (Subject::Balancing, Measure::Moves)
-            if day.loads.shape == Shape::Periodic && day.loads.time_scale > PATIENCE =>
-        {
-            2.0 * day.loaded_children() as f64 * day.length.div_duration_f64(secs(3_600))
-        }
+        (Subject::Balancing, Measure::Moves) => day.loaded_children() as f64 * balancing_moves(day, pair),
         _ => 0.0,
     }
+}
+
+/// Returns the moves for each child with a load that placement.md allows the balancer.
+fn balancing_moves(day: &Day, pair: &Pair) -> f64 {
+    let for_relief = if pair.improves(Measure::BusiestLoad) { 1.0 } else { 0.0 };
+    // Phases of work that outlast the patience are followed, although they may end before that has paid.
+    let has_long_phases = day.loads.shape == Shape::Periodic && day.loads.time_scale > PATIENCE;
+    let for_phases = if has_long_phases { 2.0 * day.length.div_duration_f64(secs(3_600)) } else { 0.0 };
+    // The node that has taken light children has more to lose, and to get back, in each of its crashes.
+    let has_gained = pair.loss(Measure::BusiestLoad) < 0.0;
+    let for_crashes = if has_gained { pair.before.of(Measure::Crashes) / day.service.nodes as f64 } else { 0.0 };
+    for_relief + for_phases + for_crashes
 }
