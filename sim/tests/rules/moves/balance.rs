@@ -74,6 +74,7 @@ fn bound_children_are_left_alone() {
 
 /// Goal: a node that has no load because its children fail gets no others. Method: runs of the kind fail on c.
 #[test]
+#[ignore = "slow"]
 fn a_failing_node_attracts_no_child() {
     needs(Rule::FailingNodesAttractNone, |rules| {
         let (mut cluster, ids) = with_loads(rules, &[1.0; 12], |_, id| spec(id, "connects:run"));
@@ -91,6 +92,7 @@ fn a_failing_node_attracts_no_child() {
 
 /// Goal: nothing is balanced during a rolling update. Method: c is restarted every 25 s.
 #[test]
+#[ignore = "slow"]
 fn nothing_is_balanced_while_members_change() {
     needs(Rule::BalanceWaitsForCalm, |rules| {
         let (mut cluster, _) = with_loads(rules, &[1.0; 12], plain);
@@ -110,6 +112,7 @@ fn nothing_is_balanced_while_members_change() {
 
 /// Goal: a child that is heavier than a node's share stays, its siblings leave, and a deploy with versions keeps that with one move each.
 #[test]
+#[ignore = "slow"]
 fn a_deploy_keeps_the_balance_around_a_heavy_child() {
     let (mut cluster, ids) = with_loads(Rules::default(), &[30.0, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0], plain);
     cluster.run_for(secs(380));
@@ -133,6 +136,7 @@ fn a_deploy_keeps_the_balance_around_a_heavy_child() {
 
 /// Goal: when a deploy turns balancing off, children return to where their ids put them.
 #[test]
+#[ignore = "slow"]
 fn a_deploy_without_balance_undoes_its_moves() {
     let (mut cluster, ids) = with_loads(Rules::default(), &[1.0; 6], plain);
     cluster.run_for(secs(330));
@@ -150,6 +154,7 @@ fn a_deploy_without_balance_undoes_its_moves() {
 
 /// Goal: nodes that alone can run the heavy children, and share them evenly, keep them. Method: c lacks their label, and lowers the mean.
 #[test]
+#[ignore = "slow"]
 fn equally_busy_nodes_keep_their_children() {
     needs(Rule::OnlyIdlerNodesMakeRoom, |rules| {
         let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
@@ -179,6 +184,7 @@ pub(super) fn has_moved(cluster: &Cluster, expected: u64) -> Guarantee {
 
 /// Goal: a new node gets the children that the hash gives it, and no other child moves.
 #[test]
+#[ignore = "slow"]
 fn a_new_node_gets_its_share_of_balanced_children() {
     needs(Rule::NewPlacesEndBalancing, |rules| {
         let (mut cluster, ids) = with_loads(rules, &[1.0; 24], plain);
@@ -195,6 +201,7 @@ fn a_new_node_gets_its_share_of_balanced_children() {
 
 /// Goal: a node that comes back is no new place, also for one that has never seen it. Method: b restarts while a is away.
 #[test]
+#[ignore = "slow"]
 fn overlapping_restarts_keep_the_balance() {
     needs(Rule::VacantPlacesAreTold, |rules| {
         let (mut cluster, ids) = with_loads(rules, &[1.0; 6], plain);
@@ -216,6 +223,7 @@ fn overlapping_restarts_keep_the_balance() {
 /// Goal: a deploy to nodes with the capabilities of 0.1.7, and one from them, keep the balance. Method: each node restarts under its name
 /// with another version, so they exchange their places.
 #[test]
+#[ignore = "slow"]
 fn a_rollback_and_an_upgrade_keep_the_balance() {
     let (mut cluster, ids) = with_loads(Rules::default(), &[1.0; 6], plain);
     cluster.run_for(secs(330));

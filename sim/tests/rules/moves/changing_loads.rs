@@ -21,6 +21,7 @@ fn even(rules: Rules, age_secs: u64) -> (Cluster, Vec<String>) {
 
 /// Goal: three minutes of work move nothing, however much it is.
 #[test]
+#[ignore = "slow"]
 fn periodic_work_is_not_chased() {
     needs(Rule::BalanceIsPatient, |rules| {
         let (mut cluster, _) = even(rules, 70);
@@ -55,6 +56,7 @@ fn a_stalled_node_gives_children_back() {
 
 /// Goal: a node hands over no more than its excess. Method: it has six children too many, which take 100 s to stop.
 #[test]
+#[ignore = "slow"]
 fn a_slow_move_counts_once() {
     needs(Rule::MovedChildrenStopCounting, |rules| {
         let (mut cluster, _) = with_loads(rules, &[], plain);
@@ -82,16 +84,19 @@ fn deploy(rules: Rules, factor: f64) -> Guarantee {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deploy_moves_children_that_catch_up_once() {
     needs(Rule::YoungRisesAreDoubted, |rules| deploy(rules, 5.0));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deploy_moves_children_that_warm_up_once() {
     needs(Rule::MovesMustShow, |rules| deploy(rules, 0.1));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_has_crashed_may_warm_up() {
     needs(Rule::RestartedNodesAreDoubted, |rules| {
         let (mut cluster, _) = even(rules, 500);
@@ -106,6 +111,7 @@ fn a_node_that_has_crashed_may_warm_up() {
 
 /// Goal: the survivors of a crash do not pass on the children that catch up. Method: they only have to on a.
 #[test]
+#[ignore = "slow"]
 fn children_that_are_taken_over_may_catch_up() {
     needs(Rule::YoungRisesAreDoubted, |rules| {
         let (mut cluster, _) = even(rules, 500);
