@@ -550,11 +550,13 @@ impl ChildContext {
     }
 
     /// Runs the child's `init` and records its calls as dependencies.
+    ///
+    /// It is boxed, because a task is as large as its largest step: the child would keep the memory of its `init` for life.
     pub(crate) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
-        super::init::scope(self.clone(), self.dispatcher().in_init(self.inner.run, init))
+        Box::pin(super::init::scope(self.clone(), init))
     }
 
-    pub(super) fn run(&self) -> RunId {
+    pub(in crate::runtime) fn run(&self) -> RunId {
         self.inner.run
     }
 
