@@ -46,7 +46,7 @@ pub use io::*;
 pub use node::{Node, Size, Unknown};
 pub use rpc::OtherKinds;
 #[cfg(feature = "runtime")]
-pub(crate) use scope::RolloutVerdict;
+pub(crate) use scope::{RolloutPatience, RolloutVerdict};
 #[cfg(feature = "simulation")]
 pub use simulation::nearest;
 pub use simulation::{FaultSites, Rule, Rules, Site};

@@ -94,6 +94,12 @@ pub(crate) fn word<'a>(spec: &'a Spec, prefix: &str) -> Option<&'a str> {
     std::str::from_utf8(words.find_map(|word| word.strip_prefix(prefix.as_bytes()))?).ok()
 }
 
+/// Returns how long a run waits for a permit of a shared rate. The word `permit:MILLISECONDS` sets that for all runs but the first.
+pub(crate) fn permit_wait(start: &StartChild) -> Option<Duration> {
+    let millis = word(&start.spec, "permit:")?.parse().ok()?;
+    (start.epoch.run > 1).then_some(Duration::from_millis(millis))
+}
+
 /// Returns the plan of a child with the word `fails:init` or `fails:run`.
 fn failure(spec: &Spec) -> Option<Plan> {
     Some(match word(spec, "fails:")? {
@@ -309,7 +315,8 @@ impl Children {
             by_args.or_else(by_kind).unwrap_or(&self.default)
         });
         self.abort_delay_max = self.abort_delay_max.max(plan.abort_delay);
-        SimulatedRun::new(plan, &mut self.random, now, timeout)
+        let permitted = now + permit_wait(start).unwrap_or_default();
+        SimulatedRun::new(plan, &mut self.random, permitted, timeout)
     }
 }
 

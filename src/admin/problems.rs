@@ -67,7 +67,8 @@ pub enum ProblemKind {
     /// The scope has three quarters of the children that [`Limits::children_max`](crate::Limits::children_max) allows, or more. Or a
     /// member is overloaded, and refuses first calls.
     Capacity = 11,
-    /// A rolling update is halted, because a node of the new version fails `Supervisor::ready_for_rollout`.
+    /// A rolling update is halted, because a node of the new version fails `Supervisor::ready_for_rollout`. Or it waits, because
+    /// moved children wait for a shared rate.
     Rollout = 12,
     /// A problem that another version of haulout has serialized.
     #[default]
@@ -120,6 +121,7 @@ impl ScopeStatus {
         }
 
         problems.extend(self.rollout_problems());
+        problems.extend(self.waiting_rollout_problem());
         problems.extend(self.loss_problems());
         problems.extend(self.member_problems());
         problems.extend(self.refusal_problems());
@@ -146,6 +148,24 @@ impl ScopeStatus {
         let rank = |problem: &Problem| (problem.kind != ProblemKind::Store, !problem.is_effect);
         sort_by(&mut problems, |a, b| rank(a).cmp(&rank(b)));
         problems
+    }
+
+    /// Names an update that waits for permits, unless it is halted anyway.
+    fn waiting_rollout_problem(&self) -> Option<Problem> {
+        let observed = || self.reports().filter_map(|(member, report)| Some((member, report.observations.as_ref()?)));
+        let (member, seen) = observed().find(|(_, seen)| seen.rollout_waiters > 0)?;
+        if observed().any(|(other, seen)| other.version == member.version && seen.halted_rollout.is_some()) {
+            return None;
+        }
+        let waiters = match seen.rollout_waiters {
+            1 => "1 moved child waits for its".into(),
+            count => format!("{count} moved children wait for their"),
+        };
+        let text = format!(
+            "the update to version \"{}\" waits: {} is not ready while {waiters} first permit of a shared rate",
+            member.version, member.name
+        );
+        Some(Problem::new(ProblemKind::Rollout, text))
     }
 
     /// Names each halted version once, however many of its nodes are refused.

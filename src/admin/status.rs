@@ -143,6 +143,9 @@ pub(crate) struct Observations {
     /// Which of several writable database servers its store has lately chosen, in words. 0.1.7 sends none.
     #[serde(default)]
     pub(crate) server_choice: Option<Arc<str>>,
+    /// The moved children for whose first permits its readiness check waits. 0.1.7 sends none.
+    #[serde(default)]
+    pub(crate) rollout_waiters: u32,
 }
 
 /// Why a member has failed the readiness check of a rolling update, which it has not passed since.

@@ -122,6 +122,8 @@ pub enum ChildEvent {
     Work(Workload),
     /// The run has no work left. It is reported after [`Output::BeginGrace`], and not after [`Output::CancelGrace`].
     WorkEnded,
+    /// Whether `init` waits for a permit of a shared rate from now on. The end of `init` ends the wait too.
+    AwaitsPermit(bool),
 }
 
 /// The work of a run beside its requests, such as the tasks of an actor.

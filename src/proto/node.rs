@@ -733,6 +733,12 @@ impl Node {
         self.settled_scope(scope)?.rollout(self.cx.now(), refused_for)
     }
 
+    /// Returns how many moved children wait for their first permit, if this node has the newest of several versions, and otherwise 0.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn permit_waiters(&self, scope: ScopeId) -> u32 {
+        self.settled_scope(scope).and_then(|scope| scope.roster().permit_waiters()).unwrap_or(0)
+    }
+
     /// Adds the children of the next page to a rollout. Returns whether it needs more.
     #[cfg(feature = "runtime")]
     pub(crate) fn continue_rollout(&self, scope: ScopeId, rollout: &mut Rollout, max: usize) -> bool {

@@ -99,6 +99,8 @@ use durability::{Durability, DurabilityState};
 pub(crate) use evidence::CrashCauses;
 use evidence::{Evidence, EvidenceState};
 use placement::Placement;
+#[cfg(feature = "runtime")]
+pub(crate) use roster::RolloutPatience;
 use roster::Roster;
 pub(crate) use routing::Arrival;
 use runner::{Runner, RunnerState};
@@ -539,6 +541,7 @@ impl Scope {
         self.table.forget_members(cx, down);
         self.evidence().members_down(cx, down, &runs, causes);
         self.roster.trim_departures();
+        self.roster.succeed_crashed(cx, &mut self.table, down);
 
         for &instance in down {
             self.remove_member(cx, instance, released.contains(&instance));

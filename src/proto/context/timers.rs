@@ -45,6 +45,8 @@ pub(crate) enum Timer {
 pub(crate) enum ScopeTimer {
     /// Check whether this node still waits for a place.
     Place,
+    /// Publish how many moved children wait for a permit here.
+    PermitWaiters,
     /// A child may have waited long enough for its node.
     NodeWait,
     /// A pull may have stalled, or be due.

@@ -33,10 +33,12 @@ const BLAMED: &str = "blamed=";
 const CONFIRMED: &str = "confirmed=";
 /// The part with the logical clock at which the member's service version appeared in the scope, in hexadecimal.
 const APPEARED: &str = "appeared=";
+/// The part with the number of moved children that wait on a member for their first permit, as eight hexadecimal digits.
+const PERMITS: &str = "permits=";
 /// The bytes that other parts leave for those that must fit.
 const SPARE_BYTES: usize = 64;
 /// An upper bound for the parts and later labels that do not grow with the kinds. Most of it is the name in [`PLACE`].
-const OTHER_BYTES_MAX: usize = NAME_BYTES_MAX + 176;
+const OTHER_BYTES_MAX: usize = NAME_BYTES_MAX + 193;
 /// A hash of the member's list of start-up children, if it has any.
 const LIST: &str = "haulout:list";
 
@@ -254,6 +256,16 @@ impl MemberRecord {
     pub(crate) fn version_appeared(&self) -> u64 {
         let inherited = self.part(APPEARED).and_then(|clock| u64::from_str_radix(clock, 16).ok());
         inherited.unwrap_or(self.joined)
+    }
+
+    /// Publishes how many moved children wait for their first permit of a shared rate, if there is room for that.
+    pub(crate) fn set_permit_waiters(&mut self, count: u32) {
+        self.set_part_if_room(PERMITS, &format!("{count:08x}"));
+    }
+
+    /// Returns the value that [`set_permit_waiters`](Self::set_permit_waiters) has set, if it has ever been called.
+    pub(crate) fn permit_waiters(&self) -> Option<u32> {
+        u32::from_str_radix(self.part(PERMITS)?, 16).ok()
     }
 
     /// Publishes what the member has concluded from the failures of each of its kinds, if there is room for that.
@@ -586,8 +598,10 @@ mod tests {
         record.set_version_appeared(u64::MAX - 1);
         record.set_flapping(true);
         record.set_lingering(true);
+        record.set_permit_waiters(u32::MAX);
 
         assert!(!record.is_too_large());
+        assert_eq!(record.permit_waiters(), Some(u32::MAX));
         assert_eq!((record.place(), record.contested()), (Some(&*place), Some(7)));
         assert_eq!((record.leave_stage(), record.store()), (Some(i8::MIN), Some(store)));
         assert!(record.is_drained() && record.is_flapping() && record.is_lingering() && record.types().is_some());

@@ -18,12 +18,14 @@ mod assumed;
 mod departures;
 mod kinds;
 mod member;
+mod permit_waiters;
 mod succession;
 mod versions;
 
 use departures::Departed;
 use kinds::Kinds;
 pub(crate) use member::{Member, by_name, encoding_of, is_staying};
+pub(crate) use permit_waiters::RolloutPatience;
 use succession::Succession;
 
 /// Members that may own children, ordered by instance.

@@ -43,6 +43,7 @@ mod offers;
 mod on_demand;
 mod operator;
 mod permission;
+mod permit_waits;
 mod reconcile;
 mod restarts;
 mod shedding;
@@ -65,6 +66,7 @@ use permission::late_answers::EndedRounds;
 use permission::prepare::Preparations;
 use permission::progress::Progress;
 use permission::start_slots::SlotQueues;
+use permit_waits::PermitWaits;
 
 /// What the runner keeps beside the table: mostly queues and timers that all children of the scope share.
 #[derive(Debug, Default)]
@@ -77,6 +79,7 @@ pub(crate) struct RunnerState {
     slot_queues: SlotQueues,
     progress: Progress,
     preparations: Preparations,
+    permit_waits: PermitWaits,
     delayed_claims: DelayedClaims,
     fitness: Fitness,
     offers: OffersState,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record, RecordStore, Replica};
-use crate::proto::{Dot, InstanceId, Page, Rules, RunId, RunTable, ScopeId, Time};
+use crate::proto::{Dot, Epoch, InstanceId, Page, Rules, RunId, RunTable, ScopeId, Time};
 use crate::spec::Spec;
 
 mod children;
@@ -78,6 +78,11 @@ pub(super) fn has_run(record: &Record<Desired>) -> bool {
     let is_numbered_from_0 = record.birth > 0;
     record.value.run > 0
         && (is_numbered_from_0 || !u64::from(record.value.run).is_multiple_of(RUNS_PER_STARTUP_VERSION))
+}
+
+/// Whether a run with this epoch and this many restarts is the first on its node, of a child that has run before.
+pub(super) fn is_first_after_move(epoch: Epoch, restarts: u32) -> bool {
+    epoch.run > 1 && restarts == 0
 }
 
 /// Something that is to be done for one child, and for so many others at the same time that it may have to wait for a later step.

@@ -13,6 +13,11 @@ impl Scope {
                     self.reconcile_dirty(cx);
                 }
             }
+            ScopeTimer::PermitWaiters => {
+                let count = self.runner().count_permit_waiters(cx);
+                self.roster.publish_permit_waiters(cx, &mut self.table, count);
+                self.reconcile_dirty(cx);
+            }
             ScopeTimer::NodeWait => {
                 if self.placement.expire_node_waits(cx.now(), &mut self.table) {
                     self.reconcile_dirty(cx);

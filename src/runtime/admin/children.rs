@@ -190,35 +190,56 @@ impl Answers<'_> {
                 candidate.verdict = Verdict::Eligible;
             }
         }
-        if let Some(NotRunning::Starting { node, .. }) = not_running
-            && let Some(rate) =
-                self.ask_for_awaited_rate(GetAwaitedRate { scope, id: child.info.id.clone() }, node).await?
-        {
-            *summary = format!("its init waits on {node} for a permit of the shared rate {rate:?}");
-            return Ok(Some(explanation));
-        }
         if self.may_be_failing(std::slice::from_ref(child)).await? {
             let request = GetFailures { scope, id: Some(child.info.id.clone()) };
             let reported = self.collect_failures(request, child.info.node.as_deref()).await?;
             add_failures(child, &reported);
         }
 
-        if let Some(Failures { count, first, .. }) = child.failures
+        if let Some(failures) = child.failures
             && let Some(error) = &child.info.last_error
         {
-            let times = if count == 1 { "1 failure".into() } else { format!("{count} failures in a row") };
             let state = match not_running {
                 Some(NotRunning::Backoff { node, .. }) => Some(format!("it is backing off on {node}")),
                 None => Some(summary.clone()),
                 _ => None,
             };
             if let Some(state) = state {
-                *summary = format!("{state}, after {times}; its last error: {error}");
+                *summary = after_failures(&state, failures, error);
             }
-            *since = Some(first);
+            *since = Some(failures.first);
+        }
+        if let Some(summary) = self.describe_permit_wait(scope, &explanation).await? {
+            explanation.summary = summary;
         }
         Ok(Some(explanation))
     }
+
+    /// Returns the summary for a child whose `init` waits for a shared rate, on its node or on the one that prepares it.
+    async fn describe_permit_wait(&self, scope: ScopeId, explanation: &Explanation) -> Answer<Option<String>> {
+        let Explanation { child, summary, not_running, .. } = explanation;
+        let node = match (not_running, &child.other_node) {
+            (Some(NotRunning::Starting { node, .. }), _) => node,
+            (None, Some(next)) if child.condition == Condition::Moving => next,
+            _ => return Ok(None),
+        };
+        let request = GetAwaitedRate { scope, id: child.info.id.clone() };
+        let Some(rate) = self.ask_for_awaited_rate(request, node).await? else { return Ok(None) };
+        let wait = format!("its init waits on {node} for a permit of the shared rate {rate:?}");
+        // In a provider's outage, children spend most of their time in this wait, but the error is the cause.
+        Ok(Some(match (&child.info.last_error, child.failures) {
+            _ if not_running.is_none() => format!("{summary}; {wait}"),
+            (Some(error), Some(failures)) => after_failures(&wait, failures, error),
+            (Some(error), None) => format!("{wait}; its last error: {error}"),
+            (None, _) => wait,
+        }))
+    }
+}
+
+fn after_failures(state: &str, failures: Failures, error: &str) -> String {
+    let count = failures.count;
+    let times = if count == 1 { "1 failure".into() } else { format!("{count} failures in a row") };
+    format!("{state}, after {times}; its last error: {error}")
 }
 
 /// Returns a child as the asker can decode it, or `None` if it has to be left out.

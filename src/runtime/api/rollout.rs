@@ -7,16 +7,13 @@ use tokio::task::coop::consume_budget;
 
 use crate::admin::HaltedRollout;
 use crate::error::{RolloutError, Unavailable};
-use crate::proto::{Node, RolloutVerdict, ScopeId, Time};
+use crate::proto::{Node, RolloutPatience, RolloutVerdict, ScopeId};
 use crate::runtime::rpc::{Dispatcher, PEEKED_MAX};
 use crate::runtime::sync::lock;
 use crate::spec::Kind;
 
 /// How often the check looks again while the new version is being tried.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long the check waits at most while the new version is being tried. A host is blamed within this time even if its runs fail slowly.
-/// What is still unclear then is a single faulty child, which must not stop the update.
-const UNDECIDED_MAX: Duration = Duration::from_secs(120);
 
 /// How far the checks of one supervisor have come. A probe drops its check after a timeout, so this outlasts each of them.
 #[derive(Default)]
@@ -28,8 +25,8 @@ struct Progress {
     has_passed: bool,
     /// The kind for which a check has last failed.
     refused_for: Option<Kind>,
-    /// Since when all verdicts have been undecided.
-    undecided_since: Option<Time>,
+    /// For how long all verdicts have been undecided.
+    patience: RolloutPatience,
 }
 
 impl RolloutCheck {
@@ -60,22 +57,23 @@ impl RolloutCheck {
             // Another check has passed while this one read the table.
             _ if progress.has_passed => {}
             RolloutVerdict::Proceed => {}
-            RolloutVerdict::Undecided => {
-                let since = *progress.undecided_since.get_or_insert(now);
-                if now.since(since) < UNDECIDED_MAX {
+            RolloutVerdict::Undecided { waiters } => {
+                progress.patience.observe(now, waiters);
+                if !progress.patience.is_exhausted() {
+                    lock(&dispatcher.unready_rollouts).entry(scope).or_default();
                     return None;
                 }
             }
             RolloutVerdict::Broken { kind, node, error } => {
                 progress.refused_for = Some(kind.clone());
-                progress.undecided_since = None;
+                progress.patience = RolloutPatience::default();
                 let halted = HaltedRollout { kind: kind.clone(), node: node.clone(), error: error.clone() };
-                lock(&dispatcher.halted_rollouts).insert(scope, halted);
+                lock(&dispatcher.unready_rollouts).insert(scope, Some(halted));
                 return Some(Err(RolloutError::CannotStart { kind, node, error }));
             }
         }
         progress.has_passed = true;
-        lock(&dispatcher.halted_rollouts).remove(&scope);
+        lock(&dispatcher.unready_rollouts).remove(&scope);
         Some(Ok(()))
     }
 }

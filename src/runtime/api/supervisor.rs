@@ -340,6 +340,9 @@ impl Supervisor {
     /// an old node was stopped before the first new one started, that one waits too. One faulty child does not fail the check, and
     /// neither does a kind that fails on the older version as well. See [the manual](crate::manual::deployments).
     ///
+    /// They also wait while moved children wait in `init` for their first permit of a [shared rate](crate::manual::rates#deploys). The
+    /// 2 minutes pause as long as those children become fewer, and otherwise for at most 8 minutes.
+    ///
     /// Once a node has passed, this equals `ready` there. So the nodes that serve traffic stay ready, and the update halts at the next one.
     /// The [status](Self::status) then names the version, the kind and the error.
     ///

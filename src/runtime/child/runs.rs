@@ -258,6 +258,10 @@ impl Runs {
         }
     }
 
+    pub(crate) fn awaits_permit(&self, run: RunId) -> bool {
+        self.init_waits.contains_key(&run)
+    }
+
     /// Returns the shared rate for which the `init` of a child waits.
     pub(crate) fn awaited_rate(&self, scope: ScopeId, id: &ChildId) -> Option<Arc<str>> {
         let (_, waits) = self.init_waits.iter().find(|(run, _)| self.child_of(**run) == Some((scope, id)))?;
@@ -401,6 +405,7 @@ impl Runs {
             | ChildEvent::Leaves(_)
             | ChildEvent::UsesState
             | ChildEvent::MayIdle
+            | ChildEvent::AwaitsPermit(_)
             | ChildEvent::HasGrace(_)
             | ChildEvent::Work(_)
             | ChildEvent::WorkEnded

@@ -138,8 +138,14 @@ impl Driver {
             LoopRequest::Woken(to, result) => {
                 self.node.write().handle_wake_call_result(now, to.scope(), to.id().clone(), result)
             }
-            LoopRequest::InitWait(run, Some(rate)) => self.runs.begin_init_wait(now, run, rate),
-            LoopRequest::InitWait(run, None) => self.runs.end_init_wait(now, run),
+            LoopRequest::InitWait(run, rate) => {
+                match rate {
+                    Some(rate) => self.runs.begin_init_wait(now, run, rate),
+                    None => self.runs.end_init_wait(now, run),
+                }
+                let event = ChildEvent::AwaitsPermit(self.runs.awaits_permit(run));
+                self.node.write().handle_child(now, run, event);
+            }
             LoopRequest::Dependency(run, to) => self.node.write().note_dependency(now, run, to.scope(), to.id()),
         }
     }

@@ -178,6 +178,7 @@ impl Driver {
             (handler, began)
         };
 
+        let unready = lock(&self.dispatcher.unready_rollouts).get(&scope).cloned();
         let observations = Observations {
             lost: lost.collect(),
             refused: refused.collect(),
@@ -188,7 +189,8 @@ impl Driver {
             server_choice: self.stores.server_choice(scope),
             hung: hung.into_iter().map(with_start).collect(),
             children_max: Some(stats.children_max),
-            halted_rollout: lock(&self.dispatcher.halted_rollouts).get(&scope).cloned(),
+            rollout_waiters: if unready.is_some() { node.permit_waiters(scope) } else { 0 },
+            halted_rollout: unready.flatten(),
             overloaded,
             overloaded_kinds: node.overloaded_kinds(clocks.node, scope),
             shortage: self.shortage.current(clocks.node),

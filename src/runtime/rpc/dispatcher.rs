@@ -75,8 +75,8 @@ pub(crate) struct Dispatcher {
     pub(in crate::runtime) operator_log: OnceLock<OperatorLog>,
     pub(in crate::runtime) tasks: TaskLog,
     pub(in crate::runtime) actor_tasks: ActorTasks,
-    /// The scopes in which this node fails the readiness check of a rolling update, for the status.
-    pub(in crate::runtime) halted_rollouts: Mutex<OrdMap<ScopeId, HaltedRollout>>,
+    /// The scopes in which this node has not passed the readiness check of a rolling update, each with its failure if it has failed.
+    pub(in crate::runtime) unready_rollouts: Mutex<OrdMap<ScopeId, Option<HaltedRollout>>>,
     /// What the store's clock showed when the dispatcher's clock began, as far as sends know, or 0.
     pub(in crate::runtime) store_origin: AtomicU64,
     /// In a node, what answers the requests of operators.
@@ -125,7 +125,7 @@ impl Dispatcher {
             operator_log: OnceLock::new(),
             tasks: TaskLog::default(),
             actor_tasks: ActorTasks::default(),
-            halted_rollouts: Mutex::default(),
+            unready_rollouts: Mutex::default(),
             store_origin: AtomicU64::new(0),
             handler: OnceLock::new(),
             gateway: None,

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use haulout::proto::{Command, InstanceId, Reply, RequestId, RunId, ScopeId, StartChild, Time};
+use haulout::proto::{ChildEvent, Command, InstanceId, Reply, RequestId, RunId, ScopeId, StartChild, Time};
 use haulout::{ChildId, Spec};
 
 use crate::NodeIdx;
-use crate::children::{SimulatedRun, word};
+use crate::children::{SimulatedRun, permit_wait, word};
 use crate::cluster::{Cluster, Scheduled};
 
 /// The first request id of these calls.
@@ -44,6 +44,9 @@ impl Cluster {
     /// Plans and schedules a run that begins now.
     pub(in crate::cluster) fn begin_run(&mut self, node: NodeIdx, boot: u32, start: &StartChild) -> SimulatedRun {
         let mut simulated = self.children.begin(node, start, self.now, self.slots[node.0].options.config.start_timeout);
+        if permit_wait(start).is_some() {
+            self.queue.push(self.now, Scheduled::Report(node, boot, start.run, ChildEvent::AwaitsPermit(true)));
+        }
         self.call_in_init(node, boot, start, &mut simulated);
         self.queue.push(simulated.due().unwrap_or(self.now), Scheduled::Child(node, boot, start.run));
         simulated

@@ -144,3 +144,52 @@ fn nodes_that_leave_a_large_cluster_together_all_find_successors() {
         }
     });
 }
+
+/// Replaces a by d, whose children then wait a minute for their permits. Returns the cluster and the next new node.
+fn update_that_waits_for_permits(rules: Rules) -> (Cluster, NodeIdx) {
+    let mut cluster = cluster(rules, &["a", "b", "c"]);
+    for number in 0..24 {
+        run_child(&mut cluster, A, spec(&format!("child-{number}"), "permit:60000"));
+    }
+    add(&mut cluster, "d", "2");
+    leave(&mut cluster, A);
+    let next = cluster.add_node("e");
+    cluster.run_for(secs(5));
+    (cluster, next)
+}
+
+/// Goal: no healthy child is stopped while others are down for lack of permits. The node does take its share later.
+#[test]
+fn a_newcomer_takes_no_share_while_moved_children_wait_for_permits() {
+    needs(Rule::SharesAwaitPermits, |rules| {
+        let (mut cluster, next) = update_that_waits_for_permits(rules);
+        let has_share = |cluster: &Cluster| cluster.journal().alive().any(|run| run.node == next);
+        cluster.run_for(secs(45));
+        if has_share(&cluster) {
+            return Err("e has taken children while those of d were waiting".into());
+        }
+        cluster.expect(secs(50), "e takes its share", has_share);
+        no_overlap(&cluster)
+    });
+}
+
+/// Goal: the children of a crashed node go to the one that has waited longest, and no others move. Method: an old node crashes, or d.
+#[test]
+fn a_newcomer_that_waits_for_permits_succeeds_a_crashed_node() {
+    for crashed in [B, NodeIdx(3)] {
+        needs(Rule::CrashedAreSucceeded, |rules| {
+            let (mut cluster, next) = update_that_waits_for_permits(rules);
+            cluster.add_node("f");
+            cluster.run_for(secs(3));
+            let orphans = cluster.journal().alive().filter(|run| run.node == crashed).count();
+            let before = cluster.journal().runs().len();
+            cluster.crash(crashed);
+            cluster.run_for(secs(10));
+            let nodes = Vec::from_iter(cluster.journal().runs()[before..].iter().map(|run| run.node));
+            if nodes != vec![next; orphans] {
+                return Err(format!("{orphans} children have started on {nodes:?}"));
+            }
+            no_overlap(&cluster)
+        });
+    }
+}

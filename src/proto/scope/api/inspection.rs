@@ -11,7 +11,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
 use crate::proto::scope::placement::{Owners, Trial};
 use crate::proto::scope::runner::LocalWait;
-use crate::proto::scope::table::{Entry, Phase, has_run};
+use crate::proto::scope::table::{Entry, Phase, has_run, is_first_after_move};
 use crate::proto::wire::preferences::Mover;
 use crate::proto::{InstanceId, Page, Rule};
 use crate::spec::{ChildId, Restart, Spec};
@@ -212,7 +212,7 @@ fn condition_of(cx: &Context, claim: &Claim, spec: &Spec, has_other_owner: bool)
         ClaimState::Stopping => Condition::Stopping,
         ClaimState::Running if claim.last_error.is_none() || !is_recent() => Condition::Running,
         _ if claim.last_error.is_some() => Condition::Failing,
-        _ if claim.epoch.run > 1 && claim.restarts == 0 => Condition::Moving,
+        _ if is_first_after_move(claim.epoch, claim.restarts) => Condition::Moving,
         _ => Condition::Starting,
     }
 }

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
-use crate::proto::crdt::{Claim, ClaimState, HostBlame};
+use crate::proto::crdt::{Claim, ClaimState, HostBlame, MemberRecord};
 use crate::proto::scope::evidence::Losses;
 use crate::proto::scope::roster::{Roster, is_staying};
-use crate::proto::scope::table::Table;
+use crate::proto::scope::table::{Table, is_first_after_move};
 use crate::spec::{Kind, Restart, Spec};
 
 /// How long a run of the new version must have been up. Many children connect only in `run`, often with a timeout of 10 s. It must be
@@ -46,6 +46,38 @@ struct KindProgress {
     fails_on_older: bool,
 }
 
+/// The previous step of an update in a scope whose children wait for permits when they move.
+#[derive(Clone, Debug)]
+struct PacedStep {
+    /// The moved children that wait for their first permit.
+    waiters: u32,
+    /// Whether more may be about to. An orchestrator starts this node while the last old one that it has stopped still has its children.
+    expects_waiters: bool,
+    leaving: OrdSet<InstanceId>,
+}
+
+impl PacedStep {
+    fn begin(roster: &Roster, own: &MemberRecord) -> Option<PacedStep> {
+        let waiters = roster.permit_waiters()?;
+        let is_ahead = |other: &MemberRecord| {
+            other.version == own.version && is_staying(other) && (other.joined, &other.name) < (own.joined, &own.name)
+        };
+        let expects_waiters = roster.iter().any(|(_, member)| member.lacks_place && is_ahead(&member.record));
+        let leaving = roster.iter().filter(|(_, member)| member.is_leaving());
+        Some(PacedStep { waiters, expects_waiters, leaving: leaving.map(|(instance, _)| instance).collect() })
+    }
+
+    fn note_claim(&mut self, member: InstanceId, claim: &Claim) {
+        let is_arriving = claim.state == ClaimState::Starting && is_first_after_move(claim.epoch, claim.restarts);
+        let is_departing = claim.state != ClaimState::Declined && self.leaving.contains(&member);
+        self.expects_waiters |= is_arriving || is_departing;
+    }
+
+    fn is_under_way(&self) -> bool {
+        self.waiters > 0 || self.expects_waiters
+    }
+}
+
 /// The state of a rolling update. It is collected page by page, so that a large table does not hold up the protocol loop.
 #[derive(Clone, Debug)]
 pub(crate) struct Rollout {
@@ -63,6 +95,8 @@ pub(crate) struct Rollout {
     is_on_trial: bool,
     /// The kind for which this node has failed the check before.
     refused_for: Option<Kind>,
+    /// `None` if this node waits for no permits, as in a scope without a shared rate.
+    paced: Option<PacedStep>,
     /// Where the next page ends.
     next: Option<usize>,
 }
@@ -71,8 +105,11 @@ pub(crate) struct Rollout {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RolloutVerdict {
     Proceed,
-    /// The new version is about to show whether it works.
-    Undecided,
+    /// The new version is about to show whether it works, or the children of the previous step are not up yet.
+    Undecided {
+        /// The moved children that wait for their first permit.
+        waiters: u32,
+    },
     Broken {
         kind: Kind,
         node: Arc<str>,
@@ -109,6 +146,7 @@ impl Rollout {
             staying.clone().min_by_key(|(_, member)| (member.record.joined, &member.record.name))?;
         // If the orchestrator stops each old node before it starts a new one, even the first new node must not be ready untried.
         let may_wait = first != me || losses.has_lost_other;
+        let paced = if may_wait || !first_member.lacks_place { PacedStep::begin(roster, own) } else { None };
         Some(Rollout {
             me,
             newest: newest.map(|(instance, member)| (instance, member.record.name.clone())).collect(),
@@ -119,6 +157,7 @@ impl Rollout {
             crashes: if is_on_trial { losses.crashes } else { 0 },
             is_on_trial,
             refused_for,
+            paced,
             next: None,
         })
     }
@@ -129,10 +168,20 @@ impl Rollout {
         for (entry, record) in page.children {
             let spec = &record.value.spec;
             let kind = &spec.kind;
-            let Some(progress) = self.unproven.get_mut(kind) else { continue };
             let owner = entry.child().and_then(|child| child.owner());
             // On-demand, temporary and staying children may never come to their owner. Any other child is about to be taken by its owner.
             let may_stay_away = spec.is_on_demand() || spec.restart == Restart::Temporary || spec.stays();
+            if let Some(paced) = &mut self.paced
+                && owner.is_some()
+                && !spec.is_on_demand()
+                && spec.restart != Restart::Temporary
+            {
+                for (member, claim) in entry.claims() {
+                    paced.note_claim(member, claim);
+                }
+            }
+
+            let Some(progress) = self.unproven.get_mut(kind) else { continue };
             progress.is_tried |= !may_stay_away && owner.is_some_and(|owner| self.newest.contains_key(&owner));
 
             let mut is_proven = false;
@@ -159,13 +208,14 @@ impl Rollout {
             }
         }
         self.next = page.next;
-        self.next.is_some() && !self.unproven.is_empty()
+        let may_find_moves = self.paced.as_ref().is_some_and(|paced| !paced.is_under_way());
+        self.next.is_some() && (may_find_moves || !self.unproven.is_empty())
     }
 
     pub(crate) fn verdict(&self) -> RolloutVerdict {
         // A kind with few children may not reach the new version before the last node. It is waited for only while nothing else has run.
         let expects_children = self.first_expects_children || self.any_expects_children && !self.has_proven;
-        let mut verdict = RolloutVerdict::Proceed;
+        let mut is_undecided = self.paced.as_ref().is_some_and(PacedStep::is_under_way);
         for (kind, progress) in &self.unproven {
             let was_refused = self.refused_for.as_ref() == Some(kind);
             if (progress.runs_on_older || was_refused)
@@ -177,10 +227,11 @@ impl Rollout {
             let is_shared_outage = progress.fails_on_older && !progress.runs_on_older;
             let is_expected = progress.is_tried && !is_shared_outage || progress.runs_on_older && expects_children;
             if is_expected && self.is_on_trial || was_refused {
-                verdict = RolloutVerdict::Undecided;
+                is_undecided = true;
             }
         }
-        verdict
+        let waiters = self.paced.as_ref().map_or(0, |paced| paced.waiters);
+        if is_undecided { RolloutVerdict::Undecided { waiters } } else { RolloutVerdict::Proceed }
     }
 
     /// Returns the verdict on a kind that an older version runs or has run, if this one has shown that it can't.

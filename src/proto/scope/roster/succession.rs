@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Member, Roster, is_staying};
+use super::{Member, RolloutPatience, Roster, is_staying};
 use crate::logging::line;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
@@ -42,6 +42,8 @@ pub(super) struct Succession {
     waits_until: Option<Time>,
     /// Whether it has restarted that wait because a node of another version joined after it.
     has_waited_again: bool,
+    /// `None` unless moved children have waited for permits during that wait.
+    patience: Option<RolloutPatience>,
     /// When this node will pick a free place, if another member holds its own.
     displaced_until: Option<Time>,
     /// When this node began to search for a successor.
@@ -212,6 +214,7 @@ impl Roster {
             self.succession.waits_until = Some(cx.now() + WAIT_MAX);
             self.succession.has_waited_again = true;
         }
+        self.prolong_wait_for_permits(cx);
 
         let waits = self.succession.waits_until.is_some_and(|until| {
             cx.now() < until && self.uses_places() && self.has_older() && !self.could_run_more(table)
@@ -224,6 +227,53 @@ impl Roster {
             self.take_place(cx, table, self.free_place());
         }
         takes_place
+    }
+
+    /// Restarts the wait for a place while moved children wait for permits. No old node is stopped meanwhile, because this one is not
+    /// ready. If it took its share, it would stop healthy children only to queue them behind the others.
+    fn prolong_wait_for_permits(&mut self, cx: &Context) {
+        if self.succession.waits_until.is_none() || cx.lacks(Rule::SharesAwaitPermits) {
+            return;
+        }
+        let waiters = self.permit_waiters().unwrap_or(0);
+        if waiters == 0 && self.succession.patience.is_none() {
+            return;
+        }
+        let patience = self.succession.patience.get_or_insert_default();
+        patience.observe(cx.now(), waiters);
+        if waiters > 0 && !patience.is_exhausted() {
+            self.succession.waits_until = Some(cx.now() + WAIT_MAX);
+        }
+    }
+
+    /// Takes the place of a member that is down and about to be removed, if this node's wait was prolonged for permits. That member's
+    /// children would otherwise go to old nodes, and need a second permit when those leave.
+    pub(crate) fn succeed_crashed(&mut self, cx: &mut Context, table: &mut Table, down: &OrdSet<InstanceId>) {
+        self.prolong_wait_for_permits(cx);
+        let is_prolonged = self.succession.waits_until.is_some() && self.succession.patience.is_some();
+        if !is_prolonged || cx.is_draining() || cx.lacks(Rule::CrashedAreSucceeded) {
+            return;
+        }
+        if let Some(place) = self.vacated_place(down) {
+            line!(SCOPE, [place], info!(%place, "taking the place of a node that is down"));
+            self.take_place(cx, table, Some(place));
+            self.announce_place(cx, table);
+        }
+    }
+
+    /// Returns the place that falls to this node, if those of the `down` members go to the waiting members of its version in join order.
+    fn vacated_place(&self, down: &OrdSet<InstanceId>) -> Option<Arc<str>> {
+        let me = &self.get(self.me)?.record;
+        let is_ahead = |instance: &InstanceId| {
+            let alike = self.get(*instance).filter(|member| member.record.version == me.version);
+            alike.and_then(Member::holds_since).is_some_and(|since| (since, *instance) < (me.joined, self.me))
+        };
+        let survives = |instance: &InstanceId| !down.contains(instance);
+        let ahead = self.succession.takers("").filter(survives).filter(is_ahead).count();
+
+        let gone = down.iter().filter_map(|instance| self.get(*instance));
+        let places = gone.filter(|member| member.is_candidate() && !member.lacks_place).map(Member::place);
+        places.filter(|place| !self.succession.takers(place).any(|taker| survives(&taker))).nth(ahead)
     }
 
     /// Whether a member of another version has settled after this node, as in a rollback.

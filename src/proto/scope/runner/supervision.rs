@@ -259,6 +259,8 @@ impl Runner<'_> {
                     self.continue_stop(cx, due);
                 }
             }
+            ChildEvent::AwaitsPermit(true) => self.begin_permit_wait(cx, key, run),
+            ChildEvent::AwaitsPermit(false) => self.state.permit_waits.end(run),
             // A preparation has no run in the table, so the arms below would take its events for those of another run.
             _ if self.handle_preparing(cx, key, run, &event) => {}
             ChildEvent::Readable | ChildEvent::Prepared => {}
@@ -301,6 +303,9 @@ impl Runner<'_> {
         let epoch = run.epoch();
         let spec = run.spec().clone();
         self.table.set_phase(key, Phase::Running, cx.budget_mut());
+        if let Some(run) = self.table.run_mut(key) {
+            run.discount_permit_wait(cx.now());
+        }
         cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
         self.claims().write_claim(cx, key, ClaimState::Running);
         self.kinds().note_started(cx, key, &spec.kind);

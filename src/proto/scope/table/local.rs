@@ -131,6 +131,8 @@ pub(crate) struct Run {
     /// The level of the call for which it has taken room under the limit of on-demand children.
     room: Option<u8>,
     was_up: bool,
+    /// Whether its current `init` has waited for a permit of a shared rate.
+    has_awaited_permit: bool,
     /// Whether the child can end as idle: it is on demand, or has an idle timeout.
     may_idle: bool,
     is_stopped_as_idle: bool,
@@ -230,6 +232,7 @@ impl Run {
             may_lack_state: false,
             room: None,
             was_up: false,
+            has_awaited_permit: false,
             is_stopped_as_idle: false,
             is_replaced_without_work: false,
             may_have_ended_elsewhere: false,
@@ -392,6 +395,7 @@ impl Run {
         self.id = id;
         self.version = version;
         self.started = now;
+        self.has_awaited_permit = false;
         self.is_replaced_without_work = false;
         if let Some(history) = &mut self.history {
             history.outlived_run = None;
@@ -401,6 +405,19 @@ impl Run {
         let run = if self.epoch.birth == last.birth { last.run.max(self.epoch.run) } else { last.run };
         let run = if may_rise || self.restarts == 0 { run.saturating_add(1) } else { run };
         self.epoch = Epoch { run, ..last };
+    }
+
+    pub(crate) fn note_permit_wait(&mut self) {
+        self.has_awaited_permit = true;
+    }
+
+    /// Counts the age of a run that has just come up from now, if it has waited for a permit. After a long wait, a run that fails at once
+    /// would otherwise seem to have worked.
+    pub(crate) fn discount_permit_wait(&mut self, now: Time) {
+        debug_assert_eq!(self.phase, Phase::Running, "the start budget finds a starting run by its time");
+        if self.has_awaited_permit {
+            self.started = now;
+        }
     }
 
     pub(crate) fn count_restart(&mut self) {

@@ -112,6 +112,28 @@ subject! {
     /// - Unnoticed in random runs: children move more often if several nodes of a large cluster leave at once
     PlacesAreAnnounced,
 
+    /// A node of the newest version goes on waiting for a place while moved children wait for their first permit of a shared rate.
+    ///
+    /// Without it: It stops healthy children for its share, which then queue behind those that are down already.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/roster/succession.rs` `prolong_wait_for_permits`
+    /// - Test: `sim/tests/rules/moves/succession.rs` `a_newcomer_takes_no_share_while_moved_children_wait_for_permits`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: their children use no shared rate
+    SharesAwaitPermits,
+
+    /// A node whose wait for a place was prolonged for permits takes the place of a member that crashes.
+    ///
+    /// Without it: That member's children go to old nodes, and need a second permit when those leave.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/roster/succession.rs` `succeed_crashed`
+    /// - Test: `sim/tests/rules/moves/succession.rs` `a_newcomer_that_waits_for_permits_succeeds_a_crashed_node`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: their children use no shared rate
+    CrashedAreSucceeded,
+
     // Plans and drains
     // Explained in: rules.md#plans-and-drains
 

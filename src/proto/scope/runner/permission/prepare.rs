@@ -57,6 +57,15 @@ impl Preparations {
         matches!(self.get(key), Some((_, Stage::Decoding(_))))
     }
 
+    pub(in super::super) fn is_in_init(&self, key: &ChildKey) -> bool {
+        matches!(self.get(key), Some((_, Stage::Init(_))))
+    }
+
+    /// Returns at most how many children wait for their turn to be prepared.
+    pub(in super::super) fn queued_len(&self) -> usize {
+        self.queue.len()
+    }
+
     fn get(&self, key: &ChildKey) -> Option<(Dot, Stage)> {
         self.children.get(key).copied()
     }
