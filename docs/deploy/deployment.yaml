@@ -5,6 +5,7 @@ metadata:
   name: jobs
 spec:
   replicas: 3
+  progressDeadlineSeconds: 600 # raise it if children wait for a shared rate: see "Deploys" in docs/rates.md
   strategy:
     rollingUpdate:
       maxSurge: 1
