@@ -320,7 +320,11 @@ impl Run {
         }
         ctx.task = Some(task.clone());
         self.prepare()?;
-        let result = self.handle(&route, Box::new(error), None).await?;
+        let result = if task.has_crashed_too_often() {
+            Err(self.monitor.reject(name, "attempt_failed was given up, because its process has crashed too often"))
+        } else {
+            self.handle(&route, Box::new(error), None).await?
+        };
         let (result, mut effects) = self.conclude(&route, result)?;
         if result.is_err() {
             task.monitor.count_unhandled_failure();
@@ -386,11 +390,15 @@ impl Run {
         let ctx = self.ctx.run();
         let span = ctx.begin_span(route.name);
         let attempt = ctx.delivery.as_ref().map(Delivery::attempt);
+        let failed_task = ctx.task.clone().filter(|task| task.failure().is_some());
         if let Some(tasks) = &mut self.commits.tasks {
             tasks.note_state_before_handler(self.state.encoded());
         }
         let arguments = Arguments { state: &mut *self.state.value, ctx: &mut *self.ctx, request, subscriber };
-        let handler = (route.start)(arguments);
+        let mut handler = (route.start)(arguments);
+        if let Some(task) = failed_task {
+            handler = task.interruptible(handler);
+        }
         let mut result =
             self.commits.during_handler(caught(self.monitor.run(route.name, attempt, handler), span)).await?;
 

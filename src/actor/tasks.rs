@@ -21,6 +21,7 @@ mod askers;
 mod code;
 mod context;
 mod failure;
+mod interruption;
 mod limits;
 mod listing;
 mod live_task;
@@ -212,7 +213,8 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     ///
     /// # Errors
     /// An error or a panic undoes it, and it is not repeated. The failure is then committed without it, and
-    /// `haulout_task_failures_unhandled_total` rises.
+    /// `haulout_task_failures_unhandled_total` rises. The same holds after [`crashes_max`](TaskOptions::crashes_max) crashes during it, and
+    /// if it has run for 3 s and holds up an operator who restarts the actor or cancels the task.
     fn attempt_failed(
         actor: &mut A,
         error: &TaskError,

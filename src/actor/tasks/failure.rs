@@ -66,9 +66,7 @@ impl LiveTask {
             biased;
             result = &mut committed => result,
             () = self.shared.child.sleep(STORE_AFTER), if working.is_some() => {
-                let (sender, stored) = oneshot::channel();
-                self.shared.send(Note::StoreFailure(self.clone(), sender));
-                _ = stored.await;
+                self.store_failure().await;
                 working = None;
                 committed.await
             }
@@ -78,6 +76,18 @@ impl LiveTask {
             pending().await
         }
         working
+    }
+
+    /// Commits the head with its mark. The table builds the rows, because ones from here could restore a mark that was handled meanwhile.
+    pub(super) async fn store_failure(self: &Arc<Self>) {
+        let (sender, stored) = oneshot::channel();
+        self.shared.send(Note::StoreFailure(self.clone(), sender));
+        _ = stored.await;
+    }
+
+    /// Whether the handler of the marked failure has reached `crashes_max`, and is not called again.
+    pub(in crate::actor) fn has_crashed_too_often(&self) -> bool {
+        self.task_type.options.crashes_max.is_some_and(|max| self.progress().head.lone_crashes >= max)
     }
 
     /// Returns the rows that store the marked failure, or none if its handler has run.

@@ -146,6 +146,8 @@ impl TaskOptions {
     /// Tasks that two crashes in a row have cut off are retried in ever smaller groups. Only a crash counts in which no other such task had
     /// begun within its turn, so a task that ends its process does so at least two times more than this. A crash for any other reason
     /// counts too, so choose 3 or more. It does not end a task whose `finish` crashes, because that has to run: fix it, or cancel the task.
+    ///
+    /// Crashes during the [`attempt_failed`](super::Task::attempt_failed) of a stored failure fail only that handler, and the task goes on.
     #[doc(alias = "poison")]
     pub fn crashes_max(self, crashes: u32) -> Self {
         TaskOptions { crashes_max: Some(crashes.max(1)), ..self }

@@ -103,9 +103,17 @@ pub(super) async fn handle_stored(task: Arc<LiveTask>, _awake: Awake) {
         task.shared.child.sleep(left).await;
     }
     task.load_input().await;
+    let suspect_turn = task.await_suspect_turn_for_failure().await;
+    let is_alone = suspect_turn.as_ref().is_some_and(SuspectTurn::is_alone);
     // If a handler ends the process, the next run has to count that crash and back off further.
-    task.open(Opening::default()).await;
-    if task.failure().is_some() {
+    task.open(Opening { is_alone, ..Opening::default() }).await;
+    if let Some(turn) = suspect_turn {
+        tokio::select! {
+            biased;
+            _ = task.handle_failure(None) => {}
+            _ = task.clone().end_suspect_turn(turn) => {}
+        }
+    } else if task.failure().is_some() {
         task.handle_failure(None).await;
     }
     if has_outcome {
@@ -229,7 +237,19 @@ impl LiveTask {
         })
     }
 
-    /// Gives the turn of a suspect up once its attempt has run for a while, so that a long one does not hold up the others.
+    /// Waits for a turn among the suspects, if `attempt_failed` may be what ends the process and `crashes_max` can give it up. The handlers
+    /// that only die with it would otherwise be given up too (K12).
+    async fn await_suspect_turn_for_failure(&self) -> Option<SuspectTurn> {
+        // One counted crash suffices, because a failure with attempts left is stored as closed, so the first crash is not counted.
+        let crashes = self.progress().head.crashes;
+        let is_suspect = crashes > 0 && self.failure().is_some();
+        if !is_suspect || self.task_type.options.crashes_max.is_none() || self.has_crashed_too_often() {
+            return None;
+        }
+        Some(self.shared.child.take_suspect_turn(crashes, true).await)
+    }
+
+    /// Gives the turn of a suspect up once its code has run for a while, so that a long one does not hold up the others.
     async fn end_suspect_turn(self: Arc<Self>, turn: SuspectTurn) -> Infallible {
         let earlier = self.progress().head.crashes.saturating_sub(SUSPECT_CRASHES_MIN);
         self.shared.child.sleep(delay(SUSPECT_TURN, earlier)).await;
@@ -238,7 +258,11 @@ impl LiveTask {
             turn.until_wanted().await;
             // The store must know before the next suspect begins. If that one ended the process, this one would otherwise be blamed.
             self.progress().head.is_alone = false;
-            self.commit_head().await;
+            if self.failure().is_some() {
+                self.store_failure().await;
+            } else {
+                self.commit_head().await;
+            }
         }
         drop(turn);
         pending().await

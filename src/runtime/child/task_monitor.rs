@@ -8,7 +8,10 @@ use tracing::warn;
 use super::context::ChildContext;
 use crate::admin::{TaskInfo, TaskState, TaskWait};
 use crate::logging::{Escaped, target};
+use crate::runtime::codec::values;
 use crate::runtime::observe::tasks::{Attempt, QueueWait, TaskKey, TaskLog, Topic};
+use crate::runtime::rpc::Request;
+use crate::runtime::rpc::actor_requests::{ChangeTasks, TaskChange};
 use crate::runtime::store::task_rows::{Head, REPORTED_CRASHES_MIN};
 use crate::runtime::system::simulation::{Trace, trace};
 
@@ -110,6 +113,20 @@ impl TaskMonitor {
     /// Shows the task's own error again, in place of a panic that is over.
     pub(crate) fn clear_panic(&self, head: &Head) {
         self.log().update(&self.key, |task| task.error = head.problem());
+    }
+
+    /// Whether an operator's request to cancel this task waits in the actor's inbox.
+    pub(crate) fn is_cancel_queued(&self) -> bool {
+        let to = self.ctx.target();
+        let bodies = self.ctx.dispatcher().with(|calls, _| {
+            let changes =
+                calls.queued_requests(&to).filter(|request| request.name.as_bytes() == ChangeTasks::NAME.as_bytes());
+            Vec::from_iter(changes.map(|request| request.body.clone()))
+        });
+        bodies.iter().any(|body| match values::read(body) {
+            Ok(ChangeTasks { name, change: TaskChange::Cancel, .. }) => name.is_none_or(|name| name == self.name),
+            _ => false,
+        })
     }
 
     /// Counts a failure that is committed without its handler.

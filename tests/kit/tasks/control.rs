@@ -10,7 +10,7 @@ use super::tenant::{
 };
 use crate::{millis, secs, seeds};
 
-async fn unhandled_failures(cluster: &Cluster) -> u64 {
+pub(super) async fn unhandled_failures(cluster: &Cluster) -> u64 {
     cluster.nodes()[0].supervisor().node().stats().await.unwrap().task_failures_unhandled
 }
 

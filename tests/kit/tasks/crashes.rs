@@ -15,7 +15,7 @@ use crate::actors::monitoring::warnings;
 use crate::{millis, secs, seeds};
 
 /// Crashes and restarts the nodes on which a task asks for that, until `is_done` holds. Returns how often it has.
-async fn crash_on_request(
+pub(super) async fn crash_on_request(
     cluster: &Cluster,
     outside: &Outside,
     within: Duration,

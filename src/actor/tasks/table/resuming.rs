@@ -188,7 +188,8 @@ impl TaskTable {
         }
 
         let has_crashed_too_often = task_type.options.crashes_max.is_some_and(|max| head.lone_crashes >= max);
-        let is_given_up = has_crashed_too_often && progress.outcome.is_none();
+        // With a marked failure, the crashes have cut off `attempt_failed`, and only that is given up.
+        let is_given_up = has_crashed_too_often && progress.outcome.is_none() && head.unhandled.is_none();
         if is_given_up {
             progress.outcome = Some(Err(TaskError::crashed()));
             // If the last crash has cut off an attempt, its backoff was for the next attempt, and `finish` need not wait. After any other
