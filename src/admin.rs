@@ -15,6 +15,7 @@ mod handlers;
 mod history;
 mod plan;
 mod problems;
+mod rates;
 mod status;
 mod tasks;
 
@@ -27,6 +28,7 @@ pub use handlers::{HandlerError, HandlerStats, Handlers, RunningHandler};
 pub use history::{HistoryEntry, HistoryEvent};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
+pub use rates::RateStatus;
 pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 #[cfg(feature = "runtime")]
 pub(crate) use status::{HaltedRollout, LostCommits, Observations, RefusedHost};

@@ -121,6 +121,8 @@ pub(crate) enum Command {
     },
     /// Lets a drained node run children again
     Undrain { node: String },
+    /// Ends the hold of a shared rate on every node
+    EndHold { rate: String },
     /// Shows crashes, deploys, moves, failures and commands
     Events(Events),
     /// Prints the metrics of a node, in the text format of Prometheus

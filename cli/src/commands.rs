@@ -7,6 +7,7 @@ mod events;
 mod handlers;
 mod members;
 mod overrides;
+mod rates;
 mod status;
 mod store;
 mod top;
@@ -41,6 +42,7 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Call(call) => changes::call(context, call).await,
         Command::Drain { node, timeout } => members::drain(context, &node, timeout).await,
         Command::Undrain { node } => members::undrain(context, &node).await,
+        Command::EndHold { rate } => rates::end_hold(context, &rate).await,
         Command::Events(options) => events::events(context, options).await,
         Command::Metrics { node } => members::metrics(context, &node).await,
         Command::State(command) => store::state(context, command).await,

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use haulout::admin::{
     Activity, BusyChildren, ChildDescription, ChildLoad, ChildSummary, Condition, Counts, Explanation, Failures,
-    FoundChildren, HistoryEntry, LostMember, MemberStatus, Minute, Problem, Report, ScopeStatus,
+    FoundChildren, HistoryEntry, LostMember, MemberStatus, Minute, Problem, RateStatus, Report, ScopeStatus,
 };
 use haulout::messages::PendingMessage;
 use haulout::proto::wire::json_forms::{NUMBER, PlainNumber, RAW_VALUE};
@@ -88,6 +88,17 @@ fn lost_member(LostMember { info, at, has_crashed, .. }: &LostMember) -> Value {
     json!({"name": info.name, "addr": info.addr, "version": info.version, "state": state, "since": time(*at)})
 }
 
+fn rate(rate: &RateStatus) -> Value {
+    json!({
+        "name": rate.name,
+        "interval_seconds": rate.interval.as_secs_f64(),
+        "burst": rate.burst,
+        "waiting": rate.waiting,
+        "hold_seconds": rate.hold.map(|left| left.as_secs_f64()),
+        "blocked_seconds": rate.blocked_for.as_secs_f64(),
+    })
+}
+
 pub fn status(status: &ScopeStatus) -> Value {
     let overdue = status.overdue_messages();
     let unmoved = status.unmoved_messages();
@@ -101,6 +112,7 @@ pub fn status(status: &ScopeStatus) -> Value {
         "children": counts(&status.children),
         "kinds": status.kinds.iter().map(|(kind, of_kind)| json!({"kind": kind, "children": counts(of_kind)})).collect::<Value>(),
         "suspended": suspended.map(child).collect::<Value>(),
+        "rates": status.rates().iter().map(rate).collect::<Value>(),
         "messages_overdue": overdue.map_or(0, |overdue| overdue.count),
         "overdue_seconds_max": overdue.map(|overdue| overdue.oldest.as_secs_f64()),
         "messages_unmoved": unmoved.map_or(0, |unmoved| unmoved.count),

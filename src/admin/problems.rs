@@ -17,6 +17,8 @@ use crate::status::ChildState;
 const NAMED_MAX: usize = 5;
 /// A child may fail of an outage this long before its node reports the store as failing.
 const STORE_REPORT_DELAY: Duration = Duration::from_secs(2);
+/// A hold is a problem when it has blocked waiters for this long. Providers seldom ask for more.
+const BLOCKED_TOO_LONG: Duration = Duration::from_secs(600);
 
 /// Something that needs the attention of an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +72,8 @@ pub enum ProblemKind {
     /// A rolling update is halted, because a node of the new version fails `Supervisor::ready_for_rollout`. Or it waits, because
     /// moved children wait for a shared rate.
     Rollout = 12,
+    /// The hold of a shared rate has blocked waiters for 10 minutes.
+    Rate = 13,
     /// A problem that another version of haulout has serialized.
     #[default]
     #[serde(other)]
@@ -103,7 +107,7 @@ fn follows_outage(since: SystemTime, outage: SystemTime) -> bool {
 
 impl ScopeStatus {
     /// Returns what needs attention, causes first: the store and its effects, lost commits, a halted update, members, refused hosts,
-    /// capacity, children, handlers, tasks, inboxes and messages. Children that start, move or stop are no problem, and neither is a node
+    /// capacity, rates, children, handlers, tasks, inboxes and messages. Children that start, move or stop are no problem, and neither is a node
     /// that is drained or has left.
     pub fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
@@ -127,6 +131,7 @@ impl ScopeStatus {
         problems.extend(self.refusal_problems());
         problems.extend(self.capacity_problem());
         problems.extend(self.first_call_problems());
+        problems.extend(self.hold_problems());
         for condition in [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting] {
             problems.extend(self.child_problems(condition));
         }
@@ -191,6 +196,19 @@ impl ScopeStatus {
         }
         let count = problems.len();
         summarised(problems, count, ["update", "updates"], "halted")
+    }
+
+    fn hold_problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for rate in self.rates().iter().filter(|rate| rate.blocked_for >= BLOCKED_TOO_LONG) {
+            let text = format!(
+                "the shared rate {:?} is held, and has blocked waiters for 10 minutes or more: if that is a mistake, use haulout end-hold",
+                rate.name
+            );
+            problems.push(Problem::new(ProblemKind::Rate, text));
+        }
+        let count = problems.len();
+        summarised(problems, count, ["rate", "rates"], "held")
     }
 
     fn capacity_problem(&self) -> Option<Problem> {

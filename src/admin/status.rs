@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ChildLoad, ChildSummary, Condition, RunningHandler, TaskInfo};
+use super::{ChildLoad, ChildSummary, Condition, RateStatus, RunningHandler, TaskInfo};
 use crate::proto::store::messages::OVERDUE_MAX;
 use crate::spec::{ChildId, Kind};
 use crate::status::MemberInfo;
@@ -92,6 +92,9 @@ pub struct NodeReport {
     /// `None` if it is older than 0.1.3.
     #[serde(default)]
     pub(crate) observations: Option<Box<Observations>>,
+    /// 0.1.7 sends none.
+    #[serde(default)]
+    pub(crate) rates: Vec<RateStatus>,
 }
 
 /// The trouble that one node sees in a scope.

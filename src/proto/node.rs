@@ -292,6 +292,19 @@ impl Node {
         }
     }
 
+    /// Drains this node in one scope only, or ends that. It does nothing while the whole node is drained or leaves.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn drain_scope(&mut self, now: Time, scope: ScopeId, is_drained: bool) {
+        self.before_input(now);
+        if let Some(scope) = self.scopes.get_mut(&scope)
+            && !self.cx.is_draining()
+            && !self.cx.is_drained()
+        {
+            scope.publish_drained(&mut self.cx, is_drained);
+        }
+        self.after_input();
+    }
+
     /// Handles the result of a request to the store of a scope.
     pub fn handle_store(&mut self, now: Time, scope: ScopeId, ticket: u64, result: Result<store::Answer, StoreError>) {
         self.before_input(now);

@@ -134,6 +134,8 @@ pub struct Calls<C, W> {
     /// Whether the node is leaving, and so makes no new calls.
     is_draining: bool,
     requests_taken: u64,
+    /// haulout's own children, whose calls the metrics leave out.
+    uncounted: Vec<Target>,
     rules: Rules,
 }
 
@@ -150,6 +152,7 @@ impl<C, W> Calls<C, W> {
             outputs: VecDeque::new(),
             is_draining: false,
             requests_taken: 0,
+            uncounted: Vec::new(),
             rules,
         }
     }
@@ -448,7 +451,7 @@ impl<C, W> Calls<C, W> {
     pub fn take(&mut self, now: Time, to: &Target, run: RunMark, waker: impl FnOnce() -> W) -> Option<Taken> {
         let taken = self.inboxes.take(now, to, run, waker, &mut self.conns);
         if let Some(Taken { back, request, .. }) = &taken {
-            if to.node().is_none() {
+            if to.node().is_none() && !self.uncounted.contains(to) {
                 self.requests_taken += 1;
             }
             self.begin_reply(now, to, *back, request);
@@ -482,11 +485,20 @@ impl<C, W> Calls<C, W> {
         (self.lanes.len(), self.inboxes.len())
     }
 
+    /// Leaves the calls to a child out of the metrics.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn leave_uncounted(&mut self, to: Target) {
+        if !self.uncounted.contains(&to) {
+            self.uncounted.push(to);
+        }
+    }
+
     /// Adds the metrics of calls to `stats`.
     pub fn measure(&self, stats: &mut Stats) {
         stats.requests_taken += self.requests_taken;
         stats.requests_shed += self.conns.shed.count;
-        stats.calls_in_flight += self.lanes.len() as u64;
+        let uncounted: usize = self.uncounted.iter().map(|to| self.lanes.len_of(to)).sum();
+        stats.calls_in_flight += self.lanes.len().saturating_sub(uncounted) as u64;
         self.relays.measure(stats);
     }
 

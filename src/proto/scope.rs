@@ -681,9 +681,8 @@ impl Scope {
         Some(explanation)
     }
 
-    /// Publishes whether an operator has drained this node.
-    pub(crate) fn publish_drained(&mut self, cx: &mut Context) {
-        let is_drained = cx.is_drained();
+    /// Publishes whether this node is drained.
+    pub(crate) fn publish_drained(&mut self, cx: &mut Context, is_drained: bool) {
         self.roster.change_me(cx, &mut self.table, |record| {
             record.draining = is_drained;
             record.set_drained(is_drained);

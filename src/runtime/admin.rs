@@ -11,6 +11,7 @@ mod description;
 mod handle;
 mod handlers;
 mod history;
+mod holds;
 mod overrides;
 mod requests;
 mod send_attempt;

@@ -459,6 +459,24 @@ macro_rules! admin_methods {
                 admin.access.record("undrain", node, admin.drain(node, Some(false))).await.map(drop)
             }
 
+            /// Ends the [hold](crate::rates::SharedRate::hold) of a shared rate on every node that declares it, in any scope. Returns
+            /// whether it was held. Permits resume at the rate, without a burst. A hold that begins during this call may end too.
+            ///
+            /// # Errors
+            /// [`AdminError::Refused`] if no member of this scope declares the rate, or a node of haulout 0.1.7 does. Nothing was
+            /// changed then. That error or [`AdminError::Unanswered`] if a node with the rate does not answer: try again.
+            ///
+            /// # Example
+            /// ```
+            /// # async fn example(handle: haulout::Client) -> Result<(), haulout::AdminError> {
+            /// let was_held = handle.end_hold("provider").await?;
+            /// # Ok(()) }
+            /// ```
+            pub async fn end_hold(&self, rate: &str) -> Result<bool, AdminError> {
+                let admin = self.admin();
+                admin.access.record("end-hold", rate, admin.end_hold(rate)).await
+            }
+
             /// Returns the metrics of a member, like [`Node::prometheus_text`](crate::Node::prometheus_text) there.
             ///
             /// # Errors

@@ -10,6 +10,7 @@
 mod access;
 mod census;
 mod inputs;
+mod keepers;
 pub(crate) mod launch;
 pub(crate) mod leave_timeout;
 mod leaving;
@@ -93,6 +94,7 @@ struct Driver {
     inputs: Inputs,
     exit: Exit,
     rates: Arc<Rates>,
+    block: Option<keepers::Block>,
     census: Arc<Census>,
 }
 
@@ -150,6 +152,7 @@ impl Driver {
             }
             self.report_blocking_children(now, late.unwrap_or_default());
             self.stall_detector.check(now, self.runs.threads().turns());
+            self.review_keepers(now);
             self.dispatcher.handlers.running.check(&self.name, now);
 
             // Uses the time that was checked for lateness. A pause right here is noticed in the next turn.

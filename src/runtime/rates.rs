@@ -2,23 +2,30 @@
 //!
 //! Each rate has a hidden scope, which only the nodes that declare it join. Its one child, the `keeper`, hands out the times of permits.
 //! Each node has a `pool` of the times that it was granted, which its `asker` refills. `limit` is what a node declares, `handle` what users
-//! hold, and `pace` says how many attempts of tasks may line up for permits.
+//! hold, and `pace` says how many attempts of tasks may line up for permits. `schedule` is the keeper's arithmetic, and `holds` what a node
+//! knows of holds.
 
 mod asker;
 mod handle;
+mod holds;
 pub(crate) mod keeper;
 mod limit;
 mod pace;
 mod pool;
+mod schedule;
 
 use std::sync::{Arc, Mutex};
 
 use super::observe::series::Series;
-use super::sync::lock;
+use super::sync::{erased, lock};
+use crate::admin::RateStatus;
 use crate::error::RateError;
+use crate::proto::ScopeId;
 use crate::proto::base::ordered::OrdMap;
+pub(crate) use asker::{end_hold, forget_hold};
 pub use handle::SharedRate;
 pub use limit::RateLimit;
+pub(crate) use limit::knows_holds;
 pub(crate) use pace::Pace;
 pub(crate) use pool::Pool;
 
@@ -47,6 +54,35 @@ impl Rates {
 
     pub(crate) fn remove(&self, name: &Arc<str>) {
         lock(&self.0).remove(name);
+    }
+
+    fn declared_in(&self, scope: ScopeId) -> Vec<Arc<Pool>> {
+        lock(&self.0).values().filter(|pool| pool.is_declared_in(scope)).cloned().collect()
+    }
+
+    /// Starts the keepers of the rates that a scope declares. Until it has settled, its store may yet show nodes that already have them.
+    pub(crate) fn note_settled(&self, scope: ScopeId) {
+        for pool in self.declared_in(scope) {
+            if let Ok(dispatcher) = pool.dispatcher() {
+                dispatcher.user.spawn(erased(asker::start_keeper(pool)));
+            }
+        }
+    }
+
+    /// Keeps the rates of a scope usable that could not be joined, and so will never settle.
+    pub(crate) fn note_not_joined(&self, scope: ScopeId) {
+        for pool in self.declared_in(scope) {
+            pool.allow_keeper();
+        }
+    }
+
+    /// Returns the hidden scopes of all rates.
+    pub(crate) fn scopes(&self) -> Vec<ScopeId> {
+        lock(&self.0).values().map(|pool| pool.scope()).collect()
+    }
+
+    pub(crate) fn status(&self, scope: ScopeId) -> Vec<RateStatus> {
+        self.declared_in(scope).iter().map(|pool| pool.status()).collect()
     }
 
     pub(crate) fn series(&self) -> Vec<Series> {

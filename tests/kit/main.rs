@@ -17,6 +17,7 @@ mod outages_with_tasks;
 mod overload;
 mod overrides;
 mod panicking_readers;
+mod rate_keepers;
 mod rates;
 mod reports;
 mod reports_guide;

@@ -50,6 +50,7 @@ mod moves {
 /// Invalid input, and user code that blocks.
 mod misuse {
     pub(crate) mod bad_input;
+    pub(crate) mod blocked_keepers;
     pub(crate) mod blocking_children;
     pub(crate) mod blocking_users;
 }

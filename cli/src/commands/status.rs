@@ -135,6 +135,7 @@ fn print_scope(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
     }
 
     print_keys(out, status)?;
+    super::rates::print(out, &status.rates())?;
     print_suspended(out, status)?;
 
     let store_problems = status.members.iter().filter_map(|member| match &member.report {

@@ -15,6 +15,7 @@ mod keys;
 mod lines;
 mod messages;
 mod monitoring;
+mod rates;
 mod record;
 mod rows;
 mod schemas;

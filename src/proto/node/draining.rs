@@ -16,7 +16,7 @@ pub(super) fn set(cx: &mut Context, scopes: &mut Scopes, is_drained: bool) -> Re
     let has_changed = cx.set_drained(is_drained);
     if has_changed {
         for scope in scopes.values_mut() {
-            scope.publish_drained(cx);
+            scope.publish_drained(cx, is_drained);
         }
     }
     Reply::Drained(has_changed)

@@ -205,6 +205,11 @@ impl<C> Lanes<C> {
         self.calls.len()
     }
 
+    /// Returns the number of pending calls to one child.
+    pub(super) fn len_of(&self, to: &Target) -> usize {
+        self.lanes.get(to).map_or(0, |lane| lane.calls)
+    }
+
     /// Returns the callers that wait for calls with higher numbers than `after`.
     pub(super) fn callers_after(&mut self, after: CallNo) -> impl Iterator<Item = &mut C> {
         self.calls.range_mut((Excluded(after), Unbounded)).filter_map(|(_, call)| call.caller.as_mut())

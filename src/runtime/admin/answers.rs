@@ -118,6 +118,7 @@ impl Answers<'_> {
             unmoved_messages: (unmoved.count > 0).then_some(unmoved),
             keys: Some(self.read(|node| Some(node.key_fingerprints())).await?),
             observations: Some(Box::new(observations)),
+            rates: self.in_loop(|access| access.rates()).await?.status(scope),
         };
 
         // The program and the console of 0.1.2 would say that nothing needs attention.

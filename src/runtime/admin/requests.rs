@@ -96,6 +96,9 @@ requests! {
     "override" OverrideChild { scope: ScopeId, id: ChildId, change: Override, by: Option<Arc<str>> } -> Overridden, by override_child;
     /// Without `is_drained`, it changes nothing.
     "drain" Drain { is_drained: Option<bool>, by: Option<Arc<str>> } -> DrainProgress, by drain;
+    /// The two steps that end the hold of a shared rate. The first replies whether it was held.
+    "forget-hold" ForgetHold { rate: Arc<str> } -> bool, by forget_hold;
+    "end-hold" EndHold { rate: Arc<str> } -> (), by end_hold;
     /// The timeline after a position, and the node's current position.
     "timeline" GetTimeline { scope: ScopeId, after: u64 } -> (Vec<HistoryEntry>, u64), by timeline;
     "inherit" Inherit { scope: ScopeId, legacy: Legacy, activity: Option<Vec<Minute>> } -> (), by inherit;

@@ -518,6 +518,14 @@ impl ScopeBuilder {
         self
     }
 
+    /// Runs the kinds that are registered so far on this runtime, and not on the user's.
+    pub(super) fn spawning_on(mut self, runtime: &tokio::runtime::Handle) -> Self {
+        for runner in self.runners.values_mut() {
+            runner.spawn_on(runtime.clone());
+        }
+        self
+    }
+
     /// Has `join` connect a type of task to the shared rate that it names.
     pub(crate) fn pace(mut self, pace: Arc<Pace>) -> Self {
         self.paces.push(pace);
@@ -542,9 +550,19 @@ impl ScopeBuilder {
             return Err(StoreError::Config(why.into()).into());
         }
 
+        let node = self.node.clone();
+        let scope = ScopeId::of(&self.setup.name);
+        let joined = self.join_with_rates(scope).await;
+        if joined.is_err() {
+            node.rates().note_not_joined(scope);
+        }
+        joined
+    }
+
+    async fn join_with_rates(self, scope: ScopeId) -> Result<Supervisor, JoinScopeError> {
         // The rates come first, because start-up children may ask for them at once.
         for (name, limit) in self.rates.clone() {
-            self.node.declare_rate(name, limit).await?;
+            self.node.declare_rate(scope, name, limit).await?;
         }
         for pace in &self.paces {
             let Some(pool) = self.node.rates().pool(pace.rate_name) else {

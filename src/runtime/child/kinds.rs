@@ -103,6 +103,14 @@ where
     Runner { run: Arc::new(run), read: Some(read), conversions: Some(Conversions::of::<C>()), check_state: None }
 }
 
+impl Runner {
+    /// Spawns the runs on this runtime, and not on the user's.
+    pub(crate) fn spawn_on(&mut self, runtime: Handle) {
+        let run = self.run.clone();
+        self.run = Arc::new(move |_: &Handle, report, spec| run(&runtime, report, spec));
+    }
+}
+
 /// Returns the runner for a closure, which receives its arguments as bytes.
 pub(crate) fn closure<F, Fut>(run: F) -> Runner
 where

@@ -20,6 +20,7 @@ use crate::runtime::observe::history::Histories;
 use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::tasks::Clocks;
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
+use crate::runtime::rates::Rates;
 use crate::runtime::rpc::{Dispatcher, LoopRequest, PendingReply, Untyped};
 use crate::runtime::store::send_queue::SendQueue;
 use crate::runtime::store::{PendingMessages, SavedStates, Store};
@@ -172,6 +173,10 @@ impl<'a> LoopAccess<'a> {
 
     pub(crate) fn awaited_rate(self, scope: ScopeId, id: &ChildId) -> Option<Arc<str>> {
         self.0.runs.awaited_rate(scope, id)
+    }
+
+    pub(crate) fn rates(self) -> Arc<Rates> {
+        self.0.rates.clone()
     }
 
     pub(crate) fn note_sent(self, scope: ScopeId) {

@@ -303,6 +303,7 @@ fn assemble(
         leave_timeout,
         exit: Default::default(),
         rates: Arc::default(),
+        block: None,
         census: Arc::default(),
     };
     let left = left.subscribe();

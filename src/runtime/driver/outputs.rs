@@ -196,8 +196,9 @@ impl Driver {
     }
 
     fn emit(&mut self, now: Time, scope: ScopeId, event: Event) {
-        // No event says that this node itself is up.
         if event == Event::Settled {
+            self.rates.note_settled(scope);
+            // No event says that this node itself is up.
             let me = self.node.read().identity().instance;
             let me = self.node.read().members(scope).into_iter().find(|member| member.instance == me);
             if let Some(me) = me {

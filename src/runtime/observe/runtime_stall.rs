@@ -96,6 +96,12 @@ impl StallDetector {
         self.last = Some(Check { at: now, probes_run, child_turns, queued: metrics.global_queue_depth() });
     }
 
+    /// Returns a lower bound of the time for which the oldest probe has waited, whether the runtime is blocked or only busy.
+    pub(crate) fn probe_wait(&self) -> Duration {
+        let waiting = self.probes_sent - self.stall.probes_run.load(Ordering::SeqCst);
+        CHECK_INTERVAL * waiting.saturating_sub(1) as u32
+    }
+
     fn send_probe(&mut self) {
         self.probes_sent += 1;
         let stall = self.stall.clone();

@@ -72,8 +72,18 @@ pub(crate) const RATE_PERMITS: Family =
     Family::counter("haulout_rate_permits", &["rate"], "Permits of a shared rate that were taken on this node.");
 pub(crate) const RATE_WAIT: Family =
     Family::counter("haulout_rate_wait_seconds", &["rate"], "The sum of the waits for those permits.");
+pub(crate) const RATE_HOLD: Family = Family::gauge(
+    "haulout_rate_hold_seconds",
+    &["rate"],
+    "For how much longer a shared rate is held, as far as this node knows.",
+);
+pub(crate) const RATE_BLOCKED: Family = Family::gauge(
+    "haulout_rate_blocked_seconds",
+    &["rate"],
+    "For how long that hold has blocked waiters on this node.",
+);
 
-pub(crate) const FAMILIES: [Family; 10] = [
+pub(crate) const FAMILIES: [Family; 12] = [
     CHILD_QUARANTINED,
     CHILD_OVERLOADED,
     CHILD_LOAD,
@@ -84,6 +94,8 @@ pub(crate) const FAMILIES: [Family; 10] = [
     RATE_WAIT_MAX,
     RATE_PERMITS,
     RATE_WAIT,
+    RATE_HOLD,
+    RATE_BLOCKED,
 ];
 
 /// The value of such a metric for one set of labels.

@@ -1,21 +1,26 @@
 //! Asks the keeper of a rate for the permits that a node lacks.
 //!
-//! A node has one asker at most, which never gives a call up. The keeper would not notice that, and would grant permits to requests that
-//! nobody waits for.
+//! A node has one asker at most. When nobody waits any more, it withdraws its request with a second one and still awaits the answer, so a
+//! grant that is already on its way can serve the next waiter.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::keeper::{self, Ask, Grant, KEPT_MAX, PERMITS_MAX};
+use super::limit::TIME_MAX;
 use super::pool::Pool;
-use crate::error::{CallError, RateError, Unavailable};
+use crate::error::{CallError, InDoubt, RateError, Unavailable};
 use crate::proto::Time;
 use crate::runtime::rpc::{Access, Dispatcher};
+use crate::runtime::sync::lock;
 
 /// The timeout of a call, beyond the time for which the keeper may keep it.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The wait after a call has failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How often a node looks for the keeper while it may not start one, or waits for an answer.
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The task that refills a pool, until no permit is lacking.
 pub(super) struct Asker {
@@ -30,20 +35,37 @@ impl Asker {
 
     pub(super) async fn run(mut self) {
         let Ok(dispatcher) = self.pool.dispatcher() else { return };
-        let mut lacking_since = dispatcher.clock.now();
         while let Some(count) = self.next_count() {
             let sent = dispatcher.clock.now();
-            match ask(&self.pool, &dispatcher, count, sent.since(lacking_since)).await {
-                Ok(grant) if grant.delays.is_empty() => {}
-                Ok(grant) => {
-                    lacking_since = dispatcher.clock.now();
-                    self.accept(grant, sent, lacking_since);
+            let request = self.pool.state.update_quietly(|state| {
+                let lacking_since = *state.lacking_since.get_or_insert(sent);
+                Ask {
+                    count: count as u32,
+                    waited: sent.since(lacking_since),
+                    ahead: state.ahead(sent, self.pool.limit),
+                    ..Ask::default()
                 }
+            });
+            let answer = tokio::select! {
+                biased;
+                answer = ask(&self.pool, request) => answer,
+                never = self.withdraw_when_unwanted() => never,
+            };
+            match answer {
+                Ok(grant) if grant.delays.is_empty() => {}
+                Ok(grant) => self.accept(grant, sent, dispatcher.clock.now()),
                 Err(_) if dispatcher.is_loop_gone() => return self.fail(Unavailable::NodeGone),
                 Err(_) if self.pool.is_deserted() => return self.fail(Unavailable::Leaving),
-                Err(_) => dispatcher.timers.sleep(RETRY_PAUSE).await,
+                Err(_) => pause_after_failure(&self.pool, &dispatcher).await,
             }
         }
+    }
+
+    /// Has the keeper answer the pending request once no permit is lacking. Never ends.
+    async fn withdraw_when_unwanted<T>(&self) -> T {
+        self.pool.state.wait_for(|state| state.lack() == 0).await;
+        _ = ask(&self.pool, Ask { withdraws: true, ..Ask::default() }).await;
+        pending().await
     }
 
     /// Returns how many permits are lacking, or ends the asker. Both happen under one lock, so that a new claim is never left without an
@@ -62,6 +84,7 @@ impl Asker {
     fn accept(&self, grant: Grant, sent: Time, now: Time) {
         let round_trip = now.since(sent).saturating_sub(grant.kept);
         self.pool.state.update(|state| {
+            state.lacking_since = None;
             let usual = state.round_trip;
             let excess = round_trip.saturating_sub(usual);
             // The usual round trip falls at once and grows slowly, so one stall does not excuse the next. A keeper that has moved far away
@@ -94,29 +117,91 @@ impl Drop for Asker {
     }
 }
 
-async fn ask(pool: &Pool, dispatcher: &Arc<Dispatcher>, count: usize, waited: Duration) -> Result<Grant, CallError> {
-    let child = Access::of_node(dispatcher, pool.scope()).on_demand(keeper::spec());
-    let (held_until, keeper) = pool.state.read(|state| (state.held_until, state.keeper));
-    let ask = Ask { count: count as u32, waited, hold: held_until.since(dispatcher.clock.now()), keeper };
-    let kept_max = if count == 0 { Duration::ZERO } else { KEPT_MAX };
-    let grant = child.call(ask).within(kept_max + CALL_TIMEOUT).await?;
+/// Completes a request with what this node knows, and calls the keeper.
+async fn ask(pool: &Pool, mut request: Ask) -> Result<Grant, CallError> {
+    let dispatcher = pool.dispatcher()?;
+    let access = Access::of_node(&dispatcher, pool.scope());
+    let may_start = pool.state.read(|state| state.may_start_keeper);
+    let child = if may_start { access.on_demand(keeper::spec()) } else { access.child(keeper::KIND) };
+    let kept_max = if request.count == 0 { Duration::ZERO } else { KEPT_MAX };
+    let call = {
+        let _sending = lock(&pool.sending);
+        request.node = Some(pool.node);
+        pool.state.read(|state| {
+            request.hold = state.holds.own.since(dispatcher.clock.now());
+            request.keeper = state.keeper;
+        });
+        child.uncounted().call(request).within(kept_max + CALL_TIMEOUT).begin()
+    };
+    let grant = tokio::select! {
+        biased;
+        grant = call => grant?,
+        () = until_keeper_has_moved(pool, &dispatcher) => return Err(InDoubt::TimeUp.into()),
+    };
     pool.state.update_quietly(|state| state.keeper = grant.keeper);
+    pool.update_holds(|holds, now| holds.hear(now, grant.hold.min(TIME_MAX)));
     Ok(grant)
 }
 
-/// Starts the keeper, unless it runs. If that fails, the first claim does it.
-pub(super) async fn start_keeper(pool: Arc<Pool>) {
-    if let Ok(dispatcher) = pool.dispatcher() {
-        _ = ask(&pool, &dispatcher, 0, Duration::ZERO).await;
+/// Resolves when the keeper runs on another node than at first. A node whose runtime is blocked can't say so in an answer.
+async fn until_keeper_has_moved(pool: &Pool, dispatcher: &Dispatcher) {
+    let scope = pool.scope();
+    let mut first = None;
+    loop {
+        let host = dispatcher.read(move |node| node.host_of(scope, keeper::spec().id(), None)).await;
+        if let Ok(Some(Ok(host))) = host {
+            if first.is_some_and(|first| first != host) {
+                return;
+            }
+            first = Some(host);
+        }
+        dispatcher.timers.sleep(LOOKUP_INTERVAL).await;
     }
 }
 
-/// Tells the keeper of this node's hold. It tries twice, because the first call may have gone to a keeper that has crashed.
+async fn pause_after_failure(pool: &Pool, dispatcher: &Dispatcher) {
+    dispatcher.timers.sleep(RETRY_PAUSE).await;
+    _ = dispatcher.timers.timeout(LOOKUP_INTERVAL, pool.state.wait_for(|state| state.may_start_keeper)).await;
+}
+
+/// Starts the keeper unless it runs, so that its first interval passes before it is needed. If that fails, the first claim does it.
+pub(super) async fn start_keeper(pool: Arc<Pool>) {
+    // The scope of the rate may have settled before this node found the others. A call that may start nothing searches them.
+    let is_running = ask(&pool, Ask::default()).await.is_ok();
+    pool.allow_keeper();
+    if !is_running {
+        _ = ask(&pool, Ask::default()).await;
+    }
+}
+
+/// Tells the keeper of this node's hold.
 pub(super) async fn pass_hold_on(pool: &Pool) -> Result<(), RateError> {
     let dispatcher = pool.dispatcher()?;
-    if ask(pool, &dispatcher, 0, Duration::ZERO).await.is_ok() {
-        return Ok(());
-    }
-    ask(pool, &dispatcher, 0, Duration::ZERO).await.map_err(RateError::HoldUnconfirmed)?;
-    Ok(())
+    let calls = async {
+        // The first call may go to a keeper that has crashed, or come before there is one.
+        while ask(pool, Ask::default()).await.is_err() {
+            if dispatcher.is_loop_gone() || pool.state.read(|state| state.may_start_keeper) {
+                return ask(pool, Ask::default()).await.map(drop);
+            }
+            pause_after_failure(pool, &dispatcher).await;
+        }
+        Ok(())
+    };
+    let result = dispatcher.timers.timeout(2 * CALL_TIMEOUT, calls).await;
+    result.unwrap_or(Err(InDoubt::TimeUp.into())).map_err(RateError::HoldUnconfirmed)
+}
+
+/// Makes this node forget its hold, and waits until the keeper has all requests that repeat it. Returns whether the rate was held.
+pub(crate) async fn forget_hold(pool: &Pool) -> Result<bool, CallError> {
+    let was_held = pool.state.read(|state| state.holds.own) > pool.now();
+    pool.update_holds(|holds, now| holds.own = holds.own.min(now));
+    let grant = ask(pool, Ask::default()).await?;
+    // An idle node would not hear of the end that follows.
+    pool.update_holds(|holds, now| holds.hear(now, Duration::ZERO));
+    Ok(was_held || !grant.hold.is_zero())
+}
+
+/// Ends the keeper's hold. Each node must have forgotten its own, or its next request would bring it back.
+pub(crate) async fn end_hold(pool: &Pool) -> Result<(), CallError> {
+    ask(pool, Ask { ends_hold: true, ..Ask::default() }).await.map(drop)
 }

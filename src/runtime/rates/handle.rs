@@ -58,7 +58,8 @@ impl SharedRate {
         }
     }
 
-    /// Gives no permit on any node for this long, up to a year, as after a `429` with a `Retry-After`. It never shortens an earlier hold.
+    /// Gives no permit on any node for this long, up to a year, as after a `429` with a `Retry-After`. It never shortens an earlier hold:
+    /// [`Supervisor::end_hold`](crate::Supervisor::end_hold) ends one.
     ///
     /// It applies on this node at once. Other nodes may use the permits that they have for another 100 ms after it returns. A hold
     /// survives a deploy, but may end early if a node crashes. It costs one call between nodes.

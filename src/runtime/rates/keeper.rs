@@ -12,10 +12,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::limit::{RateLimit, TIME_MAX};
+use super::limit::knows_holds;
 use super::pool::Pool;
+use super::schedule::{AHEAD_MAX, Schedule};
 use crate::error::BoxError;
-use crate::proto::Time;
+use crate::proto::{InstanceId, Time};
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::inbox::Received;
 use crate::runtime::child::reply_to::ReplyTo;
@@ -25,17 +26,16 @@ use crate::spec::ChildSpec;
 
 /// The kind and the id of the keeper.
 pub(crate) const KIND: &str = "rate-keeper";
-/// How long before its time a permit is granted, at most. It has to cover a round trip, or a single node could not use the whole rate.
-const AHEAD_MAX: Duration = Duration::from_millis(100);
-/// A request is answered when the next permit is this near, so that one answer covers several.
-const AHEAD_MIN: Duration = Duration::from_millis(50);
+/// How often a keeper with requests checks the limit, which rises when the last member with a lower one has gone.
+const LIMIT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A request that has waited this long is answered without permits, so that its call needs no longer timeout.
 pub(super) const KEPT_MAX: Duration = Duration::from_secs(5);
 /// The most permits in one answer.
 pub(super) const PERMITS_MAX: usize = 1_024;
 
-/// Asks for up to `count` permits. With 0, it only starts the keeper and passes the hold on.
-#[derive(Serialize, Deserialize)]
+/// Asks for up to `count` permits. With 0, it only starts the keeper and passes the hold on. 0.1.7 neither sends nor reads the fields
+/// that have a default.
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Ask {
     pub(super) count: u32,
     /// For how long the node has been without a permit that it wants. The longest wait goes first, also at a new keeper.
@@ -44,6 +44,16 @@ pub(super) struct Ask {
     pub(super) hold: Duration,
     /// The run of the keeper that has last answered the node.
     pub(super) keeper: u64,
+    #[serde(default)]
+    pub(super) node: Option<InstanceId>,
+    /// How long before their time the node wants its permits at most, if its waiters give up soon.
+    #[serde(default)]
+    pub(super) ahead: Option<Duration>,
+    /// Whether the node's earlier request is to be answered without permits, because nobody waits for them any more.
+    #[serde(default)]
+    pub(super) withdraws: bool,
+    #[serde(default)]
+    pub(super) ends_hold: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -54,6 +64,9 @@ pub(super) struct Grant {
     pub(super) kept: Duration,
     /// Tells the runs of the keeper apart.
     pub(super) keeper: u64,
+    /// For how much longer the rate is held. 0.1.7 does not send it.
+    #[serde(default)]
+    pub(super) hold: Duration,
 }
 
 impl Request for Ask {
@@ -61,58 +74,14 @@ impl Request for Ask {
     type Reply = Grant;
 }
 
-pub(super) fn spec() -> ChildSpec {
+pub(crate) fn spec() -> ChildSpec {
     ChildSpec::raw(KIND, KIND, Vec::new()).expect("the name is valid as an id and as a kind")
-}
-
-/// When permits are due.
-struct Schedule {
-    limit: RateLimit,
-    /// When the last permit was due. Within a burst, that is before it was granted.
-    last: Option<Time>,
-    /// No permit is due before this time, and so none collects for a burst.
-    not_before: Time,
-}
-
-impl Schedule {
-    /// Returns the schedule of a keeper whose predecessor has left this wait for the next permit, or nothing.
-    fn new(limit: RateLimit, now: Time, wait: Option<Duration>) -> Self {
-        match wait {
-            Some(wait) => Schedule { limit, last: None, not_before: now + wait.min(TIME_MAX) },
-            // A predecessor may have granted permits just before it crashed.
-            None => Schedule { limit, last: Some(now + AHEAD_MAX), not_before: now },
-        }
-    }
-
-    /// Returns when the next permit is due. It is in the past if permits have collected.
-    fn next(&self, now: Time) -> Time {
-        let RateLimit { interval, burst } = self.limit;
-        let collected_for = interval.saturating_mul(burst - 1);
-        let oldest = Time::ZERO + now.since(Time::ZERO).saturating_sub(collected_for);
-        let after_last = self.last.map_or(Time::ZERO, |last| last + interval);
-        after_last.max(oldest).max(self.not_before)
-    }
-
-    /// Takes up to `count` permits that are due within `ahead`, and returns their delays.
-    fn take(&mut self, now: Time, ahead: Duration, count: usize) -> Vec<u32> {
-        let mut delays = Vec::new();
-        while delays.len() < count && self.next(now) <= now + ahead {
-            let due = self.next(now);
-            self.last = Some(due);
-            delays.push(due.since(now).as_micros() as u32);
-        }
-        delays
-    }
-
-    fn hold(&mut self, now: Time, time: Duration) {
-        if !time.is_zero() {
-            self.not_before = self.not_before.max(now + time.min(TIME_MAX));
-        }
-    }
 }
 
 /// A request that waits for its turn.
 struct Waiting {
+    node: Option<InstanceId>,
+    ahead: Duration,
     count: usize,
     received: Time,
     waited: Duration,
@@ -123,30 +92,66 @@ impl Waiting {
     fn total_wait(&self, now: Time) -> Duration {
         self.waited.saturating_add(now.since(self.received))
     }
-
-    fn answer(self, keeper: u64, now: Time, delays: Vec<u32>) {
-        self.reply.send(Grant { delays, kept: now.since(self.received), keeper });
-    }
 }
 
 struct Keeper {
     id: u64,
+    pool: Arc<Pool>,
     schedule: Schedule,
     /// The longest wait first.
     queue: VecDeque<Waiting>,
+    /// The shortest `ahead` of the requests since the last permit.
+    shortest_ahead: Duration,
 }
 
 impl Keeper {
     fn receive(&mut self, now: Time, mut received: Received) {
-        let Some((Ask { count, waited, hold, keeper }, reply)) = received.read() else { return };
-        self.schedule.hold(now, hold);
-        let new = Waiting { count: (count as usize).min(PERMITS_MAX), received: now, waited, reply };
-        // A request for another run has waited for this one to start. Its node would take that for a late grant, and drop the permits.
-        if count == 0 || keeper != self.id {
-            return new.answer(self.id, now, Vec::new());
+        let Some((ask, reply)) = received.read::<Ask>() else { return };
+        if ask.ends_hold {
+            self.schedule.end_hold(now);
+            // The nodes that wait would otherwise report the hold until their turn.
+            self.dismiss(now, |_| true);
         }
-        let position = self.queue.partition_point(|other| other.total_wait(now) >= waited);
+        self.schedule.hold(now, ask.hold);
+        self.show_hold(self.schedule.held_until);
+        if ask.withdraws {
+            self.dismiss(now, |waiting| waiting.node == ask.node);
+        }
+
+        let new = Waiting {
+            node: ask.node,
+            ahead: ask.ahead.unwrap_or(AHEAD_MAX).min(AHEAD_MAX),
+            count: (ask.count as usize).min(PERMITS_MAX),
+            received: now,
+            waited: ask.waited,
+            reply,
+        };
+        // A request for another run has waited for this one to start. Its node would take that for a late grant, and drop the permits.
+        if ask.count == 0 || ask.keeper != self.id {
+            return self.grant(now, new, Vec::new());
+        }
+        self.shortest_ahead = self.shortest_ahead.min(new.ahead);
+        let position = self.queue.partition_point(|other| other.total_wait(now) >= ask.waited);
         self.queue.insert(position, new);
+    }
+
+    /// Lets this node report the hold even if nobody asks for permits.
+    fn show_hold(&self, until: Time) {
+        self.pool.update_holds(|holds, _| holds.of_own_keeper = until);
+    }
+
+    fn grant(&self, now: Time, to: Waiting, delays: Vec<u32>) {
+        let hold = self.schedule.held_until.since(now);
+        to.reply.send(Grant { delays, kept: now.since(to.received), keeper: self.id, hold });
+    }
+
+    /// Answers some requests without permits.
+    fn dismiss(&mut self, now: Time, is_dismissed: impl Fn(&Waiting) -> bool) {
+        while let Some(position) = self.queue.iter().position(&is_dismissed) {
+            if let Some(waiting) = self.queue.remove(position) {
+                self.grant(now, waiting, Vec::new());
+            }
+        }
     }
 
     /// Answers the requests whose turn has come, and those that the keeper has kept for too long.
@@ -154,35 +159,52 @@ impl Keeper {
         // Each node gets its share of the permits that are in reach, so that many nodes all get some often.
         let in_reach = (AHEAD_MAX.as_nanos() / self.schedule.limit.interval.as_nanos()) as usize;
         let share = ((in_reach + self.schedule.limit.burst as usize) / self.queue.len().max(1)).max(1);
-        while self.schedule.next(now) <= now + AHEAD_MIN
+        while self.time_to_grant(now) == Some(Duration::ZERO)
             && let Some(first) = self.queue.pop_front()
         {
             if !first.reply.is_closed() {
-                let delays = self.schedule.take(now, AHEAD_MAX, first.count.min(share));
-                first.answer(self.id, now, delays);
+                let delays = self.schedule.take(now, first.ahead, first.count.min(share));
+                self.grant(now, first, delays);
+                self.shortest_ahead = AHEAD_MAX;
             }
         }
-        while let Some(position) = self.queue.iter().position(|waiting| now.since(waiting.received) >= KEPT_MAX) {
-            if let Some(overdue) = self.queue.remove(position) {
-                overdue.answer(self.id, now, Vec::new());
-            }
-        }
+        self.dismiss(now, |waiting| now.since(waiting.received) >= KEPT_MAX);
     }
 
-    /// Returns the time until a request has to be answered, if there is one.
+    /// Returns the time until the first request can be granted a permit.
+    fn time_to_grant(&self, now: Time) -> Option<Duration> {
+        let mut ahead = self.queue.front()?.ahead;
+        // Nobody needs a rare permit early. A patient node would otherwise take each one before an impatient node may.
+        if self.schedule.limit.interval >= AHEAD_MAX {
+            ahead = ahead.min(self.shortest_ahead);
+        }
+        // Only half, so that one answer covers several permits.
+        Some(self.schedule.next(now).since(now + ahead / 2))
+    }
+
+    /// Returns the time until a request may have to be answered, if there is one.
     fn time_to_answer(&self, now: Time) -> Option<Duration> {
         let oldest = self.queue.iter().map(|waiting| waiting.received).min()?;
-        let until_permit = self.schedule.next(now).since(now + AHEAD_MIN);
-        Some(until_permit.min((oldest + KEPT_MAX).since(now)))
+        let until_overdue = (oldest + KEPT_MAX).since(now);
+        Some(self.time_to_grant(now)?.min(until_overdue).min(LIMIT_CHECK_INTERVAL))
+    }
+}
+
+impl Drop for Keeper {
+    fn drop(&mut self) {
+        self.show_hold(Time::ZERO);
     }
 }
 
 /// One run of the keeper.
 pub(crate) async fn run(ctx: ChildContext, pool: Arc<Pool>) -> Result<(), BoxError> {
     let dispatcher = ctx.dispatcher();
-    let wait = ctx.inherited().unwrap_or(None);
-    let schedule = Schedule::new(pool.lowest_limit(), dispatcher.clock.now(), wait);
-    let mut keeper = Keeper { id: u64::from_be_bytes(random()?), schedule, queue: VecDeque::new() };
+    let scope = pool.scope();
+    let handover = ctx.inherited().unwrap_or(None);
+    let schedule = Schedule::new(pool.lowest_limit(), dispatcher.clock.now(), handover);
+    let mut keeper =
+        Keeper { id: u64::from_be_bytes(random()?), pool, schedule, queue: VecDeque::new(), shortest_ahead: AHEAD_MAX };
+    keeper.show_hold(keeper.schedule.held_until);
     let mut inbox = ctx.inbox();
     loop {
         let pause = keeper.time_to_answer(dispatcher.clock.now());
@@ -194,32 +216,14 @@ pub(crate) async fn run(ctx: ChildContext, pool: Arc<Pool>) -> Result<(), BoxErr
             },
             () = dispatcher.timers.sleep(pause.unwrap_or_default()), if pause.is_some() => {}
         }
-        keeper.schedule.limit = pool.lowest_limit();
+        keeper.schedule.limit = keeper.pool.lowest_limit();
         keeper.answer(dispatcher.clock.now());
     }
 
-    let now = dispatcher.clock.now();
-    for waiting in keeper.queue {
-        waiting.answer(keeper.id, now, Vec::new());
-    }
-    Ok(ctx.hand_over(&keeper.schedule.next(now).since(now))?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn at(millis: u64) -> Time {
-        Time::ZERO + Duration::from_millis(millis)
-    }
-
-    #[test]
-    fn a_burst_starts_empty_fills_at_the_rate_and_is_emptied_by_a_hold() {
-        let limit = RateLimit::new(10, Duration::from_secs(1)).burst(3);
-        let mut schedule = Schedule::new(limit, at(5_000), None);
-        assert_eq!(schedule.next(at(5_000)), at(5_200));
-        assert_eq!(schedule.take(at(9_000), AHEAD_MAX, 10), [0, 0, 0, 100_000]);
-        schedule.hold(at(9_000), Duration::from_secs(2));
-        assert_eq!(schedule.take(at(10_950), AHEAD_MAX, 10), [50_000]);
-    }
+    keeper.dismiss(dispatcher.clock.now(), |_| true);
+    // The pool's list of members may still lack the one that has just joined, and that takes over.
+    let members = dispatcher.read(move |node| node.members(scope)).await?;
+    keeper.schedule.limit = keeper.pool.limit.lowest_with(&members);
+    let handover = keeper.schedule.handover(dispatcher.clock.now(), members.iter().all(knows_holds));
+    Ok(ctx.hand_over(&handover)?)
 }

@@ -10,6 +10,12 @@ pub(super) const TIME_MAX: Duration = Duration::from_secs(365 * 86_400);
 /// The labels of a member in the scope of a rate.
 const INTERVAL_LABEL: &str = "interval-nanos";
 const BURST_LABEL: &str = "burst";
+const HOLDS_LABEL: &str = "knows-holds";
+
+/// Whether a member of a rate's scope tells a hold from other waits, and can end it. 0.1.7 does neither.
+pub(crate) fn knows_holds(member: &MemberInfo) -> bool {
+    member.labels.iter().any(|(key, _)| key == HOLDS_LABEL)
+}
 
 /// How many permits a [`SharedRate`](super::SharedRate) gives, for [`ScopeBuilder::shared_rate`](crate::ScopeBuilder::shared_rate).
 ///
@@ -46,8 +52,12 @@ impl RateLimit {
     }
 
     /// Returns the labels with which this node joins the scope of the rate.
-    pub(crate) fn labels(self) -> [(&'static str, String); 2] {
-        [(INTERVAL_LABEL, self.interval.as_nanos().to_string()), (BURST_LABEL, self.burst.to_string())]
+    pub(crate) fn labels(self) -> [(&'static str, String); 3] {
+        [
+            (INTERVAL_LABEL, self.interval.as_nanos().to_string()),
+            (BURST_LABEL, self.burst.to_string()),
+            (HOLDS_LABEL, "1".into()),
+        ]
     }
 
     /// Returns the strictest of this limit and those that the members have declared.
@@ -64,6 +74,11 @@ impl RateLimit {
             }
         }
         self
+    }
+
+    /// Returns for how long unused permits collect.
+    pub(super) fn collected_for(self) -> Duration {
+        self.interval.saturating_mul(self.burst - 1)
     }
 
     /// Returns how long after its time a permit may still be used. Timers and threads are always a little late.

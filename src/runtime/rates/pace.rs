@@ -3,7 +3,7 @@
 //! An attempt gets a turn, is committed as open, and takes its permit last, so that a stall of the store does not end in a burst. It holds
 //! a slot from its turn on, which should be only shortly before the permit. While permits come often, as many attempts line up as are
 //! needed to cover a commit. While they are rare or held, none does. A *probe* then waits without a slot, and its permit goes to the
-//! attempt that follows, unless it expires during that one's commit.
+//! attempt that follows, unless it expires during that one's commit. If they do expire, one attempt lines up in place of a probe.
 
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
@@ -24,6 +24,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const LEAD_MAX: Duration = Duration::from_millis(2_500);
 /// The least, which covers a round trip to the keeper and late timers.
 const LEAD_MIN: Duration = Duration::from_millis(60);
+/// How many attempts go without a probe after the permit of one has expired. So probes waste at most 3 % of the permits.
+const UNPROBED_ATTEMPTS: u32 = 32;
 
 /// The use of a shared rate by one type of task on this node.
 pub(crate) struct Pace {
@@ -40,8 +42,10 @@ struct State {
     last_permit: Time,
     /// About the shortest time that recent attempts have taken from their turn to their commit.
     commit_delay: Duration,
-    /// Whether an attempt has waited in vain since the last permit.
-    is_stalled: bool,
+    /// When the first attempt began to wait that has done so in vain since the last permit.
+    stalled_since: Option<Time>,
+    /// How many more attempts go without a probe, because the permit of one has expired.
+    unprobed: u32,
     is_probing: bool,
     /// When an attempt has last got a turn, or has waited for its permit.
     last_progress: Time,
@@ -52,11 +56,22 @@ struct State {
 
 impl State {
     fn note_permit(&mut self, waiting_since: Time, now: Time) {
+        // The wait of an attempt that has given up is part of the gap. The next one would otherwise give up as early.
+        let waiting_since = self.stalled_since.take().unwrap_or(waiting_since);
         let gap = now.since(waiting_since.max(self.last_permit));
         // A hold is one long gap, and says nothing about those that follow.
         self.gap = if self.gap > GAP_MAX || gap > GAP_MAX { gap } else { (self.gap * 7 + gap) / 8 };
         self.last_permit = now;
-        self.is_stalled = false;
+        self.unprobed = self.unprobed.saturating_sub(1);
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.stalled_since.is_some()
+    }
+
+    /// Whether the permit of a probe is likely to expire before an attempt is committed.
+    fn would_probe_waste(&self, pool: &Pool) -> bool {
+        self.unprobed > 0 || self.commit_delay > pool.limit.lateness_max()
     }
 }
 
@@ -147,7 +162,7 @@ impl Pace {
         limits: &Arc<NodeLimits>,
     ) -> bool {
         let gap = state.gap.max(pool.limit.interval);
-        if gap <= GAP_MAX && !state.is_stalled {
+        if gap <= GAP_MAX && !state.is_stalled() {
             // An attempt may have to wait for the commit that is under way, and then for its own.
             let lead = (state.commit_delay * 5 / 2 + LEAD_MIN).min(LEAD_MAX);
             return lined_up as u128 <= lead.as_nanos() / gap.as_nanos();
@@ -156,10 +171,8 @@ impl Pace {
             return false;
         }
 
-        // A probe would only waste a permit if that expires during a commit.
-        let is_store_slow = state.commit_delay > pool.limit.lateness_max();
         let has_spare = state.spare.is_some_and(|expiry| pool.is_valid(expiry));
-        if has_spare || is_store_slow && !state.is_stalled {
+        if has_spare || state.would_probe_waste(pool) && !state.is_stalled() {
             return true;
         }
         if !state.is_probing
@@ -186,9 +199,14 @@ impl Pace {
     fn has_stalled(&self, pool: &Pool, since: Time) -> bool {
         let state = &mut *lock(&self.state);
         state.last_progress = pool.now();
-        let patience = (state.gap.max(pool.limit.interval) * 3).max(PATIENCE_MIN);
-        state.is_stalled |= pool.now().since(since.max(state.last_permit)) > patience;
-        state.is_stalled
+        let mut patience = (state.gap.max(pool.limit.interval) * 3).max(PATIENCE_MIN);
+        if state.would_probe_waste(pool) {
+            patience = patience.max(pool.round().saturating_mul(2));
+        }
+        if pool.now().since(since.max(state.last_permit)) > patience {
+            state.stalled_since.get_or_insert(since);
+        }
+        state.is_stalled()
     }
 }
 
@@ -200,6 +218,9 @@ impl PacedAttempt<'_> {
         if spare.is_some_and(|expiry| pool.is_valid(expiry)) {
             return true;
         }
+        if spare.is_some_and(|expiry| expiry < since) {
+            lock(&pace.state).unprobed = UNPROBED_ATTEMPTS;
+        }
         let Some(claim) = claim.or_else(|| pace.pool.get().map(Pool::claim)) else { return false };
         let has_permit = tokio::select! {
             biased;
@@ -210,7 +231,7 @@ impl PacedAttempt<'_> {
         if has_permit {
             state.note_permit(since, pool.now());
         } else {
-            state.is_stalled = true;
+            state.stalled_since.get_or_insert(since);
         }
         has_permit
     }

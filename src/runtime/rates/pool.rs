@@ -4,27 +4,37 @@
 //! itself checks that it is not late, so the permits of a stall expire and do not follow it as a burst.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use tokio::sync::watch;
 
 use super::asker;
+use super::holds::Holds;
 use super::limit::{RateLimit, TIME_MAX};
+use crate::admin::RateStatus;
 use crate::error::{RateError, Unavailable};
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::{ScopeId, Time};
-use crate::runtime::observe::series::{RATE_PERMITS, RATE_WAIT, RATE_WAIT_MAX, RATE_WAITING, Series};
+use crate::proto::{InstanceId, ScopeId, Time};
+use crate::runtime::observe::series::{
+    RATE_BLOCKED, RATE_HOLD, RATE_PERMITS, RATE_WAIT, RATE_WAIT_MAX, RATE_WAITING, Series,
+};
 use crate::runtime::rpc::Dispatcher;
 use crate::runtime::sync::{Watched, erased};
 use crate::spec::RATE_SCOPE_PREFIX;
 use crate::status::MemberInfo;
+
+/// For how long a waiter that has given up is taken as typical of its node.
+const IMPATIENT_FOR: Duration = Duration::from_secs(60);
+/// Twice the usual lateness of the keeper's timer.
+const TIMER_MARGIN: Duration = Duration::from_millis(4);
 
 /// One rate on one node.
 pub(crate) struct Pool {
     pub(crate) name: Arc<str>,
     /// What this node has declared.
     pub(crate) limit: RateLimit,
+    pub(super) node: InstanceId,
     /// Weak, because the dispatcher owns the limits of tasks, which own the pool.
     dispatcher: Weak<Dispatcher>,
     /// The nodes that declare the rate. The cell is set when this node has joined them.
@@ -32,6 +42,8 @@ pub(crate) struct Pool {
     pub(super) state: Watched<State>,
     /// Only its holder waits for the next permit, so permits go to the waiters in order.
     gate: tokio::sync::Mutex<()>,
+    /// Is held from reading the node's hold until the request with it is queued, so that the keeper gets the changes in order.
+    pub(super) sending: Mutex<()>,
 }
 
 #[derive(Default)]
@@ -41,7 +53,16 @@ pub(super) struct State {
     claims_made: u64,
     /// When the granted permits are due, the earliest first.
     permits: VecDeque<Time>,
-    pub(super) held_until: Time,
+    pub(super) holds: Holds,
+    /// The scopes that declare the rate on this node.
+    scopes: Vec<ScopeId>,
+    /// Whether this node's requests start a keeper if they find none.
+    pub(super) may_start_keeper: bool,
+    /// Since when the node has asked without getting a permit. It outlasts the waiters, or a node whose waiters have a short timeout would
+    /// never get its turn.
+    pub(super) lacking_since: Option<Time>,
+    /// When a waiter has last given up, and after how long.
+    given_up: Option<(Time, Duration)>,
     pub(super) has_asker: bool,
     /// The run of the keeper that has last answered.
     pub(super) keeper: u64,
@@ -59,8 +80,26 @@ impl State {
         self.claims.len().saturating_sub(self.permits.len())
     }
 
+    fn longest_wait(&self, now: Time) -> Duration {
+        self.claims.values().next().map_or(Duration::ZERO, |since| now.since(*since))
+    }
+
+    /// Returns how long before their time permits should be granted, if waiters have lately given up. A permit is lost if its waiter gives
+    /// up between the grant and that time, so this is a small part of their patience.
+    pub(super) fn ahead(&self, now: Time, limit: RateLimit) -> Option<Duration> {
+        let (_, patience) = self.given_up.filter(|(at, _)| now.since(*at) < IMPATIENT_FOR)?;
+        let for_round_trip = self.round_trip.saturating_sub(limit.interval) * 2;
+        let ahead = patience.max(self.longest_wait(now)) / 10 + for_round_trip + TIMER_MARGIN;
+        // A permit that is granted late is not lost if it can collect for a burst.
+        Some(ahead.saturating_sub(limit.collected_for()))
+    }
+
+    fn observe_holds(&mut self, now: Time) {
+        self.holds.observe(now, !self.claims.is_empty());
+    }
+
     pub(super) fn add_permit(&mut self, due: Time) {
-        if due >= self.held_until {
+        if due >= self.holds.own {
             self.permits.push_back(due);
         }
     }
@@ -82,14 +121,16 @@ enum Step {
 }
 
 impl Pool {
-    pub(crate) fn new(dispatcher: &Arc<Dispatcher>, name: Arc<str>, limit: RateLimit) -> Arc<Self> {
+    pub(crate) fn new(dispatcher: &Arc<Dispatcher>, node: InstanceId, name: Arc<str>, limit: RateLimit) -> Arc<Self> {
         Arc::new(Pool {
             name,
             limit,
+            node,
             dispatcher: Arc::downgrade(dispatcher),
             members: OnceLock::new(),
             state: Watched::default(),
             gate: tokio::sync::Mutex::new(()),
+            sending: Mutex::new(()),
         })
     }
 
@@ -97,7 +138,7 @@ impl Pool {
         format!("{RATE_SCOPE_PREFIX}{}", self.name)
     }
 
-    pub(super) fn scope(&self) -> ScopeId {
+    pub(crate) fn scope(&self) -> ScopeId {
         ScopeId::of(&self.scope_name())
     }
 
@@ -109,12 +150,29 @@ impl Pool {
         self.dispatcher().map_or(Time::ZERO, |dispatcher| dispatcher.clock.now())
     }
 
-    /// Notes that this node has joined the scope of the rate, and starts the keeper, so that its first interval passes before it is needed.
-    pub(crate) fn note_joined(self: &Arc<Self>, members: watch::Receiver<Vec<MemberInfo>>) {
+    /// Notes that this node has joined the scope of the rate.
+    pub(crate) fn note_joined(&self, members: watch::Receiver<Vec<MemberInfo>>) {
         _ = self.members.set(members);
-        if let Ok(dispatcher) = self.dispatcher() {
-            dispatcher.user.spawn(erased(asker::start_keeper(self.clone())));
+    }
+
+    pub(crate) fn note_declared_in(&self, scope: ScopeId) {
+        if !self.is_declared_in(scope) {
+            self.state.update_quietly(|state| state.scopes.push(scope));
         }
+    }
+
+    pub(super) fn is_declared_in(&self, scope: ScopeId) -> bool {
+        self.state.read(|state| state.scopes.contains(&scope))
+    }
+
+    pub(super) fn allow_keeper(&self) {
+        self.state.update(|state| state.may_start_keeper = true);
+    }
+
+    /// Returns how long a node may wait for its turn if all members want permits.
+    pub(super) fn round(&self) -> Duration {
+        let count = self.members.get().map_or(1, |members| members.borrow().len());
+        self.lowest_limit().interval.saturating_mul(count as u32)
     }
 
     pub(super) fn lowest_limit(&self) -> RateLimit {
@@ -130,26 +188,52 @@ impl Pool {
     /// Whether a permit that expires at this time may be used now.
     pub(super) fn is_valid(&self, expiry: Time) -> bool {
         let now = self.now();
-        expiry >= now && self.state.read(|state| state.held_until <= now)
+        expiry >= now && self.state.read(|state| state.holds.own <= now)
     }
 
     /// Holds the rate on this node, and drops the permits that are due meanwhile.
     pub(super) fn hold(&self, time: Duration) {
         let until = self.now() + time.min(TIME_MAX);
-        self.state.update(|state| {
-            state.held_until = state.held_until.max(until);
-            state.permits.retain(|due| *due >= until);
+        self.update_holds(|holds, _| holds.own = holds.own.max(until));
+        self.state.update(|state| state.permits.retain(|due| *due >= until));
+    }
+
+    pub(super) fn update_holds(&self, change: impl FnOnce(&mut Holds, Time)) {
+        let now = self.now();
+        self.state.update_quietly(|state| {
+            // An earlier hold may have ended unnoticed, and its waiters must not count for this one.
+            state.observe_holds(now);
+            change(&mut state.holds, now);
+            state.observe_holds(now);
         });
     }
 
-    pub(super) fn series(&self) -> [Series; 4] {
+    pub(super) fn status(&self) -> RateStatus {
+        let now = self.now();
+        let RateLimit { interval, burst } = self.lowest_limit();
+        self.state.update_quietly(|state| {
+            state.observe_holds(now);
+            RateStatus {
+                name: self.name.clone(),
+                interval,
+                burst,
+                waiting: state.claims.len(),
+                hold: Some(state.holds.left(now)).filter(|left| !left.is_zero()),
+                blocked_for: state.holds.blocked_for(),
+            }
+        })
+    }
+
+    pub(super) fn series(&self) -> [Series; 6] {
         let now = self.now();
         let labels = [&*self.name];
-        self.state.read(|state| {
-            let longest_wait = state.claims.values().next().map_or(Duration::ZERO, |since| now.since(*since));
+        self.state.update_quietly(|state| {
+            state.observe_holds(now);
             [
+                RATE_HOLD.series(&labels, state.holds.left(now).as_secs_f64()),
+                RATE_BLOCKED.series(&labels, state.holds.blocked_for().as_secs_f64()),
                 RATE_WAITING.series(&labels, state.claims.len() as f64),
-                RATE_WAIT_MAX.series(&labels, longest_wait.as_secs_f64()),
+                RATE_WAIT_MAX.series(&labels, state.longest_wait(now).as_secs_f64()),
                 RATE_PERMITS.series(&labels, state.taken as f64),
                 RATE_WAIT.series(&labels, state.waited.as_secs_f64()),
             ]
@@ -161,6 +245,7 @@ impl Pool {
         let number = self.state.update_quietly(|state| {
             state.claims_made += 1;
             state.claims.insert(state.claims_made, now);
+            state.observe_holds(now);
             state.claims_made
         });
         self.ask_if_needed();
@@ -221,6 +306,16 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        self.pool.state.update_quietly(|state| state.claims.remove(&self.number));
+        let now = self.pool.now();
+        let was_last = self.pool.state.update_quietly(|state| {
+            state.observe_holds(now);
+            let Some(since) = state.claims.remove(&self.number) else { return false };
+            state.given_up = Some((now, now.since(since)));
+            state.lack() == 0
+        });
+        if was_last {
+            // Wakes the asker, which withdraws its request.
+            self.pool.state.update(|_| ());
+        }
     }
 }

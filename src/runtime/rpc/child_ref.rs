@@ -85,7 +85,7 @@ impl Access {
 
     fn hold(self, to: Target, start: Option<Arc<Spec>>) -> Arc<ChildHandle> {
         self.dispatcher.with(|calls, _| calls.hold(&to));
-        Arc::new(ChildHandle { access: self, to, start, if_exists: false })
+        Arc::new(ChildHandle { access: self, to, start, if_exists: false, is_counted: true })
     }
 }
 
@@ -97,6 +97,8 @@ pub(super) struct ChildHandle {
     start: Option<Arc<Spec>>,
     /// Whether its requests are only for an actor that has a saved state.
     if_exists: bool,
+    /// Whether its calls count in the metrics of calls.
+    pub(super) is_counted: bool,
 }
 
 impl Drop for ChildHandle {
@@ -125,12 +127,26 @@ impl ChildRef {
         let Ok(handle) = &self.handle else { return self.clone() };
         let ChildHandle { access, to, start, .. } = &**handle;
         access.dispatcher.with(|calls, _| calls.hold(to));
-        let handle = ChildHandle { access: access.clone(), to: to.clone(), start: start.clone(), if_exists };
+        let handle = ChildHandle {
+            access: access.clone(),
+            to: to.clone(),
+            start: start.clone(),
+            if_exists,
+            is_counted: handle.is_counted,
+        };
         ChildRef { handle: Ok(Arc::new(handle)) }
     }
 
     pub(in crate::runtime) fn is_only_if_exists(&self) -> bool {
         self.handle.as_ref().is_ok_and(|handle| handle.if_exists)
+    }
+
+    /// Leaves the calls of a handle out of the metrics, because they are not the user's. The handle must not have been cloned.
+    pub(in crate::runtime) fn uncounted(mut self) -> ChildRef {
+        if let Some(handle) = self.handle.as_mut().ok().and_then(Arc::get_mut) {
+            handle.is_counted = false;
+        }
+        self
     }
 
     pub(in crate::runtime) fn access(&self) -> Result<Access, SpecError> {
@@ -340,6 +356,14 @@ impl<R> CallChild<R> {
         runtime.spawn(erased(async move {
             let _ = call.finish().await;
         }));
+    }
+}
+
+impl<R: Request> CallChild<R> {
+    /// Queues the request at once, and not when the result is first polled.
+    pub(in crate::runtime) fn begin(self) -> impl Future<Output = Result<R::Reply, CallError>> {
+        let call = self.call.run();
+        async move { request::read_reply(&call.await?).map_err(|why| InDoubt::Unreadable(why.into()).into()) }
     }
 }
 

@@ -174,7 +174,7 @@ impl InFlight {
 
     fn count(&self, began: Time, result: &Result<Bytes, CallError>) {
         let dispatcher = &self.handle.access.dispatcher;
-        if self.handle.to.node().is_none() {
+        if self.handle.is_counted && self.handle.to.node().is_none() {
             dispatcher.outcomes.record(dispatcher.clock.now().since(began), result.as_ref().err());
         }
         if let Err(error) = result {

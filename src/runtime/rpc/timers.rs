@@ -98,7 +98,12 @@ impl Timers {
     }
 
     fn enter(&self) -> Option<EnterGuard<'_>> {
-        if threads::are_available() { Some(self.runtime().enter()) } else { None }
+        self.own_runtime().map(Handle::enter)
+    }
+
+    /// Returns the runtime of the timers, which runs no child of a user. A simulated process has none.
+    pub(in crate::runtime) fn own_runtime(&self) -> Option<&Handle> {
+        threads::are_available().then(|| self.runtime())
     }
 
     pub(super) fn runtime(&self) -> &Handle {

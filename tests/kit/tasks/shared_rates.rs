@@ -77,6 +77,27 @@ fn tenants_take_turns_and_a_stall_or_a_deploy_ends_in_no_burst() {
     });
 }
 
+/// Method: each node waits longer for its turn than an attempt does at first. The store's delays lie around a permit's lifetime.
+#[test]
+#[ignore = "slow"]
+fn backlogs_on_all_nodes_get_the_whole_rate_from_a_slow_store() {
+    for (nodes, per_second, delay) in [(5, 2, 25), (5, 2, 48), (5, 2, 60), (3, 1, 150), (3, 1, 700), (8, 3, 30)] {
+        seeds(1, async |cluster| {
+            let (client, world) = start(&cluster, nodes, RateLimit::new(per_second, secs(1))).await?;
+            for key in 0..30 {
+                client.actor::<Tenant>(key).call(Add(0..20, takes(0))).await?;
+            }
+            cluster.store().slow(millis(delay));
+            cluster.advance(secs(10)).await;
+            let before = world.begun().len();
+            cluster.advance(secs(40)).await;
+            let begun = (world.begun().len() - before) as u32;
+            assert!((per_second * 36..=per_second * 40 + 1).contains(&begun), "{begun} at {per_second}, {delay}");
+            Ok(())
+        });
+    }
+}
+
 /// Goal: behind a slow rate or a hold, a task holds no slot, uses no attempt and delays no leave.
 #[test]
 #[ignore = "slow"]

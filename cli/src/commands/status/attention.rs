@@ -19,9 +19,11 @@ fn is_shared(one: &Problem, other: &Problem) -> bool {
         _ if one.kind != other.kind => false,
         // In one outage, the scopes may have different members and get different errors.
         ProblemKind::Store if one.since.is_some() && other.since.is_some() => true,
-        ProblemKind::Store | ProblemKind::MemberLost | ProblemKind::Member | ProblemKind::Refused => {
-            one.text == other.text
-        }
+        ProblemKind::Store
+        | ProblemKind::MemberLost
+        | ProblemKind::Member
+        | ProblemKind::Refused
+        | ProblemKind::Rate => one.text == other.text,
         _ => false,
     }
 }
