@@ -179,3 +179,17 @@ tests:
       - { series: 'haulout_states_lost_total{job="j",node="a"}', values: 4x20 stale 4x20 }
     alert_rule_test:
       - { alertname: HauloutStateLost, eval_time: 31m, exp_alerts: [] }
+  # A hold raises one alert for all nodes, until it ends.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_rate_blocked_seconds{job="j",node="a",rate="p"}', values: 0+60x12 0x5 }
+      - { series: 'haulout_rate_blocked_seconds{job="j",node="b",rate="p"}', values: 0+60x12 0x5 }
+    alert_rule_test:
+      - { alertname: HauloutRateHeld, eval_time: 9m, exp_alerts: [] }
+      - alertname: HauloutRateHeld
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: j, rate: p, severity: warning }
+            exp_annotations:
+              summary: "A hold of the rate p has blocked waiters for 10 minutes. See `haulout end-hold`."
+      - { alertname: HauloutRateHeld, eval_time: 14m, exp_alerts: [] }

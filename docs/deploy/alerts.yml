@@ -199,6 +199,12 @@ groups:
         annotations:
           summary: "More than 1 % of the calls to children fail."
 
+      - alert: HauloutRateHeld
+        expr: max by (job, rate) (haulout_rate_blocked_seconds) >= 600
+        labels: { severity: warning }
+        annotations:
+          summary: "A hold of the rate {{ $labels.rate }} has blocked waiters for 10 minutes. See `haulout end-hold`."
+
       - alert: HauloutNodeLeftDrained
         expr: haulout_drained > 0
         for: 6h
