@@ -37,21 +37,24 @@ impl Specs {
 /// Runs an actor. After a failed commit it returns, and everything that waits ends in doubt (H5).
 ///
 /// This future is most of the memory of an idle actor. So it only waits for a request, and all other steps are boxed.
-pub(super) async fn run(child: ChildContext, registration: Arc<Registration>) -> Result<(), BoxError> {
-    let Some(mut parked) = Box::pin(start(&child, &registration)).await? else { return Ok(()) };
-    let mut inbox = child.inbox().idle_timeout(registration.options.idle_timeout);
-    let mut first = None;
-    loop {
-        match Box::pin(serve(parked, first, &mut inbox, &registration.options)).await? {
-            Some(next) => parked = next,
-            None => return Ok(()),
+#[allow(clippy::manual_async_fn, reason = "an `async fn` keeps its arguments twice")]
+pub(super) fn run(child: ChildContext, registration: Arc<Registration>) -> impl Future<Output = Result<(), BoxError>> {
+    async move {
+        let Some(mut parked) = Box::pin(start(&child, &registration)).await? else { return Ok(()) };
+        let mut inbox = child.inbox().idle_timeout(registration.options.idle_timeout);
+        let mut first = None;
+        loop {
+            match Box::pin(serve(parked, first, &mut inbox, &registration.options)).await? {
+                Some(next) => parked = next,
+                None => return Ok(()),
+            }
+            child.set_parked(true);
+            match inbox.next().await {
+                Some(received) => first = Some(Box::new(received)),
+                None => return Ok(()),
+            }
+            child.set_parked(false);
         }
-        child.set_parked(true);
-        match inbox.next().await {
-            Some(received) => first = Some(Box::new(received)),
-            None => return Ok(()),
-        }
-        child.set_parked(false);
     }
 }
 
@@ -117,13 +120,13 @@ async fn serve(
 mod tests {
     use super::*;
 
-    /// Goal: an idle actor stays small. tokio rounds a task up to 128 bytes, and with a larger future it takes 768 in place of 640.
+    /// Goal: an idle actor stays small. tokio rounds a task up to 128 bytes, and with a larger future it takes 640 in place of 512.
     #[test]
     fn the_future_of_a_parked_actor_is_small() {
         fn future_bytes<F>(_: fn(ChildContext, Arc<Registration>) -> F) -> usize {
             size_of::<F>()
         }
         let bytes = future_bytes(run);
-        assert!(bytes <= 424, "{bytes}");
+        assert!(bytes <= 296, "{bytes}");
     }
 }

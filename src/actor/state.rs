@@ -9,7 +9,6 @@
 
 use std::sync::Arc;
 
-use super::actor_type::ActorType;
 use super::effects::Effects;
 use super::erased::AnyState;
 use super::kind::KindState;
@@ -42,14 +41,14 @@ pub(super) struct Snapshot {
 /// The value that handlers get, and what is needed to compare and restore it.
 pub(super) struct State {
     pub(super) value: Box<dyn AnyState>,
-    actor: &'static ActorType,
     pub(super) child: ChildContext,
     pub(super) kind: Arc<KindState>,
     last: Snapshot,
     /// What has to be saved before the next handler, because the next run would load another value (H9).
     unstable: Option<Box<EncodedState>>,
     /// The saved fields that the actor's type does not have. They are logged when a save drops them, because a newer version may need them.
-    unknown_fields: Vec<String>,
+    #[allow(clippy::box_collection, reason = "every idle actor has this field, and nearly none a value")]
+    unknown_fields: Option<Box<Vec<String>>>,
 }
 
 impl State {
@@ -64,8 +63,7 @@ impl State {
         let value = value.unwrap_or_else(actor.default);
 
         let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some() };
-        let mut state =
-            State { value, actor, child: child.clone(), kind, last, unstable: None, unknown_fields: Vec::new() };
+        let mut state = State { value, child: child.clone(), kind, last, unstable: None, unknown_fields: None };
         match saved {
             Some(saved) => state.compare_with(&saved)?,
             None => state.compare_defaults()?,
@@ -75,10 +73,10 @@ impl State {
 
     /// Finds out whether the `Default` that the actor now has would differ in the next run (H9).
     fn compare_defaults(&mut self) -> Result<(), BoxError> {
-        let second = (self.actor.default)().encode(&self.child)?;
+        let second = (self.kind.actor.default)().encode(&self.child)?;
         let is_stable = second.is_read_like(&self.last.encoded, None);
         self.unstable =
-            if is_stable { None } else { Some(Box::new(self.last.encoded.with_version(self.actor.version)?)) };
+            if is_stable { None } else { Some(Box::new(self.last.encoded.with_version(self.kind.actor.version)?)) };
         Ok(())
     }
 
@@ -86,30 +84,34 @@ impl State {
     fn compare_with(&mut self, saved: &EncodedState) -> Result<(), BoxError> {
         store_only!();
         let first = &self.last.encoded;
-        let is_migrated = saved.version() != self.actor.version;
+        let is_migrated = saved.version() != self.kind.actor.version;
         // The usual case: reading has neither added nor dropped anything, so no second reading is needed.
         if !is_migrated && saved.is_like(first) {
             return Ok(());
         }
 
-        let second = self.actor.read(saved)?.encode(&self.child)?;
+        let second = self.kind.actor.read(saved)?.encode(&self.child)?;
         if is_migrated {
-            self.unstable =
-                if first.is_like(&second) { None } else { Some(Box::new(first.with_version(self.actor.version)?)) };
+            self.unstable = if first.is_like(&second) {
+                None
+            } else {
+                Some(Box::new(first.with_version(self.kind.actor.version)?))
+            };
             return Ok(());
         }
 
-        self.unknown_fields = saved.fields_dropped_by(first);
+        let unknown_fields = saved.fields_dropped_by(first);
+        self.unknown_fields = (!unknown_fields.is_empty()).then(|| Box::new(unknown_fields));
         if !first.is_read_like(&second, Some(saved)) {
             // The new fields are added to the saved state, so that this save keeps the unknown ones too. Such a merge can go wrong, for
             // example with the old and the new name of one field, so it is only used if it reads back as the same value.
             let reads_the_same = |merged: &EncodedState| {
-                let Ok(value) = (self.actor.decode)(merged) else { return false };
+                let Ok(value) = (self.kind.actor.decode)(merged) else { return false };
                 value.encode(&self.child).is_ok_and(|again| again.is_like(first))
             };
             let merged = saved.with_fields_added_by(first).filter(reads_the_same);
             let to_save = merged.as_ref().unwrap_or(first);
-            self.unstable = Some(Box::new(to_save.with_version(self.actor.version)?));
+            self.unstable = Some(Box::new(to_save.with_version(self.kind.actor.version)?));
             if merged.is_none() {
                 self.report_dropped_fields();
             }
@@ -118,7 +120,8 @@ impl State {
     }
 
     fn report_dropped_fields(&mut self) {
-        for field in self.unknown_fields.drain(..) {
+        let Some(fields) = self.unknown_fields.take() else { return };
+        for field in *fields {
             self.kind.report_dropped(&field);
         }
     }
@@ -155,10 +158,10 @@ impl State {
             return Ok(Write::Keep);
         }
 
-        let versioned = encoded.with_version(self.actor.version).map_err(|error| error.to_string())?;
+        let versioned = encoded.with_version(self.kind.actor.version).map_err(|error| error.to_string())?;
         // Reading a large state back is slow, so that is left until the commit, and done once for all handlers that share it.
         let is_checked = is_final || encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
-        if is_checked && let Err(why) = self.actor.check(&encoded) {
+        if is_checked && let Err(why) = self.kind.actor.check(&encoded) {
             self.kind.note_unreadable();
             return Err(why);
         }
@@ -174,14 +177,14 @@ impl State {
 
     /// Resets the state to its default, as the next run would find it.
     fn delete(&mut self) -> Result<Write, String> {
-        self.value = (self.actor.default)();
+        self.value = (self.kind.actor.default)();
         let after = Snapshot { encoded: self.encode()?, is_stored: false };
         let before = std::mem::replace(&mut self.last, after);
         if let Err(error) = self.compare_defaults() {
             self.last = before;
             return Err(error.to_string());
         }
-        self.unknown_fields = Vec::new();
+        self.unknown_fields = None;
         Ok(Write::Delete)
     }
 
@@ -192,7 +195,7 @@ impl State {
             self.unstable = None;
             self.kind.note_unreadable();
         }
-        self.value = (self.actor.decode)(&self.last.encoded)?;
+        self.value = (self.kind.actor.decode)(&self.last.encoded)?;
         // A decoded `HashMap` has another order, which the next handler's comparison would take for a change (H6).
         self.last.encoded = self.value.encode(&self.child)?;
         Ok(())

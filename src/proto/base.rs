@@ -5,6 +5,7 @@ pub(crate) mod fanout;
 pub(crate) mod hash;
 pub(crate) mod ids;
 pub(crate) mod instance_set;
+pub(crate) mod lazy_queue;
 pub mod load;
 pub(crate) mod log_throttle;
 pub(crate) mod ordered;

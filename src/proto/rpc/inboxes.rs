@@ -7,7 +7,6 @@
 
 mod shedding;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use super::load::{InboxLoad, LONG_MIN, Rate, Unopened};
 use super::wire::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
 use super::{CallOutput, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
+use crate::proto::base::lazy_queue::LazyQueue;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::overload::Overload;
 use crate::proto::base::sort::sort_by;
@@ -73,14 +73,14 @@ struct Inbox<W> {
     run: RunMark,
     /// The kind of the run; `None` in the inbox of a node.
     kind: Option<Kind>,
-    waiting: VecDeque<Waiting>,
+    waiting: LazyQueue<Waiting>,
     bytes: usize,
     /// The connections to notify when there is room.
-    blocked: VecDeque<ConnId>,
+    blocked: LazyQueue<ConnId>,
     /// The run, if it is waiting.
     waker: Option<W>,
     /// Requests that the run has dropped unread. They fail if the run continues, and go to the next run if it returns `Ok`.
-    unread: Vec<(ReplyAddress, Ended)>,
+    unread: LazyQueue<(ReplyAddress, Ended)>,
     /// Whether the run has begun to read. Until then wake calls wait, so that their limit also bounds the runs that fail to load (A11).
     is_read: bool,
     usage: Usage,
@@ -146,10 +146,12 @@ impl<W> Inbox<W> {
     fn remove(&mut self, at: usize, to: &Target, conns: &mut Connections<W>) -> Option<Waiting> {
         let waiting = self.waiting.remove(at)?;
         self.bytes -= waiting.request.body.len();
-        if !self.blocked.is_empty() && self.has_room_again() {
-            let invited = if self.waiting.is_empty() { self.blocked.len() } else { 1 };
-            for conn in self.blocked.drain(..invited) {
-                conns.answer(conn, Answer::Go { to: to.clone() });
+        while self.has_room_again()
+            && let Some(conn) = self.blocked.pop_front()
+        {
+            conns.answer(conn, Answer::Go { to: to.clone() });
+            if !self.waiting.is_empty() {
+                break;
             }
         }
         Some(waiting)
@@ -198,11 +200,11 @@ impl<W> Inboxes<W> {
         let inbox = Inbox {
             run,
             kind: None,
-            waiting: VecDeque::new(),
+            waiting: LazyQueue::default(),
             bytes: 0,
-            blocked: VecDeque::new(),
+            blocked: LazyQueue::default(),
             waker: None,
-            unread: Vec::new(),
+            unread: LazyQueue::default(),
             is_read: false,
             usage: Usage::default(),
             rate: Rate::default(),
@@ -229,7 +231,7 @@ impl<W> Inboxes<W> {
             self.held.remove(to);
             self.long.remove(to);
             if has_failed {
-                for (ReplyAddress { conn, call, .. }, how) in inbox.unread.drain(..) {
+                for (ReplyAddress { conn, call, .. }, how) in inbox.unread.take() {
                     conns.answer(conn, Answer::Ended { call, how: how.after_failure() });
                 }
             }
@@ -240,13 +242,13 @@ impl<W> Inboxes<W> {
     fn return_all(&mut self, to: &Target, mut inbox: Inbox<W>, conns: &mut Connections<W>) {
         self.candidates.remove(to, &mut inbox.usage);
         let why = Returned::Closed(inbox.run.epoch);
-        for (ReplyAddress { conn, call, .. }, _) in inbox.unread {
+        for (ReplyAddress { conn, call, .. }, _) in inbox.unread.take() {
             self.return_request(conn, call, to, why, conns);
         }
-        for Waiting { conn, call, .. } in inbox.waiting {
+        for Waiting { conn, call, .. } in inbox.waiting.take() {
             self.return_request(conn, call, to, why, conns);
         }
-        for conn in inbox.blocked {
+        for conn in inbox.blocked.take() {
             conns.answer(conn, Answer::Go { to: to.clone() });
         }
     }
@@ -290,7 +292,7 @@ impl<W> Inboxes<W> {
                 }
             }
             Question::Track { call, to } => {
-                let mut waiting = self.open.get_mut(&to).into_iter().flat_map(|inbox| &mut inbox.waiting);
+                let mut waiting = self.open.get_mut(&to).into_iter().flat_map(|inbox| inbox.waiting.iter_mut());
                 match waiting.find(|waiting| (waiting.conn, waiting.call) == (conn, call)) {
                     Some(waiting) => waiting.is_tracked = true,
                     None => conns.answer(conn, Answer::Taken { call }),
@@ -392,7 +394,7 @@ impl<W> Inboxes<W> {
     pub(super) fn leave_unread(&mut self, to: &Target, back: ReplyAddress, how: Ended, conns: &mut Connections<W>) {
         match self.open.get_mut(to).filter(|inbox| inbox.run == back.run) {
             Some(inbox) => {
-                inbox.unread.push((back, how));
+                inbox.unread.push_back((back, how));
                 // Another task may have dropped the request while the run already waits for the next one.
                 conns.wake(inbox.waker.take());
             }
@@ -412,7 +414,7 @@ impl<W> Inboxes<W> {
     ) -> Option<Taken> {
         let inbox = self.open.get_mut(to).filter(|inbox| inbox.run == run)?;
         inbox.note_read(to, conns);
-        for (ReplyAddress { conn, call, .. }, how) in inbox.unread.drain(..) {
+        for (ReplyAddress { conn, call, .. }, how) in inbox.unread.take() {
             conns.answer(conn, Answer::Ended { call, how });
         }
 
@@ -441,10 +443,6 @@ impl<W> Inboxes<W> {
             return Some(Taken { back: ReplyAddress { conn, call, run }, request, until });
         }
 
-        if inbox.waiting.is_empty() {
-            // Most runs wait for far longer than they work, and the smallest buffer takes 600 bytes.
-            inbox.waiting = VecDeque::new();
-        }
         // Only a run without a mailbox has a wake call left.
         inbox.usage.take_wake_call();
         let was_waiting = inbox.waker.is_some();
@@ -464,8 +462,8 @@ impl<W> Inboxes<W> {
     /// Returns held requests to their callers, because they fill an inbox that another caller is waiting for.
     fn make_room(&mut self, to: &Target, conns: &mut Connections<W>) {
         let Some(inbox) = self.open.get_mut(to) else { return };
-        let held = std::mem::take(&mut inbox.waiting);
-        let blocked = std::mem::take(&mut inbox.blocked);
+        let held = inbox.waiting.take();
+        let blocked = inbox.blocked.take();
         inbox.bytes = 0;
         for Waiting { conn, call, .. } in held {
             self.return_request(conn, call, to, conns.full(conn, to), conns);
@@ -546,7 +544,7 @@ impl<W> Inboxes<W> {
     }
 
     pub(super) fn waiting_requests(&self, to: &Target) -> impl Iterator<Item = &Request> {
-        let waiting = self.open.get(to).into_iter().flat_map(|inbox| &inbox.waiting);
+        let waiting = self.open.get(to).into_iter().flat_map(|inbox| inbox.waiting.iter());
         waiting.map(|waiting| &waiting.request)
     }
 

@@ -4,13 +4,14 @@
 //! This is not part of the node, because it has to change in step with the child's own code. The driver keeps one for each run, and
 //! has at most one load, save or fetch of that run in progress.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::carried::Carried;
 use super::lookaheads::Lookaheads;
 use super::messages::{Changes, Exchange, Fetched, MessageId, MessageRow};
 use crate::error::SaveError;
+use crate::proto::base::lazy_queue::LazyQueue;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::{Epoch, Rule, Rules};
@@ -40,7 +41,7 @@ enum Open {
     /// It is being built, was dropped or has failed. The child's memory may have a debit whose credit the store lacks.
     Unconfirmed,
     /// It waits for its turn or its result.
-    Awaited(Cancels),
+    Awaited(Box<Cancels>),
 }
 
 /// Which of the child's pending messages a commit removes unhandled.
@@ -102,7 +103,8 @@ struct Sent {
 /// The durable messages that one run has fetched, and the state that decides its next fetch and commit.
 #[derive(Debug, Default)]
 pub struct Mailbox {
-    rules: Rules,
+    /// `None` unless the simulator has changed them, because every actor has a mailbox.
+    rules: Option<Box<Rules>>,
     generation: Generation,
     is_loaded: bool,
     /// The token of the run, once it has loaded.
@@ -116,10 +118,10 @@ pub struct Mailbox {
     /// Whether the store has said that more may be due.
     has_more: bool,
     /// The held messages that the child has not taken yet.
-    queue: VecDeque<MessageRow>,
+    queue: LazyQueue<MessageRow>,
     held: OrdMap<MessageId, Held>,
-    failures: Vec<(MessageId, Arc<str>)>,
-    returns: Vec<MessageId>,
+    failures: LazyQueue<(MessageId, Arc<str>)>,
+    returns: LazyQueue<MessageId>,
     /// Where the store may begin to look for its messages.
     cursor: u64,
     /// The number of requests that have passed the cursor on.
@@ -135,7 +137,12 @@ impl Mailbox {
     /// off. The first run of an on-demand child that is not exclusive saves that request.
     pub fn new(rules: Rules, spec: &Spec, epoch: Epoch) -> Self {
         let is_woken = !spec.is_on_demand() || spec.is_exclusive() || epoch.run > 1;
+        let rules = (rules != Rules::default()).then(|| Box::new(rules));
         Mailbox { rules, is_woken, last_handling: Some(0), ..Mailbox::default() }
+    }
+
+    fn lacks(&self, rule: Rule) -> bool {
+        self.rules.as_ref().is_some_and(|rules| rules.lacks(rule))
     }
 
     /// Notes that messages may be due.
@@ -157,20 +164,20 @@ impl Mailbox {
     /// The store does not notice if one run handles a message twice, so the run must know that it has never had this one.
     fn may_take(&self, carried: &Carried) -> bool {
         // Another run may have handled the message, with numbers of its own.
-        let has_token = carried.token == self.token || self.rules.lacks(Rule::CarriedNeedToken);
+        let has_token = carried.token == self.token || self.lacks(Rule::CarriedNeedToken);
         // A request that the sender's transaction has not seen may have fetched it.
         let is_seen = self.last_handling.is_some_and(|number| number <= carried.number)
             && !self.sent.as_ref().is_some_and(|sent| sent.exchange.handles_messages());
         let has_none =
             self.held.is_empty() && self.queue.is_empty() && self.failures.is_empty() && self.returns.is_empty();
         let is_open = self.is_delivering() && self.stop.is_none();
-        is_open && has_token && has_none && (is_seen || self.rules.lacks(Rule::CarriedFollowRequests))
+        is_open && has_token && has_none && (is_seen || self.lacks(Rule::CarriedFollowRequests))
     }
 
     /// Whether the run has messages to fetch or to finish, and so is not idle.
     pub fn is_busy(&self) -> bool {
         let has_work = self.is_woken || self.has_more || !self.held.is_empty() || !self.failures.is_empty();
-        self.is_delivering() && (has_work || self.sent.is_some()) && !self.rules.lacks(Rule::MessagesPreventIdle)
+        self.is_delivering() && (has_work || self.sent.is_some()) && !self.lacks(Rule::MessagesPreventIdle)
     }
 
     /// Whether the child has taken any message.
@@ -185,7 +192,7 @@ impl Mailbox {
     /// Voids all deliveries and the open commit, because a load is being sent.
     pub fn begin_load(&mut self) {
         // The load discards what the run did with its deliveries, so acknowledging one afterwards would lose its effect.
-        if !self.rules.lacks(Rule::LoadsVoidDeliveries) {
+        if !self.lacks(Rule::LoadsVoidDeliveries) {
             self.generation.0 += 1;
         }
         self.is_loaded = false;
@@ -193,7 +200,7 @@ impl Mailbox {
             self.is_woken = true;
         }
 
-        self.queue = VecDeque::new();
+        self.queue = LazyQueue::default();
         self.held = OrdMap::new();
         self.cursor = 0;
         self.cursor_uses = 0;
@@ -224,7 +231,7 @@ impl Mailbox {
                 Open::Awaited(cancels) if cancels.contain(row.id, row.content.alarm.as_ref()) => true,
                 _ => !self.held.contains_key(&row.id),
             };
-            if !is_cancelled || self.rules.lacks(Rule::CancelsReachFetched) {
+            if !is_cancelled || self.lacks(Rule::CancelsReachFetched) {
                 self.has_delivered = true;
                 return Some((self.generation, row));
             }
@@ -235,7 +242,7 @@ impl Mailbox {
     /// Notes that the child could not handle a message that it has taken.
     pub fn fail(&mut self, generation: Generation, id: MessageId, error: Arc<str>) {
         if generation == self.generation && self.held.remove(&id).is_some() {
-            self.failures.push((id, error));
+            self.failures.push_back((id, error));
         }
     }
 
@@ -252,14 +259,14 @@ impl Mailbox {
     /// Notes that the child has taken a message, and has not begun to handle it because it stops.
     pub fn give_back(&mut self, generation: Generation, id: MessageId) {
         if generation == self.generation && self.held.remove(&id).is_some() {
-            self.returns.push(id);
+            self.returns.push_back(id);
         }
     }
 
     /// Notes the stop signal (A15). The next request gives back the messages that the child has not taken.
     pub fn stop(&mut self, stop: Stop) {
         self.stop.get_or_insert(stop);
-        for row in std::mem::take(&mut self.queue) {
+        for row in self.queue.take() {
             self.give_back(self.generation, row.id);
         }
     }
@@ -281,7 +288,7 @@ impl Mailbox {
     /// [`SaveError::NotLoaded`] while a commit is open.
     pub fn check_save(&self) -> Result<Generation, SaveError> {
         // The state may include the effects of the open commit, and must not be saved without that commit's messages.
-        let is_clear = matches!(self.open, Open::None) || self.rules.lacks(Rule::OpenCommitsBlockSaves);
+        let is_clear = matches!(self.open, Open::None) || self.lacks(Rule::OpenCommitsBlockSaves);
         if is_clear { Ok(self.generation) } else { Err(SaveError::NotLoaded) }
     }
 
@@ -300,7 +307,7 @@ impl Mailbox {
     /// Notes that the open commit is complete and valid, and waits for its turn.
     pub fn await_commit(&mut self, generation: Generation, changes: &Changes, state: StateChange) {
         if generation == self.generation && self.is_loaded {
-            self.open = Open::Awaited(Cancels::of(changes, state == StateChange::Delete));
+            self.open = Open::Awaited(Box::new(Cancels::of(changes, state == StateChange::Delete)));
         }
     }
 
@@ -372,8 +379,8 @@ impl Mailbox {
         if let Some(lookaheads) = &mut self.lookaheads {
             lookaheads.prepare(&mut exchange);
         }
-        exchange.failures = std::mem::take(&mut self.failures);
-        exchange.returns = std::mem::take(&mut self.returns);
+        exchange.failures = self.failures.take().into();
+        exchange.returns = self.returns.take().into();
 
         if self.cursor_uses < CURSOR_USES_MAX {
             self.cursor_uses += 1;
@@ -406,7 +413,9 @@ impl Mailbox {
                 !cancels.contain(*id, held.alarm.as_ref()) || fetched.is_none() && !queued.contains(id)
             });
             // Only an empty queue permits a fetch, so cancelled alarms must not stay in it.
-            self.queue.retain(|row| self.held.contains_key(&row.id) || self.rules.lacks(Rule::CancelsReachFetched));
+            if !self.lacks(Rule::CancelsReachFetched) {
+                self.queue.retain(|row| self.held.contains_key(&row.id));
+            }
         }
 
         let Some(fetched) = fetched else {
@@ -420,7 +429,7 @@ impl Mailbox {
             self.last_handling = Some(fetched.number);
         }
         let has_had_backlog = self.lookaheads.is_some() || fetched.has_more == Some(true);
-        if exchange.fetch.is_some() && has_had_backlog && !self.rules.lacks(Rule::FetchesLookAhead) {
+        if exchange.fetch.is_some() && has_had_backlog && !self.lacks(Rule::FetchesLookAhead) {
             self.lookaheads.get_or_insert_default().note_fetched(exchange.lookahead, &fetched);
         }
 
@@ -440,10 +449,9 @@ impl Mailbox {
         if let Some(stop) = self.stop {
             self.stop(stop);
         }
-        if self.held.is_empty() && self.queue.is_empty() {
-            // An idle run would keep the buffers of both collections otherwise.
+        if self.held.is_empty() {
+            // An idle run would keep the buffer otherwise.
             self.held = OrdMap::new();
-            self.queue = VecDeque::new();
         }
     }
 }
@@ -481,7 +489,7 @@ mod tests {
         let exchange = mailbox.send_commit(generation, changes, StateChange::Save, true).unwrap();
         assert!(exchange.fetch.is_none() && exchange.changes.done.contains(&row.id));
         mailbox.handle_result(Some(Fetched { has_more: Some(false), number: 4, ..Fetched::default() }));
-        assert_eq!(mailbox.queue.capacity(), 0);
+        assert!(mailbox.queue.is_empty());
 
         mailbox.offer(carried(7, 3));
         assert!(mailbox.take().is_none(), "a copy of the wake call");

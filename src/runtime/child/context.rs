@@ -571,7 +571,8 @@ impl ChildContext {
 
     /// Opens the inbox of this run and returns its reader, or `None` if the run has ended. The first call names the run's kind.
     pub(crate) fn open_inbox(&self, to: Target, run: RunMark, kind: Option<&Kind>) -> Option<InboxReader> {
-        let reader = self.inner.signal.open_inbox(to, run)?;
+        let generation = self.inner.signal.open_inbox(run)?;
+        let reader = InboxReader { to, generation };
         self.dispatcher().with(|calls, now| {
             calls.open_inbox(now, reader.to.clone(), run);
             if let Some(kind) = kind {
@@ -586,7 +587,7 @@ impl ChildContext {
         let to = self.target();
         // Under the dispatcher's lock, so that the inbox cannot be closed in between.
         self.dispatcher().with(|calls, now| {
-            if self.inner.signal.open_inbox_early(&to, run) {
+            if self.inner.signal.open_inbox_early(run) {
                 calls.open_on_demand(now, &to, run, kind);
             }
         });
@@ -613,16 +614,16 @@ impl ChildContext {
 
     /// Stops accepting requests. Queued requests go to the next run.
     pub(crate) fn close_inbox(&self) {
-        if let Some(InboxReader { to, run, .. }) = self.inner.signal.close_inbox() {
-            self.dispatcher().with(|calls, now| calls.close_inbox(now, &to, run, false));
+        if let Some(run) = self.inner.signal.close_inbox() {
+            self.dispatcher().with(|calls, now| calls.close_inbox(now, &self.target(), run, false));
         }
     }
 
     /// Closes the inbox when the run ends, and resolves the requests that it dropped unread. Only the first call has an effect.
     pub(crate) fn end_inbox(&self, has_failed: bool) {
-        let (reader, unread) = self.inner.signal.end_inbox(has_failed);
-        if let Some(InboxReader { to, run, .. }) = reader {
-            self.dispatcher().with(|calls, now| calls.close_inbox(now, &to, run, has_failed));
+        let (open, unread) = self.inner.signal.end_inbox(has_failed);
+        if let Some(run) = open {
+            self.dispatcher().with(|calls, now| calls.close_inbox(now, &self.target(), run, has_failed));
         }
         for (back, how) in unread {
             self.leave_unread(back, how);

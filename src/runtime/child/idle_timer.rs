@@ -18,7 +18,8 @@ const REPORT_MAX: Duration = Duration::from_secs(5);
 
 /// Requests do not move the timer. When it fires, it is set again for what is left of the timeout.
 pub(super) struct IdleTimer {
-    timeout: Duration,
+    /// Half the size of a `Duration`, because it is part of the task of every idle actor.
+    timeout_nanos: u64,
     sleep: Sleep,
 }
 
@@ -38,23 +39,25 @@ impl ChildContext {
 impl IdleTimer {
     pub(super) fn new(ctx: &ChildContext, timeout: Duration) -> Self {
         ctx.send_event(ChildEvent::MayIdle);
-        IdleTimer { timeout, sleep: ctx.dispatcher().timers.sleep(timeout) }
+        let timeout_nanos = timeout.as_nanos().try_into().unwrap_or(u64::MAX);
+        IdleTimer { timeout_nanos, sleep: ctx.dispatcher().timers.sleep(timeout) }
     }
 
     /// Call while the run waits for a request.
     pub(super) fn poll(&mut self, ctx: &ChildContext, to: &Target, cx: &mut Context<'_>) {
         while Pin::new(&mut self.sleep).poll(cx).is_ready() {
+            let timeout = Duration::from_nanos(self.timeout_nanos);
             let dispatcher = ctx.dispatcher();
-            let until_idle = dispatcher.with(|calls, now| calls.idle_at(to, self.timeout).map(|at| at.since(now)));
+            let until_idle = dispatcher.with(|calls, now| calls.idle_at(to, timeout).map(|at| at.since(now)));
             let next = match until_idle {
-                None => self.timeout.max(CHECK_MIN),
-                Some(Duration::ZERO) if ctx.postpones_idle_timeout() => self.timeout.max(REPORT_MAX),
+                None => timeout.max(CHECK_MIN),
+                Some(Duration::ZERO) if ctx.postpones_idle_timeout() => timeout.max(REPORT_MAX),
                 Some(Duration::ZERO) => {
-                    ctx.send_event(ChildEvent::Idle(self.timeout));
-                    self.timeout.clamp(CHECK_MIN, REPORT_MAX)
+                    ctx.send_event(ChildEvent::Idle(timeout));
+                    timeout.clamp(CHECK_MIN, REPORT_MAX)
                 }
                 // The time left exceeds the timeout only until the first request, which may come at any moment.
-                Some(left) => left.min(self.timeout.max(CHECK_MIN)),
+                Some(left) => left.min(timeout.max(CHECK_MIN)),
             };
             self.sleep = dispatcher.timers.sleep(next);
         }

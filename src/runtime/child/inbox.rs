@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -89,7 +89,6 @@ enum Step {
 #[derive(Clone, Debug)]
 pub(crate) struct InboxReader {
     pub(super) to: Target,
-    pub(super) run: RunMark,
     /// How many inboxes the run had before this one.
     pub(super) generation: u32,
 }
@@ -141,23 +140,12 @@ impl Inbox {
             self.reader = Box::pin(self.open()).await;
         }
 
-        let Inbox { ctx, reader, turns, idle } = self;
-        let mut stopping = pin!(ctx.stopping());
-        while let Some(reader) = reader {
-            let step = poll_fn(|cx| match reader.poll_take(ctx, turns, cx) {
-                Poll::Pending => {
-                    if let Some(idle) = idle {
-                        idle.poll(ctx, &reader.to, cx);
-                    }
-                    stopping.as_mut().poll(cx).map(|()| Step::End)
-                }
-                step => step,
-            });
-            match step.await {
+        loop {
+            match self.next_step().await {
                 Step::Take(mut taken) => {
                     let metadata = std::mem::take(&mut taken.request.options.metadata);
                     return Some(Received {
-                        ctx: ctx.clone(),
+                        ctx: self.ctx.clone(),
                         taken: Some(taken),
                         delivery: None,
                         metadata,
@@ -165,13 +153,15 @@ impl Inbox {
                     });
                 }
                 Step::Deliver(delivery) => {
-                    if let Some(error) = delivery_fault(ctx.id(), delivery.name(), delivery.id(), delivery.attempt()) {
+                    if let Some(error) =
+                        delivery_fault(self.ctx.id(), delivery.name(), delivery.id(), delivery.attempt())
+                    {
                         delivery.fail(error);
                         continue;
                     }
                     let metadata = delivery.metadata();
                     let delivery = Some(delivery);
-                    return Some(Received { ctx: ctx.clone(), taken: None, delivery, metadata, unreadable: None });
+                    return Some(Received { ctx: self.ctx.clone(), taken: None, delivery, metadata, unreadable: None });
                 }
                 Step::Yield => {}
                 Step::End => break,
@@ -179,10 +169,27 @@ impl Inbox {
             // Outside the `match`, so that the future needs no room for a step.
             tokio::task::yield_now().await;
         }
-        if ctx.is_stopping() {
-            ctx.close_inbox();
+        if self.ctx.is_stopping() {
+            self.ctx.close_inbox();
         }
         None
+    }
+
+    /// Waits for the next step. It is not an `async fn`, which would keep each reference twice in every child that waits.
+    fn next_step(&mut self) -> impl Future<Output = Step> {
+        let Inbox { ctx, reader, turns, idle } = self;
+        let ctx = &*ctx;
+        let mut stopping = ctx.signal().stopping();
+        poll_fn(move |cx| {
+            let Some(reader) = reader else { return Poll::Ready(Step::End) };
+            if let Poll::Ready(step) = reader.poll_take(ctx, turns, cx) {
+                return Poll::Ready(step);
+            }
+            if let Some(idle) = idle {
+                idle.poll(ctx, &reader.to, cx);
+            }
+            Pin::new(&mut stopping).poll(cx).map(|()| Step::End)
+        })
     }
 
     /// Whether [`next`](Self::next) has found nothing to take when it last looked. Otherwise it is pending only because it yields.
@@ -210,14 +217,14 @@ impl Inbox {
             return None;
         };
         // If this inbox has outlived its run, the node may have the child's next run by now.
-        self.ctx.open_inbox(to, run, Some(&kind)).filter(|reader| reader.run.epoch == self.ctx.epoch())
+        self.ctx.open_inbox(to, run, Some(&kind)).filter(|_| run.epoch == self.ctx.epoch())
     }
 }
 
 impl InboxReader {
     fn poll_take(&self, ctx: &ChildContext, turns: &mut Turns, cx: &Context<'_>) -> Poll<Step> {
-        let is_current = ctx.signal().reader().is_some_and(|(_, current)| current == self.generation);
-        if !is_current || !ctx.is_authorised() {
+        let Some((run, generation)) = ctx.signal().reader() else { return Poll::Ready(Step::End) };
+        if generation != self.generation || !ctx.is_authorised() {
             return Poll::Ready(Step::End);
         }
         if let Some(store) = ctx.store_use() {
@@ -233,13 +240,13 @@ impl InboxReader {
             if ctx.is_stopping() {
                 Poll::Ready(Step::End)
             } else if !is_allowed {
-                calls.hold_requests(&self.to, self.run, cx.waker().clone());
+                calls.hold_requests(&self.to, run, cx.waker().clone());
                 *turns = Turns::default();
                 Poll::Pending
             } else if now.since(since) >= TIME_SLICE {
                 turns.activity = Activity::Yielding;
                 Poll::Ready(Step::Yield)
-            } else if let Some(step) = self.take(ctx, calls, now, prefers_message, cx) {
+            } else if let Some(step) = self.take(ctx, run, calls, now, prefers_message, cx) {
                 turns.note_taken(now, since, &step);
                 Poll::Ready(step)
             } else {
@@ -253,20 +260,20 @@ impl InboxReader {
     fn take<C>(
         &self,
         ctx: &ChildContext,
+        run: RunMark,
         calls: &mut Calls<C, Waker>,
         now: Time,
         prefers_message: bool,
         cx: &Context<'_>,
     ) -> Option<Step> {
-        let call =
-            |calls: &mut Calls<C, Waker>| calls.take(now, &self.to, self.run, || cx.waker().clone()).map(Step::Take);
+        let call = |calls: &mut Calls<C, Waker>| calls.take(now, &self.to, run, || cx.waker().clone()).map(Step::Take);
         let Some(store) = ctx.store_use() else { return call(calls) };
         if let Some(work) = store.work() {
-            calls.note_work(now, &self.to, self.run, work.keeps_awake());
+            calls.note_work(now, &self.to, run, work.keeps_awake());
         }
 
         let step = store.with_mailbox(|mailbox| {
-            if !calls.check_mailbox(now, &self.to, self.run, mailbox) {
+            if !calls.check_mailbox(now, &self.to, run, mailbox) {
                 return None;
             }
             if let Some(fetch) = store.begin_fetch(mailbox) {

@@ -12,10 +12,9 @@ use smallvec::SmallVec;
 use tokio::task::AbortHandle;
 use tokio::task::coop::consume_budget;
 
-use super::inbox::InboxReader;
 use super::state_use::StateUse;
 use crate::proto::Time;
-use crate::proto::rpc::{Ended, ReplyAddress, RunMark, Target};
+use crate::proto::rpc::{Ended, ReplyAddress, RunMark};
 use crate::runtime::observe::loads::Meter;
 use crate::runtime::sync::lock;
 use crate::status::reasons::StopReason;
@@ -61,13 +60,15 @@ enum InboxState {
     /// The run has not opened an inbox.
     #[default]
     Unopened,
-    Open(InboxReader),
+    Open {
+        run: RunMark,
+        /// The generation of its current reader.
+        generation: u32,
+    },
     /// The inbox is closed, but the run continues. Requests that it has dropped unread since then are kept until it ends.
     Closed(Vec<(ReplyAddress, Ended)>),
     /// The run has ended.
-    Ended {
-        has_failed: bool,
-    },
+    Ended { has_failed: bool },
 }
 
 /// What becomes of a request that a run has dropped unread.
@@ -194,28 +195,27 @@ impl StopSignal {
         Some(*state)
     }
 
-    /// Registers a new reader of the inbox, replacing the previous one. Returns `None` if the inbox is closed.
-    pub(crate) fn open_inbox(&self, to: Target, run: RunMark) -> Option<InboxReader> {
+    /// Registers a new reader of the inbox, replacing the previous one. Returns its generation, or `None` if the inbox is closed.
+    pub(crate) fn open_inbox(&self, run: RunMark) -> Option<u32> {
         let mut inner = lock(&self.inner);
         let inbox = &mut inner.extras.get_or_insert_default().inbox;
         let generation = match inbox {
             InboxState::Unopened => 0,
-            InboxState::Open(reader) => reader.generation + 1,
+            InboxState::Open { generation, .. } => *generation + 1,
             InboxState::Closed(_) | InboxState::Ended { .. } => return None,
         };
-        let reader = InboxReader { to, run, generation };
-        *inbox = InboxState::Open(reader.clone());
-        Some(reader)
+        *inbox = InboxState::Open { run, generation };
+        Some(generation)
     }
 
     /// Opens the inbox before the run reads it. Returns whether it is open.
-    pub(crate) fn open_inbox_early(&self, to: &Target, run: RunMark) -> bool {
+    pub(crate) fn open_inbox_early(&self, run: RunMark) -> bool {
         let mut inner = lock(&self.inner);
         let inbox = &mut inner.extras.get_or_insert_default().inbox;
         if matches!(inbox, InboxState::Unopened) {
-            *inbox = InboxState::Open(InboxReader { to: to.clone(), run, generation: 0 });
+            *inbox = InboxState::Open { run, generation: 0 };
         }
-        matches!(inbox, InboxState::Open(_))
+        matches!(inbox, InboxState::Open { .. })
     }
 
     /// Notes that the run has a stream. Returns `false` if the run has ended.
@@ -233,8 +233,8 @@ impl StopSignal {
         }
     }
 
-    /// Closes the inbox, and returns its reader.
-    pub(crate) fn close_inbox(&self) -> Option<InboxReader> {
+    /// Closes the inbox, and returns the mark of its run if it was open.
+    pub(crate) fn close_inbox(&self) -> Option<RunMark> {
         let mut inner = lock(&self.inner);
         // A run that never opened an inbox allocates nothing here.
         let extras = inner.extras.as_mut()?;
@@ -242,13 +242,13 @@ impl StopSignal {
             return None;
         }
         match std::mem::replace(&mut extras.inbox, InboxState::Closed(Vec::new())) {
-            InboxState::Open(reader) => Some(reader),
+            InboxState::Open { run, .. } => Some(run),
             _ => None,
         }
     }
 
-    /// Marks the run as ended. Returns the reader of its inbox, or the requests that it has dropped unread since the inbox was closed.
-    pub(crate) fn end_inbox(&self, has_failed: bool) -> (Option<InboxReader>, Vec<(ReplyAddress, Ended)>) {
+    /// Marks the run as ended. Returns its mark if its inbox is open, or the requests that it has dropped unread since that was closed.
+    pub(crate) fn end_inbox(&self, has_failed: bool) -> (Option<RunMark>, Vec<(ReplyAddress, Ended)>) {
         let mut inner = lock(&self.inner);
         let Some(extras) = &mut inner.extras else { return (None, Vec::new()) };
         if matches!(extras.inbox, InboxState::Ended { .. }) {
@@ -258,7 +258,7 @@ impl StopSignal {
             meter.end();
         }
         match std::mem::replace(&mut extras.inbox, InboxState::Ended { has_failed }) {
-            InboxState::Open(reader) => (Some(reader), Vec::new()),
+            InboxState::Open { run, .. } => (Some(run), Vec::new()),
             InboxState::Closed(unread) => (None, unread),
             _ => (None, Vec::new()),
         }
@@ -279,7 +279,7 @@ impl StopSignal {
     /// Returns the run and the generation of the current reader of the inbox.
     pub(crate) fn reader(&self) -> Option<(RunMark, u32)> {
         match lock(&self.inner).extras.as_ref()?.inbox {
-            InboxState::Open(InboxReader { run, generation, .. }) => Some((run, generation)),
+            InboxState::Open { run, generation } => Some((run, generation)),
             InboxState::Unopened | InboxState::Closed(_) | InboxState::Ended { .. } => None,
         }
     }

@@ -314,7 +314,14 @@ impl StoreUse {
     }
 
     pub(super) fn take_read(&self, number: u64) -> Option<Reader> {
-        lock(&self.inner).reads.as_mut()?.open.remove(&number)
+        let mut inner = lock(&self.inner);
+        let open = &mut inner.reads.as_mut()?.open;
+        let reader = open.remove(&number);
+        if open.is_empty() {
+            // An idle actor would keep the buffer otherwise.
+            *open = OrdMap::new();
+        }
+        reader
     }
 
     /// Ends the authority and the requests of a run that has ended, for the tasks that outlive it.
