@@ -71,6 +71,8 @@ pub struct Config {
     pub settle_timeout: Option<Duration>,
     /// How long a member that does not answer may delay the start of a child. With `None` (`"never"` in a file), the start waits until the
     /// member is declared down. At most the profile's [`ask_ttl`](Profile::ask_ttl). Default: 1 s.
+    ///
+    /// It counts for each member, from its last answer in time. Several members that stall by turns can delay a start for longer.
     #[serde(serialize_with = "durations::or_never")]
     pub confirm_timeout: Option<Duration>,
     /// How long a child's `init` may take. Default: 30 s.

@@ -61,6 +61,7 @@ impl Pair {
                 types: Vec::new(),
                 on_demand_max: Vec::new(),
                 actors: Vec::new(),
+                skipping_kinds: Vec::new(),
                 has_quarantine: true,
                 may_be_reserve: true,
                 has_shedding: true,

@@ -48,7 +48,7 @@ pub use workload::commands::Request;
 pub(crate) use workload::init_calls::InitCall;
 pub(crate) use workload::loads::BALANCE_LABEL;
 pub(crate) use workload::operator::{Change, Inspection, Planned};
-pub(crate) use workload::rpc::{ACCOUNT, ACTORS_LABEL, Demand, ON_DEMAND_MAX_LABEL, OutsideSend};
+pub(crate) use workload::rpc::{ACCOUNT, ACTORS_LABEL, Demand, ON_DEMAND_MAX_LABEL, OutsideSend, SKIPS_LABEL};
 pub use workload::rpc::{Ask, StreamPlan, Subscription};
 pub use workload::watches::Watch;
 

@@ -40,6 +40,7 @@ use crate::{BoxError, ChildSpec, Shutdown, SpecError};
 pub struct ActorOptions {
     pub(super) idle_timeout: Duration,
     pub(super) handler_timeout: Option<Duration>,
+    pub(super) skips_slow_members: bool,
     resources: Vec<Arc<dyn Any + Send + Sync>>,
     /// The options of each type of task, with the id and the name of its Rust type.
     pub(super) tasks: Vec<(TypeId, &'static str, TaskOptions)>,
@@ -54,6 +55,7 @@ impl Default for ActorOptions {
         ActorOptions {
             idle_timeout: Duration::from_secs(120),
             handler_timeout: None,
+            skips_slow_members: false,
             resources: Vec::new(),
             tasks: Vec::new(),
             spec_changes: Vec::new(),
@@ -77,6 +79,24 @@ impl ActorOptions {
     /// Callers have [timeouts](crate::CallChild::within) of their own, 5 s by default, and are in doubt if those pass first.
     pub fn handler_timeout(self, timeout: Duration) -> Self {
         ActorOptions { handler_timeout: Some(timeout), ..self }
+    }
+
+    /// Starts the actors on this node without waiting for slow members. Default: a start needs the answer of every node of the cluster, so
+    /// one that stalls delays first calls on all others.
+    ///
+    /// Once most nodes have answered, the rest get three times as long as that took, and at least 20 ms, whatever
+    /// [`confirm_timeout`](crate::Config::confirm_timeout) is. [`manual::actors`](crate::manual::actors) lists the starts that still wait.
+    ///
+    /// **The price** is one more way to a stale read. A node that was cut off may have started the actor unnoticed. If it is skipped, the
+    /// actor runs twice until the two nodes hear from each other, and no [`StartedUnconfirmed`](crate::Event::StartedUnconfirmed) reports
+    /// it. The store still refuses the commits of the older run. An [exclusive](super::Actor::EXCLUSIVE) actor never runs twice.
+    ///
+    /// # Example
+    /// ```
+    /// let options = haulout::actor::ActorOptions::default().skip_slow_members();
+    /// ```
+    pub fn skip_slow_members(self) -> Self {
+        ActorOptions { skips_slow_members: true, ..self }
     }
 
     /// Adds a local value, such as a pool or a client, that handlers [get](super::ActorContext::resource) by its type. It replaces an
@@ -181,6 +201,7 @@ impl fmt::Debug for ActorOptions {
         f.debug_struct("ActorOptions")
             .field("idle_timeout", &self.idle_timeout)
             .field("handler_timeout", &self.handler_timeout)
+            .field("skips_slow_members", &self.skips_slow_members)
             .field("tasks", &self.tasks)
             .finish_non_exhaustive()
     }

@@ -71,6 +71,7 @@ impl ScopeBuilder {
         }
 
         let idle_timeout = options.idle_timeout;
+        let skips_slow_members = options.skips_slow_members;
         if CAN_HAVE_STORE && let Some(specs) = specs {
             let registration = Arc::new(Registration { options: Arc::new(options), kind, specs });
             scope = scope.kind_fn(actor.kind, move |ctx, _| run(ctx, registration.clone()));
@@ -81,7 +82,7 @@ impl ScopeBuilder {
         scope = scope.check_states(actor.kind, actor.check_saved);
         if let Ok(spec) = spec(actor.kind.as_bytes()).and_then(ChildSpec::into_on_demand) {
             let accepted = AcceptedKind { spec: Arc::new(spec), requests: actor.message_names() };
-            scope = scope.actor_kind(accepted, idle_timeout);
+            scope = scope.actor_kind(accepted, idle_timeout, skips_slow_members);
         }
 
         // An actor that was started as a plain child leaves no spec with its alarms, so the node needs one for all ids of the kind. An

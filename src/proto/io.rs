@@ -340,6 +340,8 @@ pub struct ScopeSetup {
     pub on_demand_max: Vec<(Kind, usize)>,
     /// The kinds that are actors, which may be dormant, each with its idle timeout.
     pub actors: Vec<(Kind, Duration)>,
+    /// The kinds of actors whose starts skip slow members.
+    pub skipping_kinds: Vec<Kind>,
     /// Whether children that may have ended a process are tried apart, and quarantined.
     pub has_quarantine: bool,
     /// Whether this node becomes a reserve if it keeps going down.

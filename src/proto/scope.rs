@@ -331,7 +331,7 @@ impl Scope {
             declarations,
             downgrade: Downgrade::default(),
             stops: StopsState::new(setup.on_demand_max),
-            runner: RunnerState::new(setup.actors),
+            runner: RunnerState::new(setup.actors, setup.skipping_kinds),
             api: ApiState::default(),
             balance: setup.load_min.map(|load_min| Box::new(BalanceState::new(load_min))),
             store: store.map(|store| Box::new(StoreState::new(store))),
@@ -471,6 +471,7 @@ impl Scope {
         let has_deferred = self.runner.has_deferred(&self.roster);
         self.placement.begin_review(&mut self.table, &self.roster, changed, actor_change, has_deferred);
         if !changed.is_empty() {
+            self.runner.suspend_skips(cx.now());
             self.runner().kinds().mark_declined_without_owner();
             self.transfers().copy_suspended_states(cx);
             if let Some(mut balancer) = self.balancer() {

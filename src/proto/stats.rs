@@ -204,6 +204,8 @@ metrics_table! {
     rounds_voided,
     /// Children started although a member had not answered for `confirm_timeout`. Such a child may run twice.
     starts_without_answer,
+    /// Actors with `skip_slow_members` that were permitted to start without the answer of a slow member.
+    starts_with_skips,
     /// Runs of children that this node started, restarts included.
     starts,
     /// Runs that this node started because the previous run had ended here.

@@ -3,7 +3,7 @@
 use haulout::proto::{ScopeId, ScopeSetup};
 use haulout::{Kind, MemberInfo};
 
-use super::{ACTORS_LABEL, BALANCE_LABEL, Cluster, ON_DEMAND_MAX_LABEL, RELEASE_LABEL};
+use super::{ACTORS_LABEL, BALANCE_LABEL, Cluster, ON_DEMAND_MAX_LABEL, RELEASE_LABEL, SKIPS_LABEL};
 use crate::NodeIdx;
 
 impl Cluster {
@@ -43,13 +43,15 @@ impl Cluster {
         self.slots[node.0].members(scope)
     }
 
-    pub(super) fn join_own_scopes(&mut self, node: NodeIdx) {
+    /// Lets a node join its scopes, as it does when it starts unless its options say otherwise.
+    pub fn join_own_scopes(&mut self, node: NodeIdx) {
         let mut options = self.slots[node.0].options.clone();
         let max = options.labels.remove(ON_DEMAND_MAX_LABEL).and_then(|max| max.parse().ok());
         options.labels.remove(RELEASE_LABEL);
         let load_min = options.labels.remove(BALANCE_LABEL).and_then(|load| load.parse().ok());
         let kinds: Vec<Kind> = options.kinds.iter().map(|kind| Kind::new(kind).expect("a kind")).collect();
         options.labels.remove(ACTORS_LABEL);
+        options.labels.remove(SKIPS_LABEL);
         let actors =
             self.actor_timeout(node).map(|timeout| Vec::from_iter(kinds.iter().map(|kind| (kind.clone(), timeout))));
 
@@ -65,6 +67,7 @@ impl Cluster {
                 types: self.types(&kinds),
                 on_demand_max: self.on_demand_max(&kinds, max),
                 actors: actors.clone().unwrap_or_default(),
+                skipping_kinds: if self.skips_slow_members(node) { kinds.clone() } else { Vec::new() },
                 has_quarantine: true,
                 may_be_reserve: true,
                 has_shedding: true,

@@ -70,6 +70,7 @@ mod store {
 /// When an owner may start a child.
 mod starts {
     pub(crate) mod argument_decoding;
+    pub(crate) mod slow_members;
     pub(crate) mod start_budget;
     pub(crate) mod start_permission;
 }

@@ -71,6 +71,8 @@ pub(crate) enum ScopeTimer {
     Ask(SmallVec<[(ChildKey, u32); 1]>),
     /// Let the queued rounds ask.
     AskTick,
+    /// Start an actor without the answers of slow members.
+    Skip(ChildKey),
     /// A backoff ends.
     Backoff(ChildKey, RunId),
     /// Publish the claims of children that are still starting.

@@ -57,6 +57,9 @@ impl Inbox<'_> {
                 return;
             };
             if !members.is_known || cx.fires(Site::DeferAnswer) {
+                if let Some(scope) = self.scopes.get_mut(&id) {
+                    scope.note_objection(cx, answer);
+                }
                 self.tables.defer(cx, sender, members.hash, id, answer.clone());
                 return;
             }

@@ -89,6 +89,7 @@ pub(crate) fn setup(name: &str) -> ScopeSetup {
         children: Vec::new(),
         on_demand_max: Vec::new(),
         actors: Vec::new(),
+        skipping_kinds: Vec::new(),
         has_quarantine: true,
         may_be_reserve: true,
         has_shedding: true,

@@ -65,6 +65,7 @@ use permission::ask_queue::AskQueue;
 use permission::late_answers::EndedRounds;
 use permission::prepare::Preparations;
 use permission::progress::Progress;
+use permission::skipping::Skipping;
 use permission::start_slots::SlotQueues;
 use permit_waits::PermitWaits;
 
@@ -76,6 +77,7 @@ pub(crate) struct RunnerState {
     rounds: u32,
     ended_rounds: EndedRounds,
     ask_queue: AskQueue,
+    skipping: Skipping,
     slot_queues: SlotQueues,
     progress: Progress,
     preparations: Preparations,
@@ -90,8 +92,9 @@ pub(crate) struct RunnerState {
 }
 
 impl RunnerState {
-    pub(super) fn new(actors: Vec<(Kind, Duration)>) -> Self {
-        RunnerState { expiry: ExpiryState::new(actors), ..RunnerState::default() }
+    pub(super) fn new(actors: Vec<(Kind, Duration)>, skipping_kinds: Vec<Kind>) -> Self {
+        let skipping = Skipping::new(skipping_kinds);
+        RunnerState { expiry: ExpiryState::new(actors), skipping, ..RunnerState::default() }
     }
 
     /// Ends the downtime of a child that will not start here. It is counted unless the child was terminated.
@@ -106,9 +109,10 @@ impl RunnerState {
         self.failures
     }
 
-    /// Forgets the rounds whose last answers must have arrived.
+    /// Forgets the rounds whose last answers must have arrived, and the asks whose claims must have.
     pub(super) fn expire_rounds(&mut self, now: Time) {
         self.ended_rounds.expire(now);
+        self.skipping.expire(now);
     }
 
     /// Since when the child with the longest ongoing downtime has not run.

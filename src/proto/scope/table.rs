@@ -31,7 +31,7 @@ pub(crate) use local::{
     Asker, Confirmation, Local, Permission, Phase, PreviousRun, Run, RunEnd, StartCondition, StartWait, WaitingFor,
 };
 pub(crate) use replication::Replicas;
-pub(crate) use round::{Attempts, Round, Slot};
+pub(crate) use round::{Attempts, Round, Skip, Slot};
 pub(crate) use storage::Entry;
 use storage::Storage;
 use suspensions::Suspensions;

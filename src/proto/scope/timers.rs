@@ -53,6 +53,7 @@ impl Scope {
                 }
             }
             ScopeTimer::AskTick => self.runner().end_ask_tick(cx),
+            ScopeTimer::Skip(key) => self.runner().end_wait_for_slow(cx, &key),
             ScopeTimer::Backoff(key, run) => self.runner().end_backoff(cx, &key, run),
             ScopeTimer::StartClaims => self.runner().claims().publish_start_claims(cx),
             ScopeTimer::StopClaims => self.runner().claims().publish_stop_claims(cx),

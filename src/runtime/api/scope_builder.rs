@@ -63,6 +63,7 @@ impl ScopeBuilder {
             members_min: 1,
             on_demand_max: Vec::new(),
             actors: Vec::new(),
+            skipping_kinds: Vec::new(),
             // The test kit can't tell a test that crashes the node of one child again and again from a child that ends its process.
             has_quarantine: simulation::current().is_none(),
             may_be_reserve: true,
@@ -182,7 +183,10 @@ impl ScopeBuilder {
         self
     }
 
-    pub(crate) fn actor_kind(mut self, kind: AcceptedKind, idle_timeout: Duration) -> Self {
+    pub(crate) fn actor_kind(mut self, kind: AcceptedKind, idle_timeout: Duration, skips_slow_members: bool) -> Self {
+        if skips_slow_members {
+            self.setup.skipping_kinds.push(kind.spec.kind.clone());
+        }
         self.setup.actors.push((kind.spec.kind.clone(), idle_timeout));
         self.actor_kinds.push(kind);
         self

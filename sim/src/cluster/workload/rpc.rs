@@ -22,7 +22,7 @@ use haulout::{CallError, ChildId, Outcome, StopReason, StreamError, Unavailable,
 pub(in crate::cluster) use accounts::Accounts;
 pub(crate) use accounts::{ACCOUNT, OutsideSend};
 pub(crate) use jobs::JobLog;
-pub(crate) use on_demand::{ACTORS_LABEL, Demand, ON_DEMAND_MAX_LABEL, OnDemand};
+pub(crate) use on_demand::{ACTORS_LABEL, Demand, ON_DEMAND_MAX_LABEL, OnDemand, SKIPS_LABEL};
 pub use subscriptions::{StreamPlan, Subscription};
 
 use crate::NodeIdx;

@@ -9,7 +9,7 @@ use haulout::Config;
 use super::store::{node_selector, pick};
 use super::{Draw, Profile, incidents, round};
 use crate::base::random::{Random, Range};
-use crate::cluster::{ACTORS_LABEL, ON_DEMAND_MAX_LABEL, SAVES, STORE};
+use crate::cluster::{ACTORS_LABEL, ON_DEMAND_MAX_LABEL, SAVES, SKIPS_LABEL, STORE};
 use crate::network::Link;
 use crate::scenario::{Act, Action, How, KindPlan, NodePlan, RunPlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
 
@@ -179,6 +179,9 @@ impl Draw {
             }
             if setup.has_actors {
                 node.labels.insert(ACTORS_LABEL.into(), span::format(setup.idle_timeout));
+            }
+            if setup.has_actors && self.seed % 2 == 1 {
+                node.labels.insert(SKIPS_LABEL.into(), "yes".into());
             }
             if !node.kinds.is_empty() {
                 node.kinds.extend(KINDS.map(String::from));

@@ -206,3 +206,50 @@ fn an_isolated_minority_does_not_bring_down_all_others() {
 fn an_old_refusal_proves_no_crash() {
     scenario_needs(Rule::RefusalExpires, "stale-refusal");
 }
+
+/// Lets these nodes run for the last 30 ms of so many periods of 100 ms.
+fn throttle(cluster: &mut Cluster, nodes: &[NodeIdx], periods: u64) {
+    for _ in 0..periods {
+        for node in nodes {
+            cluster.pause(*node);
+        }
+        cluster.run_for(millis(70));
+        for node in nodes {
+            cluster.resume(*node);
+        }
+        cluster.run_for(millis(30));
+    }
+}
+
+/// Goal: a CPU limit on the only witness delays a failover by a few of its periods.
+#[test]
+fn a_throttled_node_confirms_a_crash() {
+    needs(Rule::ThrottledChecksContinue, |rules| {
+        let mut cluster = watching(rules, &["a", "b", "c"]);
+        cluster.crash(C);
+        cluster.run_for(millis(5));
+        throttle(&mut cluster, &[B], 6);
+        if cluster.members(A).len() == 2 { Ok(()) } else { Err("c is still a member".into()) }
+    });
+}
+
+/// Goal: throttled nodes declare no live member down. Method: its port refuses, and it is throttled with them, or its answers are lost until
+/// their checks have been delayed twice.
+#[test]
+fn throttled_nodes_wait_for_the_answer_of_a_live_member() {
+    for throttled in [&[B][..], &[A, B], &[B, C], &[A, B, C]] {
+        for silent_periods in 0..2 {
+            let mut cluster = watching(haulout::proto::Rules::default(), &["a", "b", "c"]);
+            cluster.drop_if(|packet| packet.from == C && !packet.is_stream);
+            for from in [A, B] {
+                cluster.reject(from, C);
+            }
+            cluster.run_for(millis(5));
+            throttle(&mut cluster, throttled, silent_periods);
+            cluster.no_hook();
+            throttle(&mut cluster, throttled, 20);
+            no_crash(&cluster).unwrap();
+            assert_eq!(cluster.members(A).len(), 3);
+        }
+    }
+}

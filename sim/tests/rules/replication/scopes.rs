@@ -54,6 +54,7 @@ fn add_one_of_three(cluster: &mut Cluster, name: &str) {
         types: Vec::new(),
         on_demand_max: Vec::new(),
         actors: Vec::new(),
+        skipping_kinds: Vec::new(),
         has_quarantine: true,
         may_be_reserve: true,
         has_shedding: true,

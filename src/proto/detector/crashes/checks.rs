@@ -17,6 +17,8 @@ const TICKS_MAX: u32 = 3 * PROBES;
 const DIALS_MAX: u32 = 3;
 /// Members that get the result of one check. Any others ask again.
 const ASKERS_MAX: usize = 16;
+/// The longest delay that a CPU limit explains. Its usual period is 100 ms.
+const THROTTLED_MAX: Duration = Duration::from_millis(200);
 
 /// The result of dialling the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +70,8 @@ pub(crate) struct Check {
     dials: u32,
     answered: bool,
     ticks: u32,
+    /// Whether a delay of this process has restarted the check.
+    has_restarted: bool,
     askers: Vec<(Identity, u64)>,
     /// The witnesses, and whether each reports the member as gone.
     witnesses: Vec<(Identity, Option<bool>)>,
@@ -93,6 +97,7 @@ impl Check {
             dials: 0,
             answered: false,
             ticks: 0,
+            has_restarted: false,
             askers: Vec::new(),
             witnesses: Vec::new(),
             slow_witness: None,
@@ -206,9 +211,19 @@ impl Check {
 
     /// Advances to the next probe. If that is late by more than the timeout, this process was delayed itself: the check restarts, and the
     /// witnesses are asked again.
-    pub(crate) fn tick(&mut self, now: Time) {
-        self.ticks += 1;
-        if now.since(self.next) > self.timeout() {
+    ///
+    /// Under a CPU limit that would happen in every period. So further short delays only do not count, as long as the evidence is no older
+    /// than in any other check.
+    pub(crate) fn tick(&mut self, now: Time, rules: Rules) {
+        let delay = now.since(self.next);
+        let is_throttled = self.has_restarted && delay <= THROTTLED_MAX && now.since(self.began) < self.duration_max;
+        if delay <= self.timeout() {
+            self.ticks += 1;
+        } else if is_throttled && !rules.lacks(Rule::ThrottledChecksContinue) {
+            // An answer may be waiting unread, so the member gets one more probe.
+            self.ticks = self.ticks.min(PROBES - 1);
+        } else {
+            self.has_restarted = true;
             self.ticks = 0;
             self.began = now;
             for (_, seen) in &mut self.witnesses {
@@ -315,7 +330,7 @@ mod tests {
         check.choose_witnesses(vec![member(2), member(3), member(4)], |_| true);
         sign(&mut check);
         for _ in 0..ticks {
-            check.tick(check.next);
+            check.tick(check.next, Rules::default());
         }
         check
     }
@@ -373,10 +388,10 @@ mod tests {
     #[test]
     fn a_check_restarts_after_this_process_was_delayed() {
         let mut check = check(|check| check.refused(Time::ZERO), 3);
-        check.tick(check.next + Duration::from_millis(41));
+        check.tick(check.next + Duration::from_millis(41), Rules::default());
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Open);
         for _ in 0..4 {
-            check.tick(check.next);
+            check.tick(check.next, Rules::default());
         }
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Crashed);
     }
@@ -387,10 +402,10 @@ mod tests {
         for witness in 2..=4 {
             check.witnessed(member(witness), true);
         }
-        check.tick(check.next + Duration::from_millis(41));
+        check.tick(check.next + Duration::from_millis(41), Rules::default());
         assert_eq!(check.silent_witnesses().len(), 3);
         for _ in 0..4 {
-            check.tick(check.next);
+            check.tick(check.next, Rules::default());
         }
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
     }
@@ -438,7 +453,7 @@ mod tests {
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Unclear, "no member has asked");
         check.add_asker((member(9), 7));
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
-        check.tick(check.next);
+        check.tick(check.next, Rules::default());
         check.answered();
         assert_eq!(check.observation(Rules::default()), Some(false));
         assert_eq!(check.take_askers(), [(member(9), 7)]);
@@ -463,7 +478,7 @@ mod tests {
         }
         assert!(!check.closed());
         for _ in 0..4 {
-            check.tick(check.next);
+            check.tick(check.next, Rules::default());
         }
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Alive, "the port still accepts");
     }

@@ -3,7 +3,7 @@
 //! Members can disagree for a while on who the owner is, and a child must not run twice because of that. So the owner asks every member
 //! (`asking`), and one that runs the child answers only when it has stopped it (`answering`). The other files keep that from doing harm: a
 //! child is checked on its new node before the old run is stopped (`prepare`), and only so many rounds ask (`ask_queue`) or children start
-//! (`start_slots`) at a time.
+//! (`start_slots`) at a time. An actor may do without the answers of slow members (`skipping`).
 
 mod answering;
 pub(super) mod ask_queue;
@@ -11,4 +11,5 @@ mod asking;
 pub(super) mod late_answers;
 pub(super) mod prepare;
 pub(super) mod progress;
+pub(super) mod skipping;
 pub(super) mod start_slots;

@@ -34,6 +34,22 @@ impl Slot {
     }
 }
 
+/// When a round goes on without the answers of slow members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Skip {
+    /// No majority has answered, or the child lacks that option.
+    Unplanned,
+    At(Time),
+    /// A member has objected to the start.
+    Never,
+}
+
+impl Skip {
+    pub(crate) fn is_due(self, now: Time) -> bool {
+        matches!(self, Skip::At(due) if due <= now)
+    }
+}
+
 /// When a round has sent its latest attempts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Attempts(SmallVec<[(u32, Time); 2]>);
@@ -74,6 +90,7 @@ pub(crate) struct Round {
     /// Whether the timer for its next attempt is set.
     pub(crate) has_timer: bool,
     pub(crate) slot: Slot,
+    pub(crate) skip: Skip,
     /// Whether the members that claim the child were asked since the last attempt, because all others had answered Free.
     pub(crate) are_claimers_asked: bool,
     /// The run whose permission has expired while it waited. It keeps its claim, its room and its lock.
@@ -97,6 +114,7 @@ impl Round {
             downtime: Downtime::default(),
             has_timer: false,
             slot: Slot::Unneeded,
+            skip: Skip::Unplanned,
             are_claimers_asked: false,
             suspended: None,
         }

@@ -107,6 +107,17 @@ subject! {
     /// - Profile: `swarm`
     RefusalExpires,
 
+    /// Repeated short delays of a node restart its crash check only once.
+    ///
+    /// Without it: A node under a CPU limit confirms no crash, and the failover takes seconds.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/detector/crashes/checks.rs` `tick`
+    /// - Test: `sim/tests/rules/cluster/crashes.rs` `a_throttled_node_confirms_a_crash`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: the crash is still found by its silence
+    ThrottledChecksContinue,
+
     /// After dead witnesses were replaced, a crash is declared only while far more members are alive than dead.
     ///
     /// Without it: Nodes with a broken network replace every witness that could contradict them.

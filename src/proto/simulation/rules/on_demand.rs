@@ -342,4 +342,136 @@ subject! {
     /// - Profile: `on-demand`
     /// - Unnoticed in random runs: records stay beyond 10 minutes, which is longer than a run
     RemovedKindsAreForgotten,
+
+    /// An actor with `skip_slow_members` starts without the answers of slow members.
+    ///
+    /// Without it: One member that stalls delays first calls on all others.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `skip_slow`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_slow_member_does_not_delay_an_actor`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: a start may wait for `confirm_timeout`
+    SlowMembersAreSkipped,
+
+    /// Only an actor with that option skips members.
+    ///
+    /// Without it: An actor that a slow member has started in a partition runs twice, although that member answers in time.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `has_option`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `only_an_answer_shows_what_a_member_has_started_in_a_partition`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: it needs a first call at the end of a partition that only one side has noticed
+    SkipsAreOptional,
+
+    /// Members are skipped only if most of the cluster has answered.
+    ///
+    /// Without it: A node that the majority has declared down starts an actor that runs there.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `is_majority`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_minority_skips_nobody`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: it needs a first call at the end of a partition that only one side has noticed
+    SkipsNeedMajority,
+
+    /// Nothing is skipped for 10 s after the possible owners have changed.
+    ///
+    /// Without it: A node that joins the scope and one that has not heard of that skip each other.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `may_skip_any`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_node_that_is_joining_the_scope_is_skipped_and_skips_nobody`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: it needs two owners of one actor, and a stall between them in the same milliseconds
+    SkipsNeedSteadyMembers,
+
+    /// A member with the actor's kind is skipped only by one that precedes it in rendezvous order.
+    ///
+    /// Without it: Two members that differ on the owner skip each other.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `may_skip`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `two_owners_do_not_skip_each_other`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: it needs two owners of one actor, and a stall between them in the same milliseconds
+    OnlyLaterMembersAreSkipped,
+
+    /// A node skips nobody for an actor that a later member has recently asked for.
+    ///
+    /// Without it: A member that has started the actor is skipped while its claim is on its way.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `note_asker`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_member_that_was_permitted_to_start_is_not_skipped`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: it needs two owners of one actor, and a stall between them in the same milliseconds
+    AsksPreventSkips,
+
+    /// Nothing is skipped for an actor that another member claims.
+    ///
+    /// Without it: An actor that moves away from a slow member runs twice.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `may_skip_any`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_member_that_claims_the_actor_is_not_skipped`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: most actors move right after a change of members, when nothing is skipped
+    ClaimsPreventSkips,
+
+    /// A round skips nobody after an answer that does not count as a Free.
+    ///
+    /// Without it: A member that has answered Busy is skipped as if it were slow.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `note_objection`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_member_that_answers_busy_is_not_skipped`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: such a member has nearly always asked or claimed too
+    ObjectionsPreventSkips,
+
+    /// A new member counts as outside the scope only after an answer, or after 10 s.
+    ///
+    /// Without it: A member that returns from a partition is skipped before its record and its claims have arrived.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `may_skip`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_member_that_returns_from_a_partition_is_not_skipped`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: the partition excuses the second run
+    UnknownMembersAreNotSkipped,
+
+    /// A member of the scope with 0.1.7 or earlier is not skipped.
+    ///
+    /// Without it: Starts stop waiting for members that may compute other owners.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `may_skip`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `an_older_node_is_skipped_only_outside_the_scope`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: it is a precaution, since older members skip nobody themselves
+    OlderMembersAreNotSkipped,
+
+    /// Slow members get three times as long as the majority has taken.
+    ///
+    /// Without it: On slow links, healthy members are skipped at every start.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `plan_skip`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_member_that_is_little_slower_than_the_rest_is_awaited`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: a needless skip does harm only after a partition
+    SkipsFollowRoundTrips,
+
+    /// An ask that may end with a skip does not begin the silence of its member.
+    ///
+    /// Without it: Long after such an ask was lost, a plain child starts without waiting for `confirm_timeout`.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/asking.rs` `send_asks`
+    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_plain_child_waits_for_a_member_that_was_skipped`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: that start is reported as unconfirmed
+    SkipsBeginNoSilence,
 }

@@ -20,6 +20,9 @@ pub(crate) const ON_DEMAND_MAX_LABEL: &str = "@on-demand-max";
 /// The label that makes all kinds of a node actors, with the time after which it removes a dormant one. It is not passed to the node.
 pub(crate) const ACTORS_LABEL: &str = "@actors";
 
+/// The label that lets the actors of a node skip slow members, whatever its value. It is not passed to the node.
+pub(crate) const SKIPS_LABEL: &str = "@skips";
+
 /// The timeout of the call that a run makes for a request. It is shorter than that of the request.
 const INNER_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -207,6 +210,11 @@ impl Cluster {
     pub(in crate::cluster) fn on_demand_max(&self, kinds: &[Kind], own: Option<usize>) -> Vec<(Kind, usize)> {
         let Some(max) = own.or(self.on_demand.max) else { return Vec::new() };
         kinds.iter().map(|kind| (kind.clone(), max)).collect()
+    }
+
+    /// Whether the actors of a node skip slow members.
+    pub(crate) fn skips_slow_members(&self, node: NodeIdx) -> bool {
+        self.slots[node.0].options.labels.contains_key(SKIPS_LABEL)
     }
 
     /// Returns the idle timeout of a node's dormant actors, if its kinds are actors.

@@ -18,6 +18,7 @@ impl Runner<'_> {
     pub(crate) fn handle_ask(&mut self, cx: &mut Context, from: InstanceId, ask: &Ask) {
         let Ask { ref key, round, attempt, version: asked, birth, .. } = *ask;
         let asker = Asker { instance: from, round, attempt, asked, birth, via: cx.via() };
+        self.permissions().note_asker(cx, key, from);
         // Racing calls may have written two versions. If the one here wins, this node can't say so before it has merged the asker's, and
         // answers Busy. The asker gets the winner from its writer.
         let wins = |held: &Record<Desired>| (held.birth, held.dot) > (birth, asked) && ask.over != Some(held.dot);

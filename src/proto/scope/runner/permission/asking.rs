@@ -13,7 +13,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
 use crate::proto::scope::runner::{Permissions, Runner};
-use crate::proto::scope::table::{Round, Run, Slot};
+use crate::proto::scope::table::{Round, Run, Skip, Slot};
 use crate::proto::wire::{Answer, Ask, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
 use crate::proto::{Identity, InstanceId, Rule, Site, Time};
 use crate::status::{Event, SilentMember};
@@ -53,6 +53,9 @@ impl Runner<'_> {
             is_queued = void.is_queued();
             round.is_repeated = void.is_repeated || void.attempt > 0;
             round.is_counted = void.is_counted;
+            if void.version == version && void.skip == Skip::Never {
+                round.skip = Skip::Never;
+            }
             round.suspended = void.suspended.take();
             round.downtime = std::mem::take(&mut void.downtime);
             round.slot = match void.slot {
@@ -81,6 +84,7 @@ impl Runner<'_> {
 
     /// Voids all permissions, after a pause of the process or a change of this node's identity.
     pub(crate) fn void_rounds(&mut self, cx: &mut Context) {
+        self.state.suspend_skips(cx.now());
         self.permissions().expire_permissions();
         for key in self.table.waiting() {
             self.begin_round(cx, &key);
@@ -89,6 +93,9 @@ impl Runner<'_> {
 
     /// Voids the rounds that lack the Free of a member that is down. That member may have known something that changes the result.
     pub(crate) fn members_down(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) {
+        for member in down {
+            self.state.skipping.forget(*member);
+        }
         for key in self.table.waiting() {
             let Some(round) = self.table.any_round_mut(&key) else { continue };
             let is_void = down.iter().any(|instance| round.free_until(*instance).is_none());
@@ -192,7 +199,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Starts the child if every other active member has permitted it or, with `may_excuse`, is excused. Returns whether it has.
+    /// Starts the child if every other active member has permitted it or, with `may_excuse`, is skipped or excused. Returns whether it has.
     pub(in super::super) fn try_to_start(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> bool {
         let Some(round) = self.table.round_mut(key) else { return false };
         // This runs after every answer, so the usual case must not cost a pass over all members.
@@ -219,6 +226,10 @@ impl Runner<'_> {
         if !silent.is_empty() && silent.len() == active.len() && self.placement.trial(key).is_some() {
             return false;
         }
+        let missing = silent.len();
+        if may_excuse {
+            self.permissions().skip_slow(cx, key, &mut silent);
+        }
         if !silent.is_empty() && (!may_excuse || !self.permissions().are_excused(cx, key, silent.iter().copied())) {
             return false;
         }
@@ -232,7 +243,10 @@ impl Runner<'_> {
             self.permissions().wait_for_slot(cx, key);
             return false;
         }
-        if !silent.is_empty()
+        if silent.len() < missing {
+            cx.count().starts_with_skips += 1;
+        }
+        if missing > 0
             && let Some(round) = self.table.round(key)
         {
             self.state.ended_rounds.insert(round);
@@ -244,7 +258,9 @@ impl Runner<'_> {
     /// Handles the verdict of a member whose own members are all known here.
     pub(crate) fn handle_verdict(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
         let key = &answer.key;
+        self.state.skipping.forget(from);
         if answer.verdict == Verdict::Busy {
+            self.permissions().note_objection(cx, answer);
             // A member that answers Busy may still run the child, so the downtime counts only from its last such answer.
             if let Some(round) = self.table.round_mut(key) {
                 self.state.downtimes.end(&mut round.downtime, cx.now());
@@ -265,6 +281,7 @@ impl Runner<'_> {
             }
             if !self.try_to_start(cx, key, false) {
                 self.permissions().ask_claimers_last(cx, key);
+                self.permissions().plan_skip(cx, answer);
             }
         } else if !is_claimed {
             self.table.set_challenge(key, None);
@@ -295,6 +312,7 @@ impl Runner<'_> {
 impl Permissions<'_> {
     /// Asks a new member in all rounds that have begun to ask. Permissions that lack its answer expire.
     pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
+        self.state.skipping.member_up(member.instance);
         self.expire_permissions();
         for key in self.table.waiting() {
             if self.table.round(&key).is_some_and(|round| round.attempt > 0) {
@@ -326,8 +344,9 @@ impl Permissions<'_> {
 
         let claimers: InstanceSet = self.table.foreign_claims(key).map(|(instance, _)| instance).collect();
         let last: Vec<_> = targets.extract_if(.., |member| claimers.contains(member.instance)).collect();
-        // When many members fail at once, each death voids the rounds. Until that is over, asking the other members again is wasted.
-        if round.is_repeated {
+        // When many members fail at once, each death voids the rounds. Until that is over, asking the other members again is wasted,
+        // unless their answers let the round skip the silent ones.
+        if round.is_repeated && !self.expects_to_skip(cx, key) {
             let is_silent = |member: &&Identity| {
                 cx.unanswered().of(now, member.instance).is_some_and(|silent_for| silent_for >= cx.ask_retry(1))
             };
@@ -371,6 +390,7 @@ impl Permissions<'_> {
         let is_unspread = !is_inline && !cx.is_small() && record.value.spec.is_on_demand();
         let put = is_unspread.then(|| ScopeMessage::Put(key.clone(), record.clone()));
 
+        let expects_to_skip = self.expects_to_skip(cx, key) && !cx.lacks(Rule::SkipsBeginNoSilence);
         let scope = self.table.scope();
         let Some(round) = self.table.any_round_mut(key) else { return };
         if let Some(put) = put
@@ -390,7 +410,12 @@ impl Permissions<'_> {
         };
         for &target in targets {
             cx.count().asks_sent += 1;
-            let silent_for = cx.note_asked(target.instance);
+            // An ask is not repeated after a skip. If it was lost, its member would seem silent, and other children would start without it.
+            let silent_for = if expects_to_skip && self.may_skip(cx, key, target.instance) {
+                cx.unanswered().of(now, target.instance).unwrap_or_default()
+            } else {
+                cx.note_asked(target.instance)
+            };
             cx.ask(target, self.table.scope(), ask(target));
             // A member that answers other asks is reachable, and only busy.
             let is_busy = || silent_for < cx.ask_retry(1) && !cx.lacks(Rule::BusyAreAskedOnce);
