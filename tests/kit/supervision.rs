@@ -5,5 +5,6 @@ mod flapping;
 mod fleet;
 mod orchestrator;
 mod other_crashes;
+mod paced_rollouts;
 mod quarantine;
 mod rollouts;
