@@ -168,7 +168,7 @@ fn a_newcomer_takes_no_share_while_moved_children_wait_for_permits() {
         if has_share(&cluster) {
             return Err("e has taken children while those of d were waiting".into());
         }
-        cluster.expect(secs(50), "e takes its share", has_share);
+        cluster.expect(secs(50), "e takes its share", |cluster| has_share(cluster));
         no_overlap(&cluster)
     });
 }
