@@ -234,7 +234,7 @@ fn a_throttled_node_confirms_a_crash() {
 }
 
 /// Goal: throttled nodes declare no live member down. Method: its port refuses, and it is throttled with them, or its answers are lost until
-/// their checks have been delayed twice.
+/// their checks have restarted.
 #[test]
 fn throttled_nodes_wait_for_the_answer_of_a_live_member() {
     for throttled in [&[B][..], &[A, B], &[B, C], &[A, B, C]] {

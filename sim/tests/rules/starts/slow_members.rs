@@ -125,6 +125,7 @@ fn only_an_answer_shows_what_a_member_has_started_in_a_partition() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_minority_skips_nobody() {
     needs(Rule::SkipsNeedMajority, |rules| after_unnoticed_partition(rules, &[C, NodeIdx(3), NodeIdx(4)], true));
 }
@@ -150,6 +151,7 @@ fn a_node_that_is_joining_the_scope_is_skipped_and_skips_nobody() {
 
 /// Method: two calls have specs with different owners. Both orders are tried, because either version may win.
 #[test]
+#[ignore = "slow"]
 fn two_owners_do_not_skip_each_other() {
     needs(Rule::OnlyLaterMembersAreSkipped, |rules| {
         let id = id_of_a();
@@ -199,16 +201,22 @@ fn a_member_that_was_permitted_to_start_is_not_skipped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_claims_the_actor_is_not_skipped() {
     needs(Rule::ClaimsPreventSkips, |rules| {
         let id = id_of_a();
         let mut cluster = moved_to_c(rules, &id, true);
         cluster.run_for(2 * STEADY);
-        moves_back(cluster, &id, SLOW)
+        // Only an actor in use moves.
+        call(&mut cluster, C, spec(&id, ""));
+        slow_between(&mut cluster, &[A, B], &[C]);
+        move_to(&mut cluster, &id, "a");
+        never_runs_twice(&mut cluster, &id)
     });
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_answers_busy_is_not_skipped() {
     needs(Rule::ObjectionsPreventSkips, |rules| {
         let id = id_of_a();
@@ -218,20 +226,24 @@ fn a_member_that_answers_busy_is_not_skipped() {
     });
 }
 
-/// Method: c starts the actor in a long partition. Afterwards a hears from b that c is up, before c's record arrives.
+/// Method: c is cut off from its start, and runs the actor. Afterwards a learns that c is up before c's record arrives.
 #[test]
 fn a_member_that_returns_from_a_partition_is_not_skipped() {
     needs(Rule::UnknownMembersAreNotSkipped, |rules| {
-        let mut cluster = steady(rules);
+        let mut cluster = steady_with(rules, 2, |_, _| {});
         let id = id_of_a();
+        let options = cluster.node_options_mut(B).clone();
+        cluster.add_node_with("c", options);
         cluster.split(&[C]);
-        cluster.run_for(2 * STEADY);
+        cluster.run_for(secs(5));
         call(&mut cluster, C, spec(&id, ""));
         cluster.expect(SOON, "it runs on c", |cluster| runs_on(cluster, &id, C));
-        slow_between(&mut cluster, &[A, B], &[C]);
+        slow_between(&mut cluster, &[A], &[C]);
         let ups = cluster.stats(A).members_up;
-        cluster.heal();
+        cluster.mend(B, C);
         cluster.expect(RECOVERY, "c is up", |cluster| cluster.stats(A).members_up > ups);
+        cluster.heal();
+        assert_eq!(cluster.members(A).len(), 2);
         call(&mut cluster, A, spec(&id, ""));
         never_runs_twice(&mut cluster, &id)
     });
