@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Uses valgrind to count the instructions and allocations of single steps of the state machine, and fails if one exceeds its limit.
 # Both are counted for N and for 2N steps, so that setup costs cancel out. Instruction limits are 20 % above the values measured on
-# x86-64 with Rust 1.95.
+# x86-64 with Rust 1.95. It also checks one whole start, and the memory of a child and of an idle actor.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -28,12 +28,44 @@ refuse-rate         5000   620   0
 refuse-forged-100   2000  9400   0
 refuse-forged-1400  1000 15900   0
 '
+RUNTIME_LIMITS='
+start                500 796000 17400
+'
+# case, number, maximum bytes of heap for each
+SIZES='
+child              10000  1100
+idle-actor         10000  2500
+'
 
 main() {
   command -v valgrind >/dev/null || { echo "valgrind is not installed (apt-get install valgrind)"; exit 2; }
-  local binary case steps limit allocations_max worst=0
-  binary=$(cargo bench --bench instructions --no-run 2>&1 | sed -nE 's/.*\((.*)\)$/\1/p' | tail -n 1)
+  local protocol runtime worst=0
+  protocol=$(build instructions)
+  runtime=$(build runtime_costs)
   printf '%-18s %22s %22s\n' step 'instructions (limit)' 'allocations (limit)'
+  check_steps "$protocol" "$LIMITS"
+  check_steps "$runtime" "$RUNTIME_LIMITS"
+  printf '\n%-18s %22s\n' memory 'bytes (limit)'
+  check_sizes "$runtime"
+  return "$worst"
+}
+
+# Prints the path of a benchmark. Both have the same features, so that the library is built once.
+build() {
+  cargo bench --features sqlite,testing --bench "$1" --no-run 2>&1 | sed -nE 's/.*\((.*)\)$/\1/p' | tail -n 1
+}
+
+check_sizes() {
+  local binary=$1 case number limit bytes
+  while read -r case number limit; do
+    bytes=$("$binary" "$case" "$number")
+    printf '%-18s %13d %8s\n' "$case" "$bytes" "($limit)"
+    if ((bytes > limit)); then echo "  more than $limit bytes"; worst=1; fi
+  done <<<"$(grep . <<<"$SIZES")"
+}
+
+check_steps() {
+  local binary=$1 limits=$2 case steps limit allocations_max
   while read -r case steps limit allocations_max; do
     local i1 i2 a1 a2
     # Run in parallel, which does not affect the counts. A run that fails leaves no line to read.
@@ -49,8 +81,7 @@ main() {
       "$(hundredths $allocated)" "($(hundredths "$allocations_max"))"
     if ((each > limit)); then echo "  more than $limit instructions"; worst=1; fi
     if ((allocated > allocations_max)); then echo "  more than $allocations_max allocations in 100 steps"; worst=1; fi
-  done <<<"$(grep . <<<"$LIMITS")"
-  return "$worst"
+  done <<<"$(grep . <<<"$limits")"
 }
 
 hundredths() {
@@ -58,13 +89,15 @@ hundredths() {
 }
 
 instructions() {
-  valgrind --tool=callgrind --callgrind-out-file=/dev/null "$binary" "$1" "$2" 2>&1 |
-    sed -nE 's/.*Collected : ([0-9]+).*/\1/p'
+  local report
+  report=$(valgrind --tool=callgrind --callgrind-out-file=/dev/null "$binary" "$1" "$2" 2>&1) || return
+  sed -nE 's/.*Collected : ([0-9]+).*/\1/p' <<<"$report"
 }
 
 allocations() {
-  valgrind --tool=memcheck --leak-check=no --undef-value-errors=no "$binary" "$1" "$2" 2>&1 |
-    sed -nE 's/.*total heap usage: ([0-9,]+) allocs.*/\1/p' | tr -d ,
+  local report
+  report=$(valgrind --tool=memcheck --leak-check=no --undef-value-errors=no "$binary" "$1" "$2" 2>&1) || return
+  sed -nE 's/.*total heap usage: ([0-9,]+) allocs.*/\1/p' <<<"$report" | tr -d ,
 }
 
 main
