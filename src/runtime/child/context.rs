@@ -553,7 +553,7 @@ impl ChildContext {
     ///
     /// It is boxed, because a task is as large as its largest step: the child would keep the memory of its `init` for life.
     pub(crate) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
-        Box::pin(super::init::scope(self.clone(), init))
+        Box::pin(super::init::scope(self.clone(), self.dispatcher().in_init(self.inner.run, init)))
     }
 
     pub(in crate::runtime) fn run(&self) -> RunId {
