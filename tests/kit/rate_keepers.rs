@@ -237,3 +237,22 @@ fn permits_count_as_no_calls() {
         Ok(())
     });
 }
+
+/// Goal: a keeper that lacks the state of its predecessor learns of a hold. Method: each node in turn is paused until it is declared down.
+#[test]
+#[ignore = "slow"]
+fn an_idle_node_repeats_its_hold() {
+    seeds(1, async |cluster| {
+        let nodes = cluster.start(3, service(per_second(10))).await?;
+        let rates = rates(&cluster);
+        rates[0].hold(secs(3_000)).await?;
+        for node in &nodes {
+            node.pause();
+            cluster.advance(secs(15)).await;
+            node.resume();
+            cluster.advance(secs(20)).await;
+            assert_eq!(permit_within(rates[1].clone(), secs(2)).await, None);
+        }
+        Ok(())
+    });
+}

@@ -1,9 +1,10 @@
 //! First calls to actors beside members that stall.
 
+use std::future::poll_fn;
 use std::ops::Range;
+use std::task::Poll;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use haulout::actor::{Actor, ActorContext, ActorOptions, Handle};
 use haulout::testing::{Cluster, Host, Test, TestNode};
 use haulout::{BoxError, Node};
@@ -40,6 +41,22 @@ async fn start(cluster: &Cluster, count: usize, skips: bool) -> Result<Vec<TestN
         Ok(node.scope("app").store(host.store()).actor_with::<Counter>(options).join().await?)
     };
     Ok(cluster.start(count, service).await?)
+}
+
+/// Runs futures side by side that borrow the cluster, and so can't be spawned. Returns their results in the order of completion.
+async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
+    let mut pending = Vec::from_iter(futures.map(Box::pin));
+    let mut results = Vec::new();
+    let all = poll_fn(|cx| {
+        pending.retain_mut(|future| {
+            let Poll::Ready(result) = future.as_mut().poll(cx) else { return true };
+            results.push(result);
+            false
+        });
+        if pending.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    });
+    all.await;
+    results
 }
 
 /// Lets each node run and pause by turns, for random times, until `duration` has passed.
@@ -80,9 +97,9 @@ fn members_that_stall_by_turns_delay_few_first_calls() {
         let nodes = start(&cluster, 6, true).await?;
         let others = cluster.start(3, async |host: Host| Ok(host.scope("other").await?.join().await?)).await?;
         cluster.advance(secs(15)).await;
-        let stalls = stall(&cluster, &others, 10..200, 50..3_000, secs(30));
-        let ((), slow) = tokio::join!(stalls, count_slow_calls(&cluster, &nodes, 300));
-        assert!(slow <= 30, "{slow}");
+        let stalls = stall(&cluster, &others, 10..200, 50..3_000, secs(120));
+        let ((), slow) = tokio::join!(stalls, count_slow_calls(&cluster, &nodes, 1_200));
+        assert!(slow <= 120, "{slow}");
         Ok(())
     });
 }

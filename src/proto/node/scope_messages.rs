@@ -58,7 +58,7 @@ impl Inbox<'_> {
             };
             if !members.is_known || cx.fires(Site::DeferAnswer) {
                 if let Some(scope) = self.scopes.get_mut(&id) {
-                    scope.note_objection(cx, answer);
+                    scope.note_deferred(cx, sender.instance, answer);
                 }
                 self.tables.defer(cx, sender, members.hash, id, answer.clone());
                 return;

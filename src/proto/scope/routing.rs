@@ -180,9 +180,9 @@ impl Scope {
         self.runner().permissions().is_late(cx, from, answer)
     }
 
-    /// Notes an answer that does not count as a Free, or not yet.
-    pub(crate) fn note_objection(&mut self, cx: &Context, answer: &Answer) {
-        self.runner().permissions().note_objection(cx, answer);
+    /// Notes an answer that does not count before the members of its sender are known here.
+    pub(crate) fn note_deferred(&mut self, cx: &Context, from: InstanceId, answer: &Answer) {
+        self.runner().permissions().note_deferred(cx, from, answer);
     }
 
     /// Handles the answer of a member whose own members are all known here.
@@ -194,7 +194,7 @@ impl Scope {
             // This node keeps its version until the winner arrives. Otherwise both would be lost if the winner's node crashed.
             if answer.fate == Fate::Replaced {
                 self.runner().permissions().void_free(from, answer);
-                self.note_objection(cx, answer);
+                self.runner().permissions().note_objection(cx, answer);
                 self.reconcile_dirty(cx);
                 return;
             }

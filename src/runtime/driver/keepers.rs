@@ -37,9 +37,10 @@ impl Driver {
         let can_take_over = |member: &MemberInfo| member.instance != me && member.settled && !member.draining;
         for scope in self.rates.scopes() {
             let members = self.node.read().members(scope);
-            // A node that has recovered takes the keeper back if no other is left for it. One that is still blocked stays drained, or
-            // those that have recovered would leave the keeper to it.
-            let should_drain = block.last_seen == now || is_recent && members.iter().any(can_take_over);
+            // A node that has recovered stays away only beside two others. A single one could leave, and drop the keeper's state for lack
+            // of a successor. A node that is still blocked stays drained, or those that have recovered would leave the keeper to it.
+            let others = members.iter().filter(|member| can_take_over(member)).count();
+            let should_drain = block.last_seen == now || is_recent && others >= 2;
             if members.iter().any(|member| member.instance == me && member.draining != should_drain) {
                 self.node.write().drain_scope(now, scope, should_drain);
             }

@@ -21,6 +21,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often a node looks for the keeper while it may not start one, or waits for an answer.
 const LOOKUP_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a node repeats its hold.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The task that refills a pool, until no permit is lacking.
 pub(super) struct Asker {
@@ -189,6 +191,22 @@ pub(super) async fn pass_hold_on(pool: &Pool) -> Result<(), RateError> {
     };
     let result = dispatcher.timers.timeout(2 * CALL_TIMEOUT, calls).await;
     result.unwrap_or(Err(InDoubt::TimeUp.into())).map_err(RateError::HoldUnconfirmed)
+}
+
+/// Repeats this node's hold until it ends. A keeper that follows a crash or a partition would not hear of it from an idle node.
+pub(super) async fn repeat_hold(pool: Arc<Pool>) {
+    let Ok(dispatcher) = pool.dispatcher() else { return };
+    loop {
+        dispatcher.timers.sleep(REPEAT_INTERVAL).await;
+        let is_held = pool.state.update_quietly(|state| {
+            state.repeats_hold = state.holds.own > dispatcher.clock.now();
+            state.repeats_hold
+        });
+        if !is_held || dispatcher.is_loop_gone() {
+            return;
+        }
+        _ = ask(&pool, Ask::default()).await;
+    }
 }
 
 /// Makes this node forget its hold, and waits until the keeper has all requests that repeat it. Returns whether the rate was held.

@@ -54,6 +54,8 @@ pub(super) struct State {
     /// When the granted permits are due, the earliest first.
     permits: VecDeque<Time>,
     pub(super) holds: Holds,
+    /// Whether a task repeats this node's hold.
+    pub(super) repeats_hold: bool,
     /// The scopes that declare the rate on this node.
     scopes: Vec<ScopeId>,
     /// Whether this node's requests start a keeper if they find none.
@@ -192,10 +194,14 @@ impl Pool {
     }
 
     /// Holds the rate on this node, and drops the permits that are due meanwhile.
-    pub(super) fn hold(&self, time: Duration) {
+    pub(super) fn hold(self: &Arc<Self>, time: Duration) {
         let until = self.now() + time.min(TIME_MAX);
         self.update_holds(|holds, _| holds.own = holds.own.max(until));
         self.state.update(|state| state.permits.retain(|due| *due >= until));
+        let was_repeated = self.state.update_quietly(|state| std::mem::replace(&mut state.repeats_hold, true));
+        if !was_repeated && let Ok(dispatcher) = self.dispatcher() {
+            dispatcher.user.spawn(erased(asker::repeat_hold(self.clone())));
+        }
     }
 
     pub(super) fn update_holds(&self, change: impl FnOnce(&mut Holds, Time)) {

@@ -420,7 +420,7 @@ subject! {
     /// - Unnoticed in random runs: most actors move right after a change of members, when nothing is skipped
     ClaimsPreventSkips,
 
-    /// A round skips nobody after an answer that does not count as a Free.
+    /// A round skips nobody after an answer other than Free, and no member whose Free is deferred.
     ///
     /// Without it: A member that has answered Busy is skipped as if it were slow.
     ///

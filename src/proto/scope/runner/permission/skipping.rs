@@ -18,7 +18,7 @@ use crate::proto::crdt::{Capability, ChildKey};
 use crate::proto::scope::roster::Member;
 use crate::proto::scope::runner::{Permissions, Runner, RunnerState};
 use crate::proto::scope::table::Skip;
-use crate::proto::wire::Answer;
+use crate::proto::wire::{Answer, Verdict};
 use crate::proto::{InstanceId, Rule, Time, Wakeup, placement};
 use crate::spec::{Kind, Restart};
 
@@ -43,6 +43,8 @@ pub(in super::super) struct Skipping {
     asked: OrdMap<u64, Time>,
     /// The members that have answered no ask since they came up. One that is in the scope sends its record with its first answer.
     unheard: OrdSet<InstanceId>,
+    /// The members whose last answer was deferred. They know a node that this one does not, and that may run the actor.
+    deferred: OrdSet<InstanceId>,
 }
 
 impl Skipping {
@@ -56,9 +58,10 @@ impl Skipping {
         }
     }
 
-    /// Forgets that a member is new, because it has answered or is down.
+    /// Forgets that a member is new or was deferred, because it has answered or is down.
     pub(super) fn forget(&mut self, member: InstanceId) {
         self.unheard.remove(&member);
+        self.deferred.remove(&member);
     }
 
     pub(in super::super) fn expire(&mut self, now: Time) {
@@ -121,6 +124,16 @@ impl Permissions<'_> {
             && !cx.lacks(Rule::ObjectionsPreventSkips)
         {
             round.skip = Skip::Never;
+        }
+    }
+
+    /// Lets rounds wait for a member whose answer is deferred. If that is a Free, they still skip the others: members that stall are declared
+    /// down and return all the time, and each time the tables of members differ for a moment.
+    pub(crate) fn note_deferred(&mut self, cx: &Context, from: InstanceId, answer: &Answer) {
+        if answer.verdict != Verdict::Free {
+            self.note_objection(cx, answer);
+        } else if self.has_option(cx, &answer.key) && cx.uptime_of(from).is_some() {
+            self.state.skipping.deferred.insert(from);
         }
     }
 
@@ -191,6 +204,9 @@ impl Permissions<'_> {
 
     /// Whether a round that skips slow members may skip this one.
     pub(super) fn may_skip(&self, cx: &Context, key: &ChildKey, instance: InstanceId) -> bool {
+        if self.state.skipping.deferred.contains(&instance) && !cx.lacks(Rule::ObjectionsPreventSkips) {
+            return false;
+        }
         let Some(member) = self.roster.get(instance) else {
             // A node that returns from a partition looks like one outside the scope until its record arrives.
             let is_new = cx.uptime_of(instance).is_none_or(|uptime| uptime < SPREADS_WITHIN);
