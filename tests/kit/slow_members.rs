@@ -40,7 +40,7 @@ async fn start(cluster: &Cluster, count: usize, skips: bool) -> Result<Vec<TestN
         let node = Node::builder(host.config()).start().await?;
         Ok(node.scope("app").store(host.store()).actor_with::<Counter>(options).join().await?)
     };
-    Ok(cluster.start(count, service).await?)
+    cluster.start(count, service).await
 }
 
 /// Runs futures side by side that borrow the cluster, and so can't be spawned. Returns their results in the order of completion.
