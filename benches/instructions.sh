@@ -29,7 +29,7 @@ refuse-forged-100   2000  9400   0
 refuse-forged-1400  1000 15900   0
 '
 RUNTIME_LIMITS='
-start                500 796000 17400
+start                500 626000 13500
 '
 # case, number, maximum bytes of heap for each
 SIZES='
