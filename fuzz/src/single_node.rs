@@ -153,7 +153,9 @@ impl SingleNode {
             proofs: Vec::new(),
         };
         let kinds = vec![Kind::new("kind").expect("a kind")];
-        let (name, version, children) = ("scope".into(), String::new(), vec![spec(0, 0)]);
+        let name = "scope".into();
+        let version = String::new();
+        let children = vec![spec(0, 0)];
         let setup = ScopeSetup {
             name,
             kinds,
@@ -441,7 +443,8 @@ impl SingleNode {
     /// Lets some time pass, and checks that no child is listed twice.
     pub fn finish(mut self) {
         self.take(Step::Wait(2_500));
-        let (mut ids, mut end) = (BTreeSet::new(), None);
+        let mut ids = BTreeSet::new();
+        let mut end = None;
         while let Some(page) = self.node.page(self.scope, Which::Global, end, 3) {
             for child in page.children {
                 assert!(ids.insert(child.id.clone()), "{:?} is listed twice", child.id);

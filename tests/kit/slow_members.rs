@@ -133,7 +133,7 @@ fn no_read_is_stale_while_members_stall_and_join() {
     });
 }
 
-/// Goal: the figures in the manual. Method: each node pauses for 300 ms about every 30 s.
+/// Goal: the percentages of slow first calls in the manual. Method: each node pauses for 300 ms about every 30 s.
 #[test]
 #[ignore = "slow"]
 fn pauses_of_a_hundred_nodes_delay_few_first_calls() {

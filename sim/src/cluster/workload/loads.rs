@@ -41,10 +41,10 @@ pub(crate) struct LoadFactor {
 impl Loads {
     /// Returns what a run reports now.
     fn of_run(&self, now: Time, run: &Run) -> Option<f64> {
-        let current = self.factors.iter().filter(|it| it.until.is_none());
-        let on_its_node = current.filter(|it| it.on.is_none_or(|node| node == run.node));
-        let at_its_age = on_its_node.filter(|it| it.younger_than.is_none_or(|age| now.since(run.began) < age));
-        Some(self.of.get(&run.id)? * at_its_age.map(|it| it.factor).product::<f64>())
+        let current = self.factors.iter().filter(|scaled| scaled.until.is_none());
+        let on_its_node = current.filter(|scaled| scaled.on.is_none_or(|node| node == run.node));
+        let at_its_age = on_its_node.filter(|scaled| scaled.younger_than.is_none_or(|age| now.since(run.began) < age));
+        Some(self.of.get(&run.id)? * at_its_age.map(|scaled| scaled.factor).product::<f64>())
     }
 }
 
@@ -79,7 +79,9 @@ impl Cluster {
     /// # }
     /// ```
     pub fn scale_loads(&mut self, factor: f64, on: Option<NodeIdx>, younger_than: Option<Duration>) {
-        for earlier in self.loads.factors.iter_mut().filter(|it| (it.on, it.younger_than) == (on, younger_than)) {
+        for earlier in
+            self.loads.factors.iter_mut().filter(|scaled| (scaled.on, scaled.younger_than) == (on, younger_than))
+        {
             earlier.until.get_or_insert(self.now);
         }
         if factor != 1.0 {
