@@ -143,8 +143,10 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// Ends the process if the node stays stuck, so that its jobs fail over and the process is restarted.
+///
+/// A node that has left fails the checks too. That ends a process whose runtime can't shut down, but also any cleanup that takes as long.
 #[allow(clippy::disallowed_methods, reason = "a job may block every thread that jobs run on")]
-fn exit_when_stuck(node: Node) {
+pub(crate) fn exit_when_stuck(node: Node) {
     std::thread::spawn(move || {
         let mut failed_checks = 0;
         while failed_checks < FAILED_CHECKS_MAX {

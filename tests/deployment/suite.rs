@@ -14,4 +14,5 @@ mod namespace;
 mod pod;
 mod settings;
 mod story;
+mod watchdog;
 mod yaml;
