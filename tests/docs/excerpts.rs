@@ -20,15 +20,18 @@ struct Block {
 
 /// Returns the blocks of Rust in Markdown. As in rustdoc, a block that names no other language is Rust.
 fn rust_blocks(markdown: &str) -> Vec<Block> {
-    let is_rust =
-        |tag: &&str| matches!(*tag, "" | "rust" | "rs" | "ignore" | "no_run" | "should_panic" | "compile_fail");
+    let is_rust = |tag: &&str| matches!(*tag, "rust" | "rs" | "ignore" | "no_run" | "should_panic" | "compile_fail");
     let mut blocks = Vec::new();
     let mut lines = (1..).zip(markdown.lines().map(str::trim));
     while let Some((line, text)) = lines.next() {
-        let Some(tags) = text.strip_prefix("```") else { continue };
-        let tags: Vec<&str> = tags.split(',').map(str::trim).collect();
-        let code: Vec<&str> = lines.by_ref().map(|(_, text)| text).take_while(|text| *text != "```").collect();
-        if tags.iter().any(is_rust) {
+        if !text.starts_with("```") && !text.starts_with("~~~") {
+            continue;
+        }
+        let info = text.trim_start_matches(['`', '~']);
+        let fence = &text[..text.len() - info.len()];
+        let tags: Vec<&str> = info.split([',', ' ']).filter(|tag| !tag.is_empty()).collect();
+        let code: Vec<&str> = lines.by_ref().map(|(_, text)| text).take_while(|text| *text != fence).collect();
+        if tags.is_empty() || tags.iter().any(is_rust) {
             let is_ignored = tags.contains(&"ignore") || tags.contains(&"rs");
             blocks.push(Block { line, is_ignored, code: code.join("\n") });
         }
@@ -183,6 +186,9 @@ fn blocks_and_excerpts_are_recognised() {
     let ignored = Block { line: 4, is_ignored: true, code: "a();".into() };
     let plain = Block { line: 7, is_ignored: false, code: "b();".into() };
     assert_eq!(blocks, [ignored, plain]);
+    for markdown in ["```rust ignore\na();\n```", "~~~rust,ignore\na();\n~~~", "````ignore\na();\n````"] {
+        assert_eq!(rust_blocks(markdown), [Block { line: 1, is_ignored: true, code: "a();".into() }], "{markdown}");
+    }
     assert_eq!(doc_comments("//! a\nfn b() {}\n    /// c"), " a\n\n c\n");
 
     let source = comparable("pub(crate) fn a() {\n    b();\n    // c();\n    d();\n}");
