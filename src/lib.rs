@@ -15,6 +15,7 @@
 | build a first service | the tutorial for [plain children](manual::consumers_tutorial), or that for [actors](manual::tutorial) |
 | start and stop a node | [`Config`], [`Node`], [`NodeBuilder`], [`shutdown_signal`] |
 | join a scope, and start and terminate children | [`ScopeBuilder`], [`Supervisor`], [`ChildSpec`] |
+| run a job on one replica, or one for each row of a table | [`ScopeBuilder::singleton`], [`ScopeBuilder::child_per_row`], and [their guide](manual::singletons) |
 | write a child | [`Child`], [`ChildContext`], [`BoxError`] |
 | call a child, and answer calls | [`Request`], [`impl_request!`], [`ChildRef`], [`Inbox`] |
 | write a durable actor, with alarms and transfers | [`actor`], [`messages`] |
@@ -25,6 +26,9 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 )]
 //!
 //! # Example
+//!
+//! This program also needs tokio with the feature `full`, and serde with `derive`.
+//!
 #![cfg_attr(feature = "runtime", doc = "```no_run")]
 #![cfg_attr(not(feature = "runtime"), doc = "```ignore")]
 //! use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node};
