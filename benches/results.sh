@@ -6,6 +6,8 @@
 # other load does not change them.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# As in .ci/run, so that the builds are shared.
+export CARGO_TARGET_DIR=$PWD/target
 
 SECTIONS=(children flood calls on-demand balancing store actors idle-actors tasks tables waiting singletons size slow-members networks build)
 # All benchmarks get the same features, so that the library is built once.
@@ -34,7 +36,8 @@ section_children() {
 
 section_flood() {
   heading what result
-  bench flood | sed -nE 's/^(forged datagrams|arrived|falsely declared down|starts with(out)? +flood) +(.*)/| \1 | \3 |/p'
+  # grep fails if the benchmark's lines have changed, so that no empty table is printed.
+  bench flood | sed -nE 's/^(forged datagrams|arrived|falsely declared down|starts with(out)? +flood) +(.*)/| \1 | \3 |/p' | grep .
 }
 
 section_calls() {
@@ -82,7 +85,7 @@ section_waiting() {
 }
 
 section_singletons() {
-  CARGO_TARGET_DIR=$PWD/target .ci/postgres cargo test --quiet --manifest-path examples/feeds/Cargo.toml --bench gaps
+  .ci/postgres cargo test --quiet --manifest-path examples/feeds/Cargo.toml --bench gaps
 }
 
 section_size() {
@@ -118,7 +121,7 @@ store() {
 # Shares the build of `.ci/run simulator`. `cargo run` would choose other features of the dependencies, and build the library again.
 simulate() {
   RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --quiet --profile simulation -p haulout-sim --test rules --no-run
-  target/simulation/haulout-sim "$@"
+  "$CARGO_TARGET_DIR/simulation/haulout-sim" "$@"
 }
 
 heading() {
@@ -132,10 +135,10 @@ columns() {
     { for (n = 1; n <= count; n++) printf "|%s", $(column[n] + 1); print "|" }'
 }
 
-# Writes numbers as the manual does: with a space before the unit, commas between thousands, and no decimals after three digits.
+# Writes numbers as the manual does: with a space before the unit, commas between thousands, and the decimals after three digits cut off.
 readable() {
   sed -E -e 's/ +/ /g; s/([0-9])(ns|µs|ms|s)\b/\1 \2/g; s/\b([0-9]{3,})\.[0-9]+/\1/g' \
-    -e ':group' -e 's/([0-9])([0-9]{3})\b/\1,\2/; t group'
+    -e ':group' -e 's/(^|[^.0-9])([0-9]+)([0-9]{3})\b/\1\2,\3/; t group'
 }
 
 main "$@"
