@@ -297,13 +297,11 @@ impl Bench {
                 Answer::Overload(stats) => stats,
                 other => return Err(unexpected(&other)),
             };
-            let measured = format!(
-                "{} % of its capacity answered, {} in doubt, refusals within {}",
-                stats.answered_percent,
-                stats.in_doubt,
-                show(stats.slowest_refusal)
-            );
-            rows.push(Row::new(format!("calls at {times} times the capacity of a child that needs 200 ms"), measured));
+            let mut measured = format!("{} % of it answered, {} in doubt", stats.answered_percent, stats.in_doubt);
+            if !stats.slowest_refusal.is_zero() {
+                measured += &format!(", refusals within {}", show(stats.slowest_refusal));
+            }
+            rows.push(Row::new(format!("calls at {times}00 % of the capacity of a child that needs 200 ms"), measured));
         }
         Ok(())
     }

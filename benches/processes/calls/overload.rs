@@ -9,9 +9,10 @@ use tokio::time::{Instant, sleep_until};
 
 /// How long the child takes for a request.
 const COST: Duration = Duration::from_millis(200);
-/// How long the load lasts, and from when on its calls are counted. The queue needs that long to build up.
-const LASTS: Duration = Duration::from_secs(25);
-const COUNTED_FROM: Duration = Duration::from_secs(10);
+/// How long the load lasts.
+const LASTS: Duration = Duration::from_secs(30);
+/// From when on refusals are timed. Quick refusals begin only after calls have kept expiring for a whole timeout.
+const TIMED_FROM: Duration = Duration::from_secs(20);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Slow {}
@@ -36,12 +37,13 @@ impl Child for Slow {
     }
 }
 
-/// What has become of the counted calls.
+/// What has become of the calls.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct OverloadStats {
-    /// The answered calls, as a percentage of what the child can handle.
+    /// The answers that arrived while the load lasted, as a percentage of what the child can handle in that time.
     pub(crate) answered_percent: u64,
     pub(crate) in_doubt: u64,
+    /// Among the calls from [`TIMED_FROM`] on.
     pub(crate) slowest_refusal: Duration,
 }
 
@@ -63,13 +65,16 @@ pub(crate) async fn overload(children: &Supervisor, times: u32) -> Result<Overlo
 
     let mut stats = OverloadStats::default();
     let mut busy = Duration::ZERO;
-    for (_, took, result) in calls.join_all().await.into_iter().filter(|(made, ..)| *made >= COUNTED_FROM) {
+    for (made, took, result) in calls.join_all().await {
         match result {
-            Ok(()) => busy += COST,
+            Ok(()) if made + took <= LASTS => busy += COST,
             Err(CallError::InDoubt(_)) => stats.in_doubt += 1,
-            Err(CallError::Undelivered(_)) => stats.slowest_refusal = stats.slowest_refusal.max(took),
+            Err(CallError::Undelivered(_)) if made >= TIMED_FROM => {
+                stats.slowest_refusal = stats.slowest_refusal.max(took)
+            }
+            _ => {}
         }
     }
-    stats.answered_percent = (busy.div_duration_f64(LASTS - COUNTED_FROM) * 100.0).round() as u64;
+    stats.answered_percent = (busy.div_duration_f64(LASTS) * 100.0).round() as u64;
     Ok(stats)
 }
