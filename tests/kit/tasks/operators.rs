@@ -125,3 +125,21 @@ fn a_listing_without_tasks_has_the_messages_before_and_after_them() {
         Ok(())
     });
 }
+
+#[test]
+fn a_task_that_fails_between_two_pages_of_a_listing_is_listed_once() {
+    seeds(1, async |cluster| {
+        let (f, _) = start(&cluster, 1, TaskOptions::default().running_max(8)).await?;
+        f.call(orders([StartEach(0..1_100, vec![Sleep(100), RetryBefore(2, 3_600_000)])])).await?;
+        let messages = cluster.store().handle().messages(&cluster.config().cluster, "s");
+        cluster.store().slow(millis(500));
+        cluster.advance(secs(3)).await;
+
+        let tasks = messages.tasks(None).await?;
+        assert!(tasks.iter().any(|task| task.error.is_some()));
+        assert_eq!(tasks.len(), 1_100);
+        cluster.store().up();
+        f.call(orders([Delete])).await?;
+        Ok(())
+    });
+}

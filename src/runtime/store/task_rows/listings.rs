@@ -147,7 +147,7 @@ impl PendingMessages {
     ///
     /// The store does not know what a node is doing, so each has the state [`Stored`](crate::admin::TaskState::Stored), waits at most for
     /// a time, and has the error of its last failed attempt. It takes a statement for each 1,000 tasks, and those are not read at one
-    /// moment.
+    /// moment. No task is listed twice. Without `of`, one whose wait ends or is shortened between two statements may be missing.
     ///
     /// # Errors
     /// See [`PendingMessages`].
@@ -173,15 +173,18 @@ impl PendingMessages {
         if let Some(actor) = of {
             return self.heads_of(actor).await;
         }
-        let mut heads = Vec::new();
+        // A head that is rewritten gets a new id, so a later page may have it again.
+        let mut heads = BTreeMap::new();
         let mut now = 0;
         let mut query = MessageQuery::page(None, Some(before(Part::Head)));
         while query.after.is_some() {
             let page = self.list(query.clone()).await?;
             query.after = next_position(&query, &page);
             now = page.last().map_or(now, PendingMessage::listed_at);
-            heads.extend(page.iter().filter_map(|message| StoredHead::of(message.row())));
+            for stored in page.iter().filter_map(|message| StoredHead::of(message.row())) {
+                heads.insert((stored.actor.clone(), stored.name.clone()), stored);
+            }
         }
-        Ok((heads, now))
+        Ok((heads.into_values().collect(), now))
     }
 }
