@@ -11,6 +11,8 @@ work=$CARGO_TARGET_DIR/bad-days
 # Builds the program against a release or `today`, as $work/NAME.
 build() {
   local name=$1 tree=. target=$CARGO_TARGET_DIR commit program
+  # With these features and the profile below, today's library is the one that the step `kit` builds.
+  local features=testing,tokio-util
   if [[ $name != today ]]; then
     commit=$(sed -n "s/^$name //p" tests/released/revisions)
     if [[ -z $commit ]]; then
@@ -21,6 +23,8 @@ build() {
       echo "skipped: the git history lacks $name"
       exit 0
     fi
+    # Releases before 0.1.8 lack the other one.
+    features=testing
     tree=$work/$commit
     # In one target directory, cargo takes two trees with the same version for the same package, and would build only one of them.
     target=$work/releases
@@ -33,8 +37,7 @@ build() {
     rm -rf "$tree/benches/bad_days"
     cp -a benches/bad_days "$tree/benches/"
   fi
-  # With this profile and feature, today's library is the one that the step `kit` builds.
-  program=$(cargo build --manifest-path "$tree/Cargo.toml" --profile simulation -p haulout --features testing --bench bad_days \
+  program=$(cargo build --manifest-path "$tree/Cargo.toml" --profile simulation -p haulout --features "$features" --bench bad_days \
     --target-dir "$target" --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)
   mkdir -p "$work"
   cp -f "$program" "$work/$name"
