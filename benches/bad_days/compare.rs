@@ -16,8 +16,10 @@ use crate::service::Variant;
 use crate::subject::Subject;
 use crate::verdict::{Pair, worse};
 
-/// How many runs a day gets for as long as it looks worse. Most days need only the first.
+/// How many runs a sample gets for as long as it looks worse. Most days need only the first.
 const RUNS: [u64; 3] = [1, 3, 5];
+/// The first runs of the samples of which one must confirm a finding.
+const CONFIRMING_SAMPLES: [u64; 2] = [5, 10];
 
 #[derive(Args)]
 pub(crate) struct Compare {
@@ -86,13 +88,34 @@ impl Compare {
     }
 
     /// Returns what is worse with the subject, if anything is.
+    ///
+    /// Among 200 comparisons, one sample may look worse by chance, so another must agree. One larger sample would not do, because its
+    /// spread is larger too, and would excuse more.
     fn judge(&self, day: &Day, subject: Subject, runs: &mut Runs) -> Result<Option<String>, BoxError> {
+        let Some(finding) = self.judge_sample(day, subject, runs, 0)? else { return Ok(None) };
+        for first_run in CONFIRMING_SAMPLES {
+            if self.judge_sample(day, subject, runs, first_run)?.is_some() {
+                return Ok(Some(finding));
+            }
+        }
+        println!("not confirmed by other runs: day {}, {}: {finding}\n", runs.seed, name_of(subject));
+        Ok(None)
+    }
+
+    /// Returns what is worse in the runs from `first_run` on, if anything is.
+    fn judge_sample(
+        &self,
+        day: &Day,
+        subject: Subject,
+        runs: &mut Runs,
+        first_run: u64,
+    ) -> Result<Option<String>, BoxError> {
         let (without, with) = subject.variants();
         let baseline = if subject == Subject::Release { &self.previous } else { &self.current };
         let mut pairs = Vec::new();
         let mut measures = Vec::new();
         for count in RUNS {
-            for run in pairs.len() as u64..count {
+            for run in first_run + pairs.len() as u64..first_run + count {
                 let before = runs.outcome(baseline, without, run)?;
                 let after = runs.outcome(&self.current, with, run)?;
                 pairs.push(Pair { run, before, after });
