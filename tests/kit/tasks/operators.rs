@@ -133,11 +133,14 @@ fn a_task_that_fails_between_two_pages_of_a_listing_is_listed_once() {
         f.call(orders([StartEach(0..1_100, vec![Sleep(100), RetryBefore(2, 3_600_000)])])).await?;
         let messages = cluster.store().handle().messages(&cluster.config().cluster, "s");
         cluster.store().slow(millis(500));
-        cluster.advance(secs(3)).await;
 
-        let tasks = messages.tasks(None).await?;
+        // Eight tasks fail at once, a little less often than a listing ends. So one of these has a failure between its pages.
+        let mut tasks = Vec::new();
+        for _ in 0..12 {
+            tasks = messages.tasks(None).await?;
+            assert_eq!(tasks.len(), 1_100);
+        }
         assert!(tasks.iter().any(|task| task.error.is_some()));
-        assert_eq!(tasks.len(), 1_100);
         cluster.store().up();
         f.call(orders([Delete])).await?;
         Ok(())
