@@ -1,7 +1,7 @@
 //! Applies the events of a scenario to a cluster. The state of the links is computed from all active faults, so the end of one fault
 //! never undoes another.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use haulout::proto::store::StoreSetup;
@@ -40,6 +40,10 @@ pub(super) struct Steps {
     ring: Vec<Key>,
     /// The three keyrings that each rotation gives to every node in turn.
     rotations: BTreeMap<usize, [Vec<Key>; 3]>,
+    /// The rotations that have not ended. Only the first is under way, or its last keyring could replace that of a later one.
+    open_rotations: VecDeque<usize>,
+    /// How many nodes still wait for the keyring of the current round.
+    rekeys_left: usize,
     sessions: Sessions,
     actions: Actions,
     store_faults: StoreFaults,
@@ -200,6 +204,8 @@ impl Steps {
                 _ => Vec::new(),
             },
             rotations: BTreeMap::new(),
+            open_rotations: VecDeque::new(),
+            rekeys_left: 0,
             sessions: Sessions::default(),
             actions: Actions::default(),
             store_faults: StoreFaults::default(),
@@ -289,9 +295,7 @@ impl Steps {
             Step::Go(number, node) => self.go(cluster, number, node),
             Step::ComeBack(number, node) => self.come_back(cluster, number, node),
             Step::Rotate(number, round) => self.rotate(cluster, number, round),
-            Step::Rekey(number, round, node) => {
-                let _ = cluster.set_keyring(node, &self.rotations[&number][round]);
-            }
+            Step::Rekey(number, round, node) => self.rekey(cluster, number, round, node),
         }
     }
 
@@ -349,7 +353,10 @@ impl Steps {
                 let old = std::mem::replace(&mut self.ring, new.clone());
                 let rings = [[&old[..], &new].concat(), [&new[..], &old].concat(), new];
                 self.rotations.insert(number, rings);
-                self.rotate(cluster, number, 0);
+                self.open_rotations.push_back(number);
+                if self.open_rotations.len() == 1 {
+                    self.rotate(cluster, number, 0);
+                }
             }
             Act::Rolling { every, lasting, .. } => {
                 for (order, node) in cluster.nodes().enumerate() {
@@ -560,6 +567,7 @@ impl Steps {
         cluster.set_keyring_of_newcomers(&rings[round]);
         let is_last = round + 1 == rings.len();
         let nodes: Vec<NodeIdx> = cluster.nodes().filter(|&node| !self.has_wrong_key(node)).collect();
+        self.rekeys_left += nodes.len();
         let mut after = Duration::ZERO;
         for node in nodes {
             self.after(cluster, after, Step::Rekey(number, round, node));
@@ -567,6 +575,25 @@ impl Steps {
         }
         if !is_last {
             self.after(cluster, after, Step::Rotate(number, round + 1));
+        } else if self.rekeys_left == 0 {
+            self.end_rotation(cluster);
+        }
+    }
+
+    fn rekey(&mut self, cluster: &mut Cluster, number: usize, round: usize, node: NodeIdx) {
+        let rings = &self.rotations[&number];
+        let _ = cluster.set_keyring(node, &rings[round]);
+        self.rekeys_left -= 1;
+        if self.rekeys_left == 0 && round + 1 == rings.len() {
+            self.end_rotation(cluster);
+        }
+    }
+
+    /// Ends the rotation that is under way, and begins the next if one waits.
+    fn end_rotation(&mut self, cluster: &mut Cluster) {
+        self.open_rotations.pop_front();
+        if let Some(&next) = self.open_rotations.front() {
+            self.rotate(cluster, next, 0);
         }
     }
 

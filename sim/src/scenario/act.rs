@@ -181,7 +181,7 @@ pub enum Act {
         lasting: Option<Duration>,
     },
     /// An operator rotates the cluster's key, in three rounds through all nodes, `every` apart: add the new key, put it first, and
-    /// remove the old one. The configuration must have a keyring.
+    /// remove the old one. It waits until earlier rotations have ended. The configuration must have a keyring.
     Rotate {
         to: Key,
         #[serde(with = "span")]
