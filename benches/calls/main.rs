@@ -301,7 +301,8 @@ impl Bench {
             if !stats.slowest_refusal.is_zero() {
                 measured += &format!(", refusals within {}", show(stats.slowest_refusal));
             }
-            rows.push(Row::new(format!("calls at {times}00 % of the capacity of a child that needs 200 ms"), measured));
+            let percent = times * 100;
+            rows.push(Row::new(format!("calls at {percent} % of the capacity of a child that needs 200 ms"), measured));
         }
         Ok(())
     }
