@@ -24,7 +24,7 @@ pub(crate) const MOVES_MAX: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Scale {
     pub(crate) load: f64,
-    /// The load that it could get down to, by handing over all children that may move but the heaviest.
+    /// The load that it could get down to, by handing over its [`spare_load`].
     pub(crate) floor: f64,
     /// The old loads of the children that have moved to it, or are on their way, and have not reported as much there.
     pub(crate) unshown: f64,
@@ -139,6 +139,29 @@ pub(crate) fn plan(
     let best = best.or_else(|| best_move(standing, &emptied, children, may_displace));
     // The best partner is worth waiting for, because its last moves usually show within seconds.
     Vec::from_iter(best.filter(|handover| partners[handover.partner].takes_more(standing)))
+}
+
+/// Returns the load that a node could hand over to make room for a heavy child. The arguments are those of [`plan`].
+///
+/// The heaviest child does not count, and neither does one that would make every partner too busy. Otherwise the nodes would take turns at
+/// being too busy, as with seven equal children on three nodes.
+pub(crate) fn spare_load(
+    standing: &Standing,
+    partners: &[Scale],
+    children: &[f64],
+    may_go: impl Fn(usize, usize) -> bool,
+) -> f64 {
+    let mut spare = 0.0;
+    for (child, &load) in children.iter().enumerate().skip(1) {
+        // There may be no room for a light child yet, but the node that hands over the heavy one will have some.
+        let is_light = standing.share() + load <= BEGIN * standing.share();
+        let takes_it =
+            |partner: usize| partners[partner].level_with(load) <= BEGIN * standing.mean && may_go(child, partner);
+        if is_light || (0..partners.len()).any(takes_it) || standing.rules.lacks(Rule::OnlyChildrenThatFitMakeRoom) {
+            spare += load;
+        }
+    }
+    spare
 }
 
 /// Returns the partner that would be least busy with a child.

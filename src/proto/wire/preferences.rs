@@ -72,7 +72,7 @@ impl Load {
 pub struct NodeLoad {
     /// The sum of the loads of its children.
     pub load: Load,
-    /// What would be left if it handed over all that it may, except the heaviest.
+    /// What would be left if it handed over the children that may move and would fit elsewhere, except the heaviest.
     pub floor: Load,
     /// Whether it takes children. It does not while its own fail.
     pub accepts: bool,

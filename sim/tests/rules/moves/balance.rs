@@ -165,7 +165,7 @@ fn equally_busy_nodes_keep_their_children() {
         add(&mut cluster, "c");
         cluster.converge(RECOVERY);
         for name in ["a", "b"] {
-            let ids = ids_owned(&NAMES, name, 7);
+            let ids = ids_owned(&NAMES, name, 10);
             run_child(&mut cluster, A, spec(&ids[0], ""));
             cluster.set_load(&ids[0], 1.0);
             for id in &ids[1..] {
@@ -176,6 +176,62 @@ fn equally_busy_nodes_keep_their_children() {
         cluster.run_for(secs(300));
         has_moved(&cluster, 0)
     });
+}
+
+/// Goal: steady loads that can't be shared evenly come to rest. Method: seven equal children on three nodes, of which four have to move.
+#[test]
+#[ignore = "slow"]
+fn a_child_that_is_left_over_stays() {
+    needs(Rule::OnlyChildrenThatFitMakeRoom, |rules| {
+        let (mut cluster, _) = with_loads(rules, &[1.0; 7], plain);
+        cluster.run_for(secs(1_000));
+        has_moved(&cluster, 4)
+    });
+}
+
+/// Goal: the same for other numbers of nodes and children. Method: all begin on a, and none may move in the second half hour.
+#[test]
+#[ignore = "slow"]
+fn equal_loads_come_to_rest() {
+    for count in 2..=5 {
+        let names = &["a", "b", "c", "d", "e"][..count];
+        for children in [count + 1, 2 * count + 1, 3 * count + 1, 3 * count + 2] {
+            let mut cluster = Cluster::new(Options::default());
+            for name in names {
+                add(&mut cluster, name);
+            }
+            cluster.converge(RECOVERY);
+            for id in ids_owned(names, "a", children) {
+                run_child(&mut cluster, A, spec(&id, ""));
+                cluster.set_load(&id, 1.0);
+            }
+            cluster.run_for(secs(1_800));
+            let before = moves(&cluster);
+            cluster.run_for(secs(1_800));
+            assert!(before > 0, "{children} children on {count} nodes");
+            assert_eq!(moves(&cluster), before, "{children} children on {count} nodes");
+        }
+    }
+}
+
+/// Goal: two heavy children part, although the only other node has no room until it has handed over light ones.
+#[test]
+#[ignore = "slow"]
+fn a_node_makes_room_for_a_heavy_child() {
+    let mut cluster = Cluster::new(Options::default());
+    let nodes = ["a", "b"].map(|name| add(&mut cluster, name));
+    cluster.converge(RECOVERY);
+    let heavy = ids_owned(&["a", "b"], "a", 2);
+    let light = ids_owned(&["a", "b"], "b", 12);
+    for (ids, load) in [(&heavy, 10.0), (&light, 1.0)] {
+        for id in ids {
+            run_child(&mut cluster, A, spec(id, ""));
+            cluster.set_load(id, load);
+        }
+    }
+    cluster.run_for(secs(700));
+    assert_eq!(nodes.map(|node| count_on(&cluster, &heavy, node)), [1, 1]);
+    assert_eq!(nodes.map(|node| count_on(&cluster, &light, node)), [5, 7]);
 }
 
 pub(super) fn has_moved(cluster: &Cluster, expected: u64) -> Guarantee {

@@ -74,9 +74,17 @@ impl<'a> Balancer<'a> {
         let loads: f64 = partners.iter().map(|partner| partner.scale.load).sum();
         let weights: f64 = partners.iter().map(|partner| partner.scale.weight).sum();
         let mean = (loads + totals.high) / (weights + weight);
-        let could_go: f64 = movable.iter().skip(1).map(|child| child.load).sum();
-        let own = Scale { load: totals.low, floor: totals.high - could_go, unshown: totals.unshown, weight };
-        (partners, Standing { own, mean, load_min: self.state.load_min, rules: cx.rules() })
+        let own = Scale { load: totals.low, floor: totals.high, unshown: totals.unshown, weight };
+        let mut standing = Standing { own, mean, load_min: self.state.load_min, rules: cx.rules() };
+        standing.own.floor -= self.spare_load(&standing, &partners, movable);
+        (partners, standing)
+    }
+
+    fn spare_load(&self, standing: &Standing, partners: &[Partner<'_>], movable: &[Measured]) -> f64 {
+        let scales = Vec::from_iter(partners.iter().map(|partner| partner.scale));
+        let loads = Vec::from_iter(movable.iter().map(|child| child.load));
+        let may_go = |child: usize, partner: usize| self.may_run_on(&movable[child].key, &partners[partner]);
+        balancing::spare_load(standing, &scales, &loads, may_go)
     }
 
     /// Moves children if that is due, and returns how much load has gone to which members.

@@ -238,6 +238,17 @@ subject! {
     /// - Unnoticed in random runs: needless moves violate no invariant
     OnlyIdlerNodesMakeRoom,
 
+    /// A node offers room for a heavy child only as far as its own children are light, or would fit on a partner.
+    ///
+    /// Without it: Nodes that can't be balanced any better take turns at being too busy, and move a child every 4 minutes for ever.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/placement/balancing.rs` `spare_load`
+    /// - Test: `sim/tests/rules/moves/balance.rs` `a_child_that_is_left_over_stays`
+    /// - Profile: `balance`
+    /// - Unnoticed in random runs: their loads are seldom alike, and `rests` sees only a move in the last 25 s
+    OnlyChildrenThatFitMakeRoom,
+
     /// A preference of the balancer ends when the child would go to a new place without it.
     ///
     /// Without it: Nodes that are added get none of the children that were ever balanced.
