@@ -104,7 +104,9 @@ impl Driver {
 
     fn take_datagrams(&mut self) -> usize {
         let handle = |now, from, bytes: &[u8]| self.node.write().handle_datagram(now, from, bytes);
-        self.datagrams.take(BATCH_MAX, BATCH_TIME_MAX, || self.clock.now(), handle)
+        let taken = self.datagrams.take(BATCH_MAX, BATCH_TIME_MAX, || self.clock.now(), handle);
+        self.counted.refused_limit += self.datagrams.take_dropped();
+        taken
     }
 
     pub(super) fn on_request(&mut self, now: Time, request: LoopRequest) {
