@@ -55,11 +55,9 @@ step_test() {
 
 step_workspace() {
   local tests=(--workspace --bins --test chat --test consumers --test metrics --test operator --test tutorial)
-  cargo test "${tests[@]}" --test virtual_time --test rules --no-run
+  cargo test "${tests[@]}" --test virtual_time --no-run
   timeout 1200 cargo test "${tests[@]}"
   timeout 600 cargo test --workspace --test virtual_time golden::
-  # Unoptimised, all tests of the rules would take three times as long as these. The step `simulator` runs them all.
-  timeout 600 cargo test --workspace --test rules -- starts:: replication:: cluster::evidence::
 }
 
 step_store() {

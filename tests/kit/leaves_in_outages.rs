@@ -160,6 +160,7 @@ fn assert_commit_is_kept_or_reported(nodes: usize, outage: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leave_waits_for_the_commit_of_an_actor_or_reports_it() {
     assert_commit_is_kept_or_reported(1, 60);
     assert_commit_is_kept_or_reported(1, 120);

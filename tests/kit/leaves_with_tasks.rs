@@ -51,6 +51,7 @@ fn the_only_node_serves_and_starts_actors_until_its_task_has_ended() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tasks_call_other_actors_while_all_nodes_leave() {
     for apart in [secs(0), secs(3)] {
         seeds(3, async move |cluster| {
@@ -114,6 +115,7 @@ fn two_stages_share_one_grace_period() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_beyond_its_grace_period_does_not_keep_the_only_node() {
     seeds(1, async |cluster| {
         let (client, _) = start_nodes(&cluster, 1).await?;

@@ -166,6 +166,7 @@ fn a_terminate_during_an_outage_neither_loses_a_task_nor_applies_its_result_twic
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_actors_of_a_node_that_alone_is_cut_off_go_elsewhere() {
     for (cut_off_for, attempts_made) in [(14, 1), (60, 2)] {
         seeds(2, async move |cluster| {

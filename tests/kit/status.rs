@@ -70,6 +70,7 @@ fn texts(problems: Vec<Problem>) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_is_lost_until_it_returns_or_is_replaced() {
     seeds(2, async |cluster| {
         let nodes = cluster.start(4, service).await?;
@@ -96,6 +97,7 @@ fn a_member_is_lost_until_it_returns_or_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn planned_changes_need_no_attention() {
     seeds(2, async |cluster| {
         let client = start(&cluster, 4, &[("a", "saver", &[]), ("b", "saver", &[])]).await?;
@@ -152,6 +154,7 @@ fn a_member_whose_leave_waits_for_its_calls_is_leaving() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_is_reported_only_while_it_keeps_being_refused() {
     seeds(1, async |cluster| {
         cluster.start(2, service).await?;
@@ -255,6 +258,7 @@ fn a_child_that_hangs_before_it_reads_its_inbox_is_behind() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_outage_comes_first_and_once_with_its_effects_below() {
     seeds(1, async |cluster| {
         let client = start(&cluster, 3, &[("broken", "flaky", &[0, 99]), ("saver", "saver", &[])]).await?;

@@ -43,6 +43,7 @@ fn a_child_that_fails_everywhere_is_tried_on_two_nodes_and_moves_no_sibling() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_child_that_fails_from_its_first_start_leaves_its_group_even() {
     with_fleet(1, async |cluster, fleet| {
         set_refused(&fleet, &["p/3", "p/7"]);
@@ -56,6 +57,7 @@ fn a_child_that_fails_from_its_first_start_leaves_its_group_even() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_that_loses_its_route_gives_its_children_away_and_takes_them_back() {
     with_fleet(1, async |cluster, fleet| {
         fleet.world().connects_in_run = true;

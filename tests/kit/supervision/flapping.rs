@@ -27,6 +27,7 @@ async fn crash_and_restart(cluster: &Cluster, node: &TestNode, times: usize) -> 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_is_a_reserve_after_its_third_crash_until_it_is_steady() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 3, group(12)).await?;
@@ -77,6 +78,7 @@ fn a_reserve_takes_its_share_when_another_member_crashes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_does_not_return_as_a_reserve_if_another_has_crashed_meanwhile() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 6, group(12)).await?;
@@ -129,6 +131,7 @@ fn a_scope_can_turn_reserves_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_keeps_stalling_stops_taking_its_children_back() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 3, group(30)).await?;

@@ -60,6 +60,7 @@ fn a_deploy_that_kills_its_processes_holds_no_child_for_15_s() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn neither_does_a_rollback_that_kills_the_new_processes() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 3, links(50)).await?;

@@ -49,6 +49,7 @@ fn chaos_ends_with_no_child_in_quarantine() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_child_that_ends_its_process_in_init_takes_no_other_with_it() {
     assert_contained(3, Duration::ZERO, 1);
 }

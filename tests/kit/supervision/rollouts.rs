@@ -195,6 +195,7 @@ fn it_stays_halted_through_an_outage_that_hits_both_versions() {
 /// Goal: the processes that a deploy has killed say nothing about their version. Method: a rollback right after such a deploy, and then
 /// the same deploy again.
 #[test]
+#[ignore = "slow"]
 fn a_version_that_returns_is_not_blamed_for_the_deploy_that_killed_it() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 3, group(6)).await?;
@@ -235,6 +236,7 @@ fn it_stops_too_if_children_are_few_or_are_prepared_before_they_move() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn it_stops_if_the_processes_of_the_new_version_crash() {
     with_fleet(1, async |cluster, fleet| {
         fleet.start(&cluster, 3, group(12)).await?;

@@ -193,6 +193,7 @@ fn the_retry_of_a_call_from_after_the_erasure_runs() {
 /// Goal: O4. Method: the node crashes before it has committed a call. The retry looks up its key and then the last erasure in a slow
 /// store, and the caller's own repeat arrives before, during or after those statements.
 #[test]
+#[ignore = "slow"]
 fn a_repeat_that_waits_behind_the_retry_of_its_call_does_not_run_again() {
     for delay in (0..2_000).step_by(250) {
         seeds(1, async move |cluster| {

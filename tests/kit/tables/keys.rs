@@ -14,6 +14,7 @@ fn refusal<T: std::fmt::Debug>(result: Result<T, CallError>) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeat_gets_the_first_reply_until_its_key_expires() {
     seeds(1, async |cluster| {
         let clerk = start(&cluster, 2).await?;

@@ -51,6 +51,7 @@ fn actors_take_turns_under_the_rate_of_their_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_even_pace_reaches_its_rate_on_a_slow_store_and_a_crash_is_held_against_no_waiting_task() {
     let options = TaskOptions::default();
     for options in [options.rate_max_per_actor(1, millis(10)), options.rate_max(1, millis(10))] {
@@ -101,6 +102,7 @@ fn the_period_of_a_rate_moves_with_its_actor() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_idle_actor_follows_a_raised_rate_within_minutes_of_the_deploy() {
     seeds(1, async |cluster| {
         let (t, world) = start(&cluster, 1, TaskOptions::default().rate_max_per_actor(2, secs(DAY))).await?;

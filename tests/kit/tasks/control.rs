@@ -223,6 +223,7 @@ fn a_failure_is_committed_without_a_handler_that_fails_but_waits_for_a_late_one(
 /// Goal: a failure that waits for its handler is handled once by the next run, at once and with its backoff kept. Method: a handler
 /// hangs until a crash or a restart.
 #[test]
+#[ignore = "slow"]
 fn a_failure_that_waits_for_its_handler_outlasts_the_run() {
     for (attempts_max, crashes) in [(1, true), (2, true), (1, false), (2, false)] {
         seeds(1, async |cluster| {

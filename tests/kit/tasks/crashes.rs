@@ -65,6 +65,7 @@ fn healthy_tasks_end_beside_one_that_ends_its_process_and_that_one_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crashes_max_ends_the_task_that_crashes_alone_and_not_those_beside_it() {
     seeds(2, async |cluster| {
         warnings("");

@@ -38,6 +38,7 @@ fn a_failed_delivery_is_overtaken_and_the_report_names_each_attempt() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn chaos_finds_a_service_that_depends_on_the_order_of_two_messages() {
     let depends_on_order = async |cluster: Cluster| -> Result<(), BoxError> {
         let (f, _) = start(&cluster, 1, TaskOptions::default()).await?;

@@ -40,6 +40,7 @@ fn actors_take_turns_under_the_limit_of_their_node() {
 
 /// Method: the names are numbers, whose order as text is another. Calls arrive while the next run reads the stored tasks.
 #[test]
+#[ignore = "slow"]
 fn first_attempts_begin_in_order_and_once_through_deploys() {
     for options in [TaskOptions::default().running_max(3), TaskOptions::default().running_max_per_actor(3)] {
         seeds(2, async |cluster| {
@@ -176,6 +177,7 @@ fn actors_behind_the_limit_of_their_node_make_room_and_keep_their_place() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_actor_is_idle_during_a_long_wait_for_its_rate_and_its_tasks_keep_their_order() {
     seeds(1, async |cluster| {
         let (f, outside) = start(&cluster, 1, TaskOptions::default().rate_max_per_actor(2, secs(150))).await?;

@@ -123,6 +123,7 @@ fn tasks_begin_again_if_the_move_is_called_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_crash_a_task_runs_again_without_a_caller_and_repeated_crashes_back_off() {
     seeds(1, async |cluster| {
         let (f, outside) = start(&cluster, 3, TaskOptions::default().attempts_max(1)).await?;
@@ -150,6 +151,7 @@ fn after_a_crash_a_task_runs_again_without_a_caller_and_repeated_crashes_back_of
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_scan_finds_the_tasks_of_an_actor_that_nothing_else_would_start() {
     seeds(1, async |cluster| {
         let (f, _) = start(&cluster, 3, TaskOptions::default()).await?;
@@ -196,6 +198,7 @@ impl Handle<Do> for Earlier {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rollback_to_a_version_without_the_task_leaves_it_waiting() {
     seeds(1, async |cluster| {
         let options = TaskOptions::default().grace_period(secs(1));

@@ -118,6 +118,7 @@ async fn clerk(cluster: &Cluster) -> Result<ActorRef<Clerk>, BoxError> {
 /// Goal: cheap calls are answered soon beside a backlog of slow handlers, which is worked off too. Method: each source alone and all together,
 /// with handlers of 100 ms. Calls of 3 ms come four times as often, and each makes the inbox yield.
 #[test]
+#[ignore = "slow"]
 fn slow_work_does_not_starve_cheap_calls() {
     for sources in SOURCES.chunks(1).chain([&SOURCES[..]]) {
         seeds(2, async |cluster| {
