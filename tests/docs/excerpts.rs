@@ -115,8 +115,9 @@ fn is_in_library(file: &Path) -> bool {
     file.ancestors().any(|folder| folder.ends_with("src") && folder.join("lib.rs").is_file())
 }
 
-/// Returns the pages whose examples are documentation tests: those that a library includes, and the `tested` ones of the manual.
-fn tested_pages() -> BTreeSet<PathBuf> {
+/// Returns the text of the pages whose examples are documentation tests: those that a library includes, and the `tested` ones of the
+/// manual. A path would not identify a page that is included through a symbolic link, because copying a checkout can replace the link.
+fn tested_pages() -> BTreeSet<String> {
     let mut pages = Vec::new();
     for file in absolute("rs").iter().filter(|file| is_in_library(file)) {
         for rest in text_of(file).split("doc = include_str!(\"").skip(1) {
@@ -126,7 +127,14 @@ fn tested_pages() -> BTreeSet<PathBuf> {
     for line in read("src/manual.rs").lines().filter(|line| line.ends_with("\" tested,")) {
         pages.extend(line.split('"').nth(1).map(|name| root().join(format!("docs/{name}.md"))));
     }
-    pages.iter().map(|page| page.canonicalize().expect("an included page exists")).collect()
+    pages.iter().map(|page| linked_text_of(page)).collect()
+}
+
+/// Where git can't create a symbolic link, as by default on Windows, it writes a file that contains the path of the target.
+fn linked_text_of(file: &Path) -> String {
+    let text = text_of(file);
+    let target = file.with_file_name(&text);
+    if target.is_file() { text_of(&target) } else { text }
 }
 
 fn absolute(ending: &str) -> Vec<PathBuf> {
@@ -146,8 +154,9 @@ fn every_block_of_rust_is_compiled() {
     let tested_pages = tested_pages();
     let mut blocks = Vec::new();
     for page in absolute("md") {
-        for block in rust_blocks(&text_of(&page)) {
-            blocks.push((page.clone(), tested_pages.contains(&page), block));
+        let text = text_of(&page);
+        for block in rust_blocks(&text) {
+            blocks.push((page.clone(), tested_pages.contains(&text), block));
         }
     }
     for file in absolute("rs") {
