@@ -70,6 +70,8 @@ async fn fifty_processes_go_through_a_deploy_and_lose_a_third() {
     let node = Node::builder(Config { name: Some("gateway".into()), bind: own, ..config.clone() }).start().await;
     let gateway = node.expect("a node starts").scope(SCOPE).join().await.expect("the scope is joined");
     let mut old = add(&gateway, &config, 1, 0..NODES).await;
+    // The gateway has another version, but no children that a process could take over.
+    assert!(gateway.members().borrow().iter().all(|member| !member.waits_for_place));
     for number in 0..ROOMS {
         let spec =
             ChildSpec::new(room::id(number), &Room { attachment_bytes: 500, expects_crashes: true }).expect("a spec");

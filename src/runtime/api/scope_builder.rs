@@ -436,9 +436,9 @@ impl ScopeBuilder {
     /// Sets the version of the service: any string that changes with each deployment, such as the package version or image tag. Default:
     /// none.
     ///
-    /// The member list shows it. While the scope has nodes of several versions, a new node [waits](crate::MemberInfo::waits_for_place) up
-    /// to 30 s for an older one to leave, and then takes over that node's children. As a result, each child moves only once in a rolling
-    /// update.
+    /// The member list shows it. While nodes of another version have one of its kinds, a new node
+    /// [waits](crate::MemberInfo::waits_for_place) up to 30 s for one of them to leave, and then takes over that node's children. As a
+    /// result, each child moves only once in a rolling update.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.setup.version = version.into();
         self

@@ -43,6 +43,75 @@ fn add(cluster: &mut Cluster, name: &str, version: &str) -> NodeIdx {
     node
 }
 
+fn add_with_kinds(cluster: &mut Cluster, name: &str, version: &str, kinds: &[&str]) -> NodeIdx {
+    cluster.set_version(version);
+    let mut options = cluster.node_options();
+    options.kinds = Vec::from_iter(kinds.iter().map(|kind| kind.to_string()));
+    let node = cluster.add_node_with(name, options);
+    cluster.converge(RECOVERY);
+    node
+}
+
+/// The kinds of nodes that can't run the children of these tests: one that only calls, and one with another job.
+const OTHER_KINDS: [&[&str]; 2] = [&[], &["other"]];
+
+/// Goal: a node that is added without a new version takes its share at once, whatever the version of members that run none of its kinds.
+#[test]
+fn a_node_waits_for_no_place_of_a_member_with_other_kinds() {
+    needs(Rule::PlacesNeedACommonKind, |rules| {
+        OTHER_KINDS.into_iter().try_for_each(|kinds| {
+            let mut cluster = cluster(rules, &[]);
+            add_with_kinds(&mut cluster, "gateway", "7", kinds);
+            let first = add(&mut cluster, "a", "1");
+            let id = ids_owned(&["a", "b"], "b", 1).remove(0);
+            run_child(&mut cluster, first, spec(&id, ""));
+            cluster.run_for(secs(35));
+            let second = add(&mut cluster, "b", "1");
+            cluster.run_for(secs(5));
+            if runs_on(&cluster, &id, second) { Ok(()) } else { Err(format!("b stays empty beside {kinds:?}")) }
+        })
+    });
+}
+
+/// Goal: if two groups of nodes with different kinds are deployed together, each child moves once. Method: a gateway and a worker are
+/// replaced, in both orders.
+#[test]
+fn a_place_goes_to_a_node_that_can_run_its_children() {
+    let deploys = |rules, kinds, is_gateway_first| {
+        let mut cluster = cluster(rules, &["a", "b", "c"]);
+        let gateway = add_with_kinds(&mut cluster, "old-gateway", "1", kinds);
+        for number in 0..40 {
+            run_child(&mut cluster, A, spec(&format!("child-{number}"), ""));
+        }
+        let had_to = cluster.journal().alive().filter(|run| run.node == C).count();
+        let before = cluster.journal().runs().len();
+
+        // The first of the old nodes to leave finds that a node of the other group has waited longest.
+        let leavers = if is_gateway_first {
+            add(&mut cluster, "d", "2");
+            add_with_kinds(&mut cluster, "new-gateway", "2", kinds);
+            [gateway, C]
+        } else {
+            add_with_kinds(&mut cluster, "new-gateway", "2", kinds);
+            add(&mut cluster, "d", "2");
+            [C, gateway]
+        };
+        for node in leavers {
+            leave(&mut cluster, node);
+        }
+        cluster.run_for(secs(40));
+        match cluster.journal().runs().len() - before {
+            moves if moves == had_to => no_overlap(&cluster),
+            moves => Err(format!("{moves} moves for {had_to} children, beside {kinds:?}")),
+        }
+    };
+    for kinds in OTHER_KINDS {
+        for is_gateway_first in [false, true] {
+            needs(Rule::PlacesNeedACommonKind, |rules| deploys(rules, kinds, is_gateway_first));
+        }
+    }
+}
+
 /// Replaces two of four nodes while a third new node waits. After `after`, the three new nodes leave in `order`. Those with children leave
 /// only when a node of version `back_to` is waiting.
 fn rolls_back(rules: Rules, order: [usize; 3], back_to: &str, after: Duration) -> Guarantee {

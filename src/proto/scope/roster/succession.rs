@@ -3,7 +3,7 @@
 //! A *place* is the name under which placement counts a member: its own, until it takes another member's. A new node that finds members
 //! of another version waits for a place. Meanwhile it owns only what no other member can run. A member that is about
 //! to leave asks the longest-waiting member of another version to succeed it. That member publishes the place, and owns its children as
-//! soon as the old one drains.
+//! soon as the old one drains. Only members that have a kind in common pass a place to each other.
 //!
 //! A member's place is in the reserved label `haulout:place` of its record. Places are not used while a 0.1.0 node is in the scope.
 
@@ -160,15 +160,24 @@ impl Roster {
         }
     }
 
-    /// Returns the members whose version differs from this node's.
-    fn of_other_versions(&self) -> impl Iterator<Item = &Member> {
+    /// Whether a member has one of this node's kinds. If not, as with a node that only calls, neither can take over the other's children.
+    fn shares_kind(&self, cx: &Context, member: &Member) -> bool {
+        let Some(me) = self.get(self.me) else { return false };
+        let is_shared = |kind| member.record.kinds.binary_search(kind).is_ok();
+        me.record.kinds.iter().any(is_shared) || cx.lacks(Rule::PlacesNeedACommonKind)
+    }
+
+    /// Returns the members that share a kind with this node, and have another version.
+    fn of_other_versions(&self, cx: &Context) -> impl Iterator<Item = &Member> {
         let mine = self.get(self.me).map(|me| &me.record.version);
-        self.members.values().filter(move |member| mine.is_some_and(|mine| *mine != member.record.version))
+        let others =
+            self.members.values().filter(move |member| mine.is_some_and(|mine| *mine != member.record.version));
+        others.filter(|member| self.shares_kind(cx, member))
     }
 
     /// Whether a member of another version has a place to give.
-    fn has_older(&self) -> bool {
-        self.of_other_versions().any(|member| member.holds_since().is_some() && !member.lacks_place)
+    fn has_older(&self, cx: &Context) -> bool {
+        self.of_other_versions(cx).any(|member| member.holds_since().is_some() && !member.lacks_place)
     }
 
     /// Returns the place that this node takes if it is given none; `None` for its own name. If another member holds that name, that
@@ -191,7 +200,7 @@ impl Roster {
             return None;
         }
         // Taking the place of an older node lets each child move only once during a rolling update.
-        if self.has_older() && !cx.lacks(Rule::PlacesAreTaken) {
+        if self.has_older(cx) && !cx.lacks(Rule::PlacesAreTaken) {
             self.succession.waits_until = Some(cx.now() + WAIT_MAX);
             cx.set_scope_timer(self.scope, CHECK_INTERVAL, Wakeup::Settle, ScopeTimer::Place);
             line!(
@@ -210,14 +219,14 @@ impl Roster {
         if self.succession.displaced_until.is_some_and(|until| cx.now() < until) {
             return false;
         }
-        if self.succession.waits_until.is_some() && !self.succession.has_waited_again && self.is_superseded() {
+        if self.succession.waits_until.is_some() && !self.succession.has_waited_again && self.is_superseded(cx) {
             self.succession.waits_until = Some(cx.now() + WAIT_MAX);
             self.succession.has_waited_again = true;
         }
         self.prolong_wait_for_permits(cx);
 
         let waits = self.succession.waits_until.is_some_and(|until| {
-            cx.now() < until && self.uses_places() && self.has_older() && !self.could_run_more(table)
+            cx.now() < until && self.uses_places() && self.has_older(cx) && !self.could_run_more(table)
         });
         self.succession.displaced_until = None;
         let takes_place = !waits && (self.lacks_place() || self.succession.waits_until.is_some());
@@ -254,7 +263,7 @@ impl Roster {
         if !is_prolonged || cx.is_draining() || cx.lacks(Rule::CrashedAreSucceeded) {
             return;
         }
-        if let Some(place) = self.vacated_place(down) {
+        if let Some(place) = self.vacated_place(cx, down) {
             line!(SCOPE, [place], info!(%place, "taking the place of a node that is down"));
             self.take_place(cx, table, Some(place));
             self.announce_place(cx, table);
@@ -262,24 +271,25 @@ impl Roster {
     }
 
     /// Returns the place that falls to this node, if those of the `down` members go to the waiting members of its version in join order.
-    fn vacated_place(&self, down: &OrdSet<InstanceId>) -> Option<Arc<str>> {
+    fn vacated_place(&self, cx: &Context, down: &OrdSet<InstanceId>) -> Option<Arc<str>> {
         let me = &self.get(self.me)?.record;
+        let related = |instance: &InstanceId| self.get(*instance).filter(|member| self.shares_kind(cx, member));
         let is_ahead = |instance: &InstanceId| {
-            let alike = self.get(*instance).filter(|member| member.record.version == me.version);
+            let alike = related(instance).filter(|member| member.record.version == me.version);
             alike.and_then(Member::holds_since).is_some_and(|since| (since, *instance) < (me.joined, self.me))
         };
         let survives = |instance: &InstanceId| !down.contains(instance);
         let ahead = self.succession.takers("").filter(survives).filter(is_ahead).count();
 
-        let gone = down.iter().filter_map(|instance| self.get(*instance));
+        let gone = down.iter().filter_map(related);
         let places = gone.filter(|member| member.is_candidate() && !member.lacks_place).map(Member::place);
         places.filter(|place| !self.succession.takers(place).any(|taker| survives(&taker))).nth(ahead)
     }
 
     /// Whether a member of another version has settled after this node, as in a rollback.
-    fn is_superseded(&self) -> bool {
+    fn is_superseded(&self, cx: &Context) -> bool {
         let Some(me) = self.get(self.me) else { return false };
-        self.of_other_versions().any(|other| other.holds_since().is_some_and(|since| since > me.record.joined))
+        self.of_other_versions(cx).any(|other| other.holds_since().is_some_and(|since| since > me.record.joined))
     }
 
     /// Whether a child has no owner, but would have one if this node did not wait. That happens only in groups.
@@ -301,7 +311,9 @@ impl Roster {
     pub(crate) fn succeed(&mut self, cx: &mut Context, table: &mut Table, from: InstanceId) {
         // Nodes of 0.1.1 ask even while they wait for a place themselves.
         let has_place = |member: &&Member| member.holds_since().is_some() && !member.waits_for_place(cx);
-        if let Some(place) = self.get(from).filter(has_place).map(Member::place)
+        // Nodes up to 0.1.7 ask whatever the kinds are.
+        let predecessor = self.get(from).filter(has_place).filter(|member| self.shares_kind(cx, member));
+        if let Some(place) = predecessor.map(Member::place)
             && self.succession.waits_until.is_some()
             && !cx.is_draining()
         {
@@ -325,8 +337,8 @@ impl Roster {
     }
 
     /// Whether a member of another version has joined and is about to wait for a place. An orchestrator may stop the old node that soon.
-    fn expects_successor(&self) -> bool {
-        self.of_other_versions().any(Member::is_settling)
+    fn expects_successor(&self, cx: &Context) -> bool {
+        self.of_other_versions(cx).any(Member::is_settling)
     }
 
     /// Returns the waiting members that may take this node's place, beginning with the one that has waited longest.
@@ -336,14 +348,14 @@ impl Roster {
     fn successors(&self, cx: &Context) -> Vec<InstanceId> {
         let Some(mine) = self.get(self.me).map(|me| &me.record.version) else { return Vec::new() };
         let waiting = self.succession.takers("").filter(|instance| *instance != self.me).filter_map(|instance| {
-            let member = self.get(instance)?;
+            let member = self.get(instance).filter(|member| self.shares_kind(cx, member))?;
             Some((member.holds_since()?, instance, &member.record.version))
         });
         let newest = waiting.clone().filter(|(.., version)| *version != mine).max().map(|(.., version)| version);
         let is_suited = |version| match newest {
             _ if cx.lacks(Rule::SuccessorsAreOfAnotherVersion) => true,
             Some(newest) => version == newest,
-            None => !self.expects_successor(),
+            None => !self.expects_successor(cx),
         };
         let suited = waiting.filter(|(.., version)| is_suited(*version));
         let ranked: OrdSet<_> = suited.map(|(since, instance, _)| (since, instance)).collect();
@@ -381,7 +393,7 @@ impl Roster {
             return false;
         }
 
-        let Some(next) = self.next_successor(cx) else { return self.expects_successor() };
+        let Some(next) = self.next_successor(cx) else { return self.expects_successor(cx) };
         let is_answer_due =
             self.succession.last_asked.is_some_and(|(to, at)| to == next && cx.now().since(at) < ASK_INTERVAL);
         if !is_answer_due && let Some(to) = cx.membership().identity_of(next) {

@@ -100,6 +100,18 @@ subject! {
     /// - Unnoticed in random runs: children move more often in a rollback
     SuccessorsAreOfAnotherVersion,
 
+    /// A node waits for, takes or gives a place only if the other member has one of its kinds.
+    ///
+    /// Without it: Beside a node that only calls and has another version, each new node stays empty for 30 s. In a deploy, such a node
+    /// takes the place of a worker, whose children then move several times.
+    ///
+    /// - Protects: speed
+    /// - Code: `src/proto/scope/roster/succession.rs` `shares_kind`
+    /// - Test: `sim/tests/rules/moves/succession.rs` `a_node_waits_for_no_place_of_a_member_with_other_kinds`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: their nodes have kinds in common
+    PlacesNeedACommonKind,
+
     /// In a large cluster, a node that takes the place of a leaving node tells every member directly.
     ///
     /// Without it: Nodes that leave a large cluster together all ask one successor, so most leave without one and their children move
