@@ -62,6 +62,7 @@ use offers::OffersState;
 pub(crate) use operator::LocalWait;
 use operator::UnplacedSince;
 use permission::ask_queue::AskQueue;
+use permission::backlogs::Backlogs;
 use permission::late_answers::EndedRounds;
 use permission::prepare::Preparations;
 use permission::progress::Progress;
@@ -77,6 +78,7 @@ pub(crate) struct RunnerState {
     rounds: u32,
     ended_rounds: EndedRounds,
     ask_queue: AskQueue,
+    backlogs: Backlogs,
     skipping: Skipping,
     slot_queues: SlotQueues,
     progress: Progress,
@@ -109,9 +111,10 @@ impl RunnerState {
         self.failures
     }
 
-    /// Forgets the rounds whose last answers must have arrived, and the asks whose claims must have.
+    /// Forgets the rounds whose last answers must have arrived, the backlogs that have ended, and the asks whose claims must have arrived.
     pub(super) fn expire_rounds(&mut self, now: Time) {
         self.ended_rounds.expire(now);
+        self.backlogs.expire(now);
         self.skipping.expire(now);
     }
 

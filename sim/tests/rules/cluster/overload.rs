@@ -1,10 +1,13 @@
 //! Rules for nodes that are short of CPU time.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use haulout::proto::wire::Message;
-use haulout::proto::{ChildSet, Command, Rule, Rules};
-use haulout_sim::{Cluster, Options, Range, Treatment};
+use haulout::proto::{ChildSet, Command, Reply, Rule, Rules};
+use haulout::{Config, StateStatus};
+use haulout_sim::{Cluster, NodeIdx, Options, Range, Treatment};
 
 use crate::support::*;
 
@@ -159,4 +162,60 @@ fn an_overloaded_node_waits_longer_before_it_confirms_a_terminate() {
             _ => Err(format!("the terminate of {id} was confirmed without b")),
         }
     });
+}
+
+/// Makes a node need `cost` for each message of a scope, and returns the time for which such messages are queued there. The caller counts
+/// that down. Unlike with `share_processor`, probes overtake the queue, as they do in the runtime.
+fn queue_scope_messages(cluster: &mut Cluster, node: NodeIdx, cost: Duration) -> Rc<Cell<Duration>> {
+    let backlog = Rc::new(Cell::new(Duration::ZERO));
+    let queued = backlog.clone();
+    cluster.on_packet(move |packet| {
+        let is_queued =
+            |message: &&Message| matches!(message, Message::Scoped(_) | Message::Delta(_) | Message::Relayed(..));
+        let count = messages(packet).iter().filter(is_queued).count();
+        if packet.to != node || count == 0 {
+            return Treatment::Pass;
+        }
+        queued.set(queued.get() + cost * count as u32);
+        Treatment::Delay(queued.get())
+    });
+    backlog
+}
+
+/// Goal: an overloaded node is not swamped by repeated Asks, so it leaves within the default timeout. Method: it runs a quarter of a
+/// thousand children with states, and needs a millisecond for each message, while the other nodes are fast.
+#[test]
+#[ignore = "slow"]
+fn an_overloaded_node_leaves_in_time() {
+    needs(Rule::QueuedAsksAreNotRepeated, |rules| (0..4).try_for_each(|seed| leaves_in_time(rules, seed)));
+}
+
+fn leaves_in_time(rules: Rules, seed: u64) -> Guarantee {
+    const STEP: Duration = Duration::from_millis(10);
+    // A longer timeout shows how long the leave takes.
+    let config = Config { leave_timeout: secs(60), ..Options::default().config };
+    let options = Options { sabotage: rules, config, ..Options::seeded(seed) };
+    let mut cluster = cluster_with(options, &["a", "b", "c", "d"]);
+    cluster.children().hand_over_bytes(500);
+    apply_a_batch(&mut cluster);
+    cluster.run_for(secs(40));
+
+    let backlog = queue_scope_messages(&mut cluster, A, millis(1));
+    let leave = cluster.leave(A);
+    let deadline = cluster.now() + Config::default().leave_timeout;
+    while cluster.reply(leave).is_none() {
+        if cluster.now() >= deadline {
+            return Err(format!("seed {seed}: it has not left, and has a backlog of {:?}", backlog.get()));
+        }
+        cluster.run_for(STEP);
+        backlog.set(backlog.get().saturating_sub(STEP));
+    }
+    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+
+    cluster.run_for(secs(3));
+    let journal = cluster.journal();
+    let moved = CHILDREN..journal.runs().len();
+    assert!(moved.len() > CHILDREN / 5, "only {} children have moved", moved.len());
+    let lost = moved.filter(|run| journal.state_status(*run) != StateStatus::Inherited).count();
+    if lost == 0 { Ok(()) } else { Err(format!("seed {seed}: {lost} states were lost")) }
 }

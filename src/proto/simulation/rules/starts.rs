@@ -165,6 +165,17 @@ subject! {
     /// - Unnoticed in random runs: a batch of starts takes longer under CPU contention
     BusyAreAskedOnce,
 
+    /// An Ask is not repeated while it waits in the queue of a leaving member.
+    ///
+    /// Without it: Repeated Asks swamp an overloaded node that leaves, until its time is up and its states are lost.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/permission/backlogs.rs` `update_backlog`
+    /// - Test: `sim/tests/rules/cluster/overload.rs` `an_overloaded_node_leaves_in_time`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: a state is lost to overload, which is a fault
+    QueuedAsksAreNotRepeated,
+
     /// Expired start permissions still update the round-trip estimate, and so the retry interval.
     ///
     /// Without it: Permissions that arrive too late are requested again faster than members can answer, and nothing starts.

@@ -264,6 +264,7 @@ impl Runner<'_> {
     pub(crate) fn handle_verdict(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) {
         let key = &answer.key;
         self.state.skipping.forget(from);
+        self.permissions().update_backlog(cx, from, answer);
         if answer.verdict == Verdict::Busy {
             self.permissions().note_objection(cx, answer);
             // A member that answers Busy may still run the child, so the downtime counts only from its last such answer.
@@ -414,6 +415,10 @@ impl Permissions<'_> {
             ScopeMessage::Ask(Ask { key: key.clone(), version, birth, over, spec, round, attempt, run })
         };
         for &target in targets {
+            if self.state.backlogs.is_queued(now, target.instance, round) {
+                continue;
+            }
+            self.state.backlogs.note_ask(now, target.instance, round);
             cx.count().asks_sent += 1;
             // An ask is not repeated after a skip. If it was lost, its member would seem silent, and other children would start without it.
             let silent_for = if expects_to_skip && self.may_skip(cx, key, target.instance) {
