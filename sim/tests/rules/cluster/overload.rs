@@ -182,8 +182,8 @@ fn queue_scope_messages(cluster: &mut Cluster, node: NodeIdx, cost: Duration) ->
     backlog
 }
 
-/// Goal: an overloaded node is not swamped by repeated Asks, so it leaves within the default timeout. Method: it runs a quarter of a
-/// thousand children with states, and needs a millisecond for each message, while the other nodes are fast.
+/// Goal: an overloaded node is not swamped by repeated Asks, so it leaves within the default timeout. Method: it runs about 250
+/// children with states, and needs a millisecond for each message, while the other nodes are fast.
 #[test]
 #[ignore = "slow"]
 fn an_overloaded_node_leaves_in_time() {

@@ -165,7 +165,7 @@ subject! {
     /// - Unnoticed in random runs: a batch of starts takes longer under CPU contention
     BusyAreAskedOnce,
 
-    /// An Ask is not repeated while it waits in the queue of a leaving member.
+    /// An Ask is not repeated while late answers show that it still waits in the queue of a leaving member.
     ///
     /// Without it: Repeated Asks swamp an overloaded node that leaves, until its time is up and its states are lost.
     ///

@@ -15,7 +15,8 @@ use crate::proto::scope::runner::Permissions;
 use crate::proto::wire::Answer;
 use crate::proto::{InstanceId, Rule, Time};
 
-/// A backlog ends when no late answer has come for as long as the last one took, or for this time if that is less.
+/// A backlog ends when no late answer has come for as long as the last one took, or for this time if that is less. A lost ask may
+/// wait that long, but with half of it backlogs end too early, and an overloaded node can miss the default `leave_timeout`.
 const QUIET_MAX: Duration = Duration::from_secs(1);
 
 /// How far a member that answers late has worked through the asks of this node.
@@ -37,7 +38,8 @@ impl Backlogs {
     pub(super) fn is_queued(&self, now: Time, member: InstanceId, round: u32) -> bool {
         let Some(backlog) = self.0.get(&member) else { return false };
         let Some(&sent) = backlog.unanswered.get(&round) else { return false };
-        // An ask that a later one has overtaken is probably lost.
+        // An ask is probably lost if a later one has had a late answer. A prompt answer proves nothing, because a datagram can overtake
+        // asks that were sent over TCP.
         now < backlog.ends && sent >= backlog.reached
     }
 
