@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use haulout::{BoxError, Child, ChildContext, ChildSpec};
@@ -118,6 +118,10 @@ enum Line {
 }
 
 fn write(path: &Path, line: &Line) {
+    // Under Wine, concurrent appends through two handles can overwrite each other.
+    static WRITING: Mutex<()> = Mutex::new(());
+    let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+
     let mut text = serde_json::to_string(line).expect("a line can be written as JSON");
     text.push('\n');
     // A test that failed may have taken the directory away before its children ended.
