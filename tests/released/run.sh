@@ -24,6 +24,8 @@ own=(--package released-interface --package released-simulator --package mixed-c
 with_store=--features=haulout/postgres,haulout/sqlite
 # Nor can any manifest name this one, which releases before 0.1.3 lack.
 with_kit=--features=haulout/testing
+# Nor these, which releases before 0.1.8 lack. `postgres` implies the second one, so naming it only checks that it still exists.
+with_integrations=--features=haulout/tokio-util,haulout/postgres-no-provider
 # Unoptimised, since the nodes mostly wait, but without debug assertions, as users run them.
 as_released=(--config profile.dev.package.haulout.debug-assertions=false)
 
@@ -42,12 +44,13 @@ main() {
 }
 
 program() {
-  .ci/postgres cargo test "${here[@]}" --workspace --exclude mixed-cluster "$with_kit" -- "$@"
+  .ci/postgres cargo test "${here[@]}" --workspace --exclude mixed-cluster "$with_kit" "$with_integrations" -- "$@"
 }
 
 lint() {
   cargo fmt "${here[@]}" "${own[@]}" --package released-operator --check
-  cargo clippy "${here[@]}" "${own[@]}" --package released-operator --all-targets --all-features "$with_kit" -- -D warnings
+  cargo clippy "${here[@]}" "${own[@]}" --package released-operator --all-targets --all-features "$with_kit" "$with_integrations" \
+    -- -D warnings
 }
 
 baseline() {
@@ -58,6 +61,7 @@ baseline_of() {
   local version=$1 tree=$2 packages=("${own[@]}")
   if has_store "$version"; then packages+=(--package released-operator); fi
   if has_actors "$version"; then packages+=("$with_kit"); fi
+  if has_singletons "$version"; then packages+=("$with_integrations"); fi
   echo "the program for $version against $version:"
   cargo check --manifest-path "$tree/tests/released/Cargo.toml" "${packages[@]}" --all-targets \
     --no-default-features --features "$(feature "$version")"
@@ -76,6 +80,7 @@ types_of() {
   local version=$1 tree=$2 features=runtime,metrics,doctor
   if has_store "$version"; then features+=,metrics-0-25,postgres,sqlite; fi
   if has_actors "$version"; then features+=,testing; fi
+  if has_singletons "$version"; then features+=,tokio-util; fi
   echo "today's types against $version:"
   cargo semver-checks --package haulout --baseline-root "$tree" --release-type minor \
     --only-explicit-features --features "$features"
@@ -187,6 +192,11 @@ has_tasks() {
 # Whether a release has tasks that wait for a time or a limit, and dormant actors.
 has_waits() {
   [[ $1 != 0.1.[01234] ]]
+}
+
+# Whether a release has singletons and the features `tokio-util` and `postgres-no-provider`.
+has_singletons() {
+  [[ $1 != 0.1.[01234567] ]]
 }
 
 # Exits unless a version is that of a release.

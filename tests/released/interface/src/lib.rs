@@ -33,3 +33,5 @@ mod v0_1_5;
 mod v0_1_6;
 #[cfg(feature = "v0_1_7")]
 mod v0_1_7;
+#[cfg(feature = "v0_1_8")]
+mod v0_1_8;

@@ -1,0 +1,260 @@
+PRAGMA foreign_keys=OFF;
+BEGIN TRANSACTION;
+CREATE TABLE haulout_store (
+  id INTEGER NOT NULL,
+  version INTEGER NOT NULL,
+  last_token INTEGER NOT NULL CHECK (last_token < 9007199254740992)
+) STRICT;
+INSERT INTO haulout_store VALUES(8399820515811821265,1,221240426065001);
+CREATE TABLE haulout_scopes (
+  id INTEGER PRIMARY KEY AUTOINCREMENT,
+  cluster BLOB NOT NULL,
+  name BLOB NOT NULL,
+  top INTEGER NOT NULL DEFAULT 0,
+  checksum INTEGER NOT NULL DEFAULT 0,
+  UNIQUE (cluster, name)
+) STRICT;
+INSERT INTO haulout_scopes VALUES(1,X'6861756c6f7574',X'617070',7,1211463663243822291);
+CREATE TABLE haulout_children (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL,
+  writer INTEGER NOT NULL,
+  serial INTEGER NOT NULL,
+  birth INTEGER NOT NULL,
+  over_writer INTEGER,
+  over_serial INTEGER,
+  run INTEGER NOT NULL,
+  runner INTEGER,
+  spec BLOB NOT NULL,
+  PRIMARY KEY (scope, id)
+) STRICT;
+INSERT INTO haulout_children VALUES(1,X'6665656473',-6729514314120938244,1,0,NULL,NULL,0,NULL,X'146861756c6f75743a6c69737465723a66656564730000000500030500010f6861756c6f75743a6f7074696f6e73096578636c7573697665');
+INSERT INTO haulout_children VALUES(1,X'636c65616e6572',4312679773557525985,1,0,NULL,NULL,0,NULL,X'196861756c6f75743a73696e676c65746f6e3a636c65616e65720000000500030500010f6861756c6f75743a6f7074696f6e73096578636c7573697665');
+INSERT INTO haulout_children VALUES(1,X'66656564732f31',3767959326497056951,2,1,NULL,NULL,0,NULL,X'116861756c6f75743a726f773a66656564732402046e65777382a2696401a46172677381a5746f706963a46e65777306001f1814e527d600000500030500010f6861756c6f75743a6f7074696f6e73096578636c7573697665');
+INSERT INTO haulout_children VALUES(1,X'66656564732f',3767959326497056951,7,0,3767959326497056951,1,0,NULL,X'0d6861756c6f75743a656e64656411010000000000000002ef53465b4597f0d7000100000000');
+INSERT INTO haulout_children VALUES(1,X'66656564732f32',3767959326497056951,8,6,3767959326497056951,6,0,NULL,X'116861756c6f75743a726f773a666565647328040674656e6e697382a2696402a46172677381a5746f706963a674656e6e69730800ab4d6cb1bb3100000500030500010f6861756c6f75743a6f7074696f6e732c6578636c75736976652c73757370656e6465643a313739393037373232363a753a7468652073657276696365');
+INSERT INTO haulout_children VALUES(1,X'66656564732f33',3767959326497056951,9,7,3767959326497056951,4,0,NULL,X'116861756c6f75743a726f773a666565647328060673746f726d7382a2696403a46172677381a5746f706963a673746f726d730800198465f9d86a00000500030500010f6861756c6f75743a6f7074696f6e73096578636c7573697665');
+CREATE TABLE haulout_seen (
+  scope INTEGER NOT NULL,
+  writer INTEGER NOT NULL,
+  low INTEGER NOT NULL,
+  high INTEGER NOT NULL,
+  PRIMARY KEY (scope, writer, low)
+) STRICT, WITHOUT ROWID;
+INSERT INTO haulout_seen VALUES(1,-6729514314120938244,1,1);
+INSERT INTO haulout_seen VALUES(1,3767959326497056951,1,9);
+INSERT INTO haulout_seen VALUES(1,4312679773557525985,1,1);
+CREATE TABLE haulout_sessions (
+  scope INTEGER NOT NULL,
+  id INTEGER NOT NULL,
+  number INTEGER NOT NULL,
+  lease_ms INTEGER NOT NULL,
+  instance INTEGER NOT NULL,
+  name BLOB NOT NULL,
+  addr TEXT NOT NULL,
+  is_settled INTEGER NOT NULL,
+  PRIMARY KEY (scope, id)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE haulout_slots (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL,
+  token INTEGER NOT NULL,
+  number INTEGER NOT NULL,
+  session INTEGER,
+  loader INTEGER,
+  loader_run INTEGER,
+  PRIMARY KEY (scope, id)
+) STRICT, WITHOUT ROWID;
+INSERT INTO haulout_slots VALUES(1,X'636c65616e6572',221240425028002,2,NULL,NULL,NULL);
+INSERT INTO haulout_slots VALUES(1,X'66656564732f31',221240426035001,2,NULL,NULL,NULL);
+INSERT INTO haulout_slots VALUES(1,X'66656564732f32',221240426035003,2,NULL,NULL,NULL);
+INSERT INTO haulout_slots VALUES(1,X'66656564732f33',221240426065001,2,NULL,NULL,NULL);
+INSERT INTO haulout_slots VALUES(1,X'66656564732f34',221240426035004,2,NULL,NULL,NULL);
+CREATE TABLE haulout_states (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL,
+  state BLOB NOT NULL CHECK (length(state) <= 16777216),
+  PRIMARY KEY (scope, id)
+) STRICT;
+INSERT INTO haulout_states VALUES(1,X'636c65616e6572',X'91a7636c65616e6564');
+INSERT INTO haulout_states VALUES(1,X'66656564732f31',X'91a631206e657773');
+INSERT INTO haulout_states VALUES(1,X'66656564732f33',X'92a9332077656174686572a8332073746f726d73');
+INSERT INTO haulout_states VALUES(1,X'66656564732f34',X'91a9342074726166666963');
+INSERT INTO haulout_states VALUES(1,X'66656564732f32',X'91a8322073706f727473');
+CREATE TABLE haulout_schema_additions (last_addition INTEGER NOT NULL) STRICT;
+INSERT INTO haulout_schema_additions VALUES(7);
+CREATE TABLE haulout_state_kinds (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL,
+  token INTEGER NOT NULL,
+  kind BLOB NOT NULL,
+  PRIMARY KEY (scope, id)
+) STRICT, WITHOUT ROWID;
+INSERT INTO haulout_state_kinds VALUES(1,X'636c65616e6572',221240425028002,X'6861756c6f75743a73696e676c65746f6e3a636c65616e6572');
+INSERT INTO haulout_state_kinds VALUES(1,X'66656564732f31',221240426035001,X'6861756c6f75743a726f773a6665656473');
+INSERT INTO haulout_state_kinds VALUES(1,X'66656564732f32',221240426035003,X'6861756c6f75743a726f773a6665656473');
+INSERT INTO haulout_state_kinds VALUES(1,X'66656564732f33',221240426065001,X'6861756c6f75743a726f773a6665656473');
+INSERT INTO haulout_state_kinds VALUES(1,X'66656564732f34',221240426035004,X'6861756c6f75743a726f773a6665656473');
+CREATE TABLE haulout_durable_messages (
+  scope INTEGER NOT NULL,
+  id BLOB NOT NULL CHECK (length(id) = 20),
+  target BLOB NOT NULL CHECK (length(target) BETWEEN 1 AND 255),
+  alarm BLOB,
+  name BLOB NOT NULL,
+  body BLOB NOT NULL CHECK (length(body) <= 65536),
+  due INTEGER NOT NULL,
+  next_at INTEGER NOT NULL,
+  attempts INTEGER NOT NULL,
+  error BLOB,
+  fetch_token INTEGER,
+  fetch_number INTEGER,
+  PRIMARY KEY (scope, id)
+) STRICT;
+CREATE TABLE haulout_wakes (
+  scope INTEGER NOT NULL,
+  target BLOB NOT NULL CHECK (length(target) BETWEEN 1 AND 255),
+  at INTEGER NOT NULL,
+  claims INTEGER NOT NULL,
+  spec BLOB,
+  PRIMARY KEY (scope, target)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE haulout_actor_tables (
+  id INTEGER PRIMARY KEY AUTOINCREMENT,
+  scope INTEGER NOT NULL,
+  owner BLOB,
+  name TEXT NOT NULL,
+  kind TEXT NOT NULL,
+  actor TEXT NOT NULL
+) STRICT;
+CREATE TABLE haulout_table_rows (
+  table_id INTEGER NOT NULL,
+  key BLOB NOT NULL,
+  table_name TEXT NOT NULL,
+  key_json TEXT NOT NULL,
+  value TEXT NOT NULL,
+  PRIMARY KEY (table_id, key)
+) STRICT;
+CREATE TABLE haulout_request_keys (
+  scope INTEGER NOT NULL,
+  target BLOB NOT NULL,
+  key BLOB NOT NULL,
+  digest INTEGER NOT NULL,
+  reply BLOB NOT NULL,
+  expires INTEGER NOT NULL,
+  PRIMARY KEY (scope, target, key)
+) STRICT;
+CREATE TABLE haulout_accepted_requests (
+  scope INTEGER NOT NULL,
+  kind BLOB NOT NULL,
+  request BLOB NOT NULL,
+  spec BLOB,
+  PRIMARY KEY (scope, kind, request)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE haulout_outside_messages (
+  scope INTEGER NOT NULL,
+  number INTEGER PRIMARY KEY AUTOINCREMENT,
+  target BLOB NOT NULL CHECK (length(target) BETWEEN 1 AND 255),
+  spec BLOB,
+  name BLOB NOT NULL,
+  body BLOB NOT NULL CHECK (length(body) <= 65536),
+  due INTEGER,
+  key BLOB,
+  digest INTEGER,
+  deadline INTEGER,
+  sent INTEGER NOT NULL
+) STRICT;
+DELETE FROM sqlite_sequence;
+INSERT INTO sqlite_sequence VALUES('haulout_scopes',1);
+CREATE INDEX haulout_durable_messages_queue ON haulout_durable_messages (scope, target, next_at, id);
+CREATE INDEX haulout_durable_messages_due ON haulout_durable_messages (scope, due, id);
+CREATE UNIQUE INDEX haulout_durable_messages_alarm ON haulout_durable_messages (scope, target, alarm) WHERE alarm IS NOT NULL;
+CREATE INDEX haulout_wakes_at ON haulout_wakes (scope, at, target);
+CREATE UNIQUE INDEX haulout_actor_tables_owner ON haulout_actor_tables (scope, owner, name);
+CREATE INDEX haulout_actor_tables_actor ON haulout_actor_tables (actor);
+CREATE TRIGGER haulout_states_deleted AFTER DELETE ON haulout_states BEGIN
+  UPDATE haulout_actor_tables SET owner = NULL WHERE scope = old.scope AND owner = old.id;
+END;
+CREATE VIEW haulout_actor_rows AS
+SELECT CAST(s.cluster AS TEXT) AS cluster, CAST(s.name AS TEXT) AS scope, t.kind AS kind, t.actor AS actor, r.table_name AS table_name,
+  r.key_json AS key, r.key AS sort_key, r.value AS value
+FROM haulout_actor_tables t JOIN haulout_scopes s ON s.id = t.scope JOIN haulout_table_rows r ON r.table_id = t.id AND r.table_name = t.name
+WHERE t.owner IS NOT NULL;
+CREATE INDEX haulout_request_keys_expires ON haulout_request_keys (scope, expires);
+CREATE INDEX haulout_outside_messages_scope ON haulout_outside_messages (scope, number);
+CREATE VIEW haulout_accepting AS
+SELECT s.id AS scope, s.cluster AS cluster, s.name AS name, a.kind AS kind, a.request AS request, a.spec AS spec
+FROM haulout_scopes s JOIN haulout_accepted_requests a ON a.scope = s.id;
+CREATE VIEW haulout_send (scope, kind, actor, request, body, key, due, cluster) AS
+SELECT NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL WHERE 0;
+CREATE INDEX haulout_outside_messages_kind ON haulout_outside_messages (scope, substr(target, 1, instr(target, x'2f')), number);
+CREATE INDEX haulout_outside_messages_key ON haulout_outside_messages (scope, target, key) WHERE key IS NOT NULL;
+CREATE TRIGGER haulout_send_inserted INSTEAD OF INSERT ON haulout_send BEGIN
+  SELECT CASE
+    WHEN new.scope IS NULL OR new.kind IS NULL OR new.actor IS NULL OR new.request IS NULL
+      THEN RAISE(ABORT, 'haulout: nothing was sent, because scope, kind, actor and request must not be NULL')
+    WHEN typeof(new.actor) = 'blob' AND NOT EXISTS (
+      -- Each step takes one character of UTF-8 from the front.
+      WITH RECURSIVE rests (rest) AS (
+        SELECT hex(substr(new.actor, 1, 259))
+        UNION ALL
+        SELECT substr(rest, CASE
+          WHEN rest GLOB '[0-7]?*' THEN 3
+          WHEN rest GLOB 'C[2-9A-F][89AB]?*' OR rest GLOB 'D?[89AB]?*' THEN 5
+          WHEN rest GLOB 'E0[AB]?[89AB]?*' OR rest GLOB 'E[1-9ABCEF][89AB]?[89AB]?*' OR rest GLOB 'ED[89]?[89AB]?*' THEN 7
+          WHEN rest GLOB 'F0[9AB]?[89AB]?[89AB]?*' OR rest GLOB 'F[123][89AB]?[89AB]?[89AB]?*' OR rest GLOB 'F48?[89AB]?[89AB]?*' THEN 9
+        END) FROM rests WHERE rest <> ''
+      )
+      SELECT 1 FROM rests WHERE rest = ''
+    ) THEN RAISE(ABORT, 'haulout: nothing was sent, because the actor is a blob that is not UTF-8: pass a UUID as text')
+    WHEN typeof(new.actor) = 'real' AND abs(new.actor) >= 9223372036854775808.0
+      THEN RAISE(ABORT, 'haulout: nothing was sent, because the actor is a REAL that is too large for an integer: pass it as text')
+    WHEN length(CAST(new.kind || '/' || new.actor AS BLOB)) > 255
+      THEN RAISE(ABORT, 'haulout: nothing was sent, because the id KIND/actor has more than 255 bytes')
+    WHEN length(CAST(new.body AS BLOB)) > 65533 THEN RAISE(ABORT, 'haulout: nothing was sent, because the body has more than 65533 bytes')
+    WHEN NOT json_valid(CAST(coalesce(new.body, '{}') AS TEXT))
+      THEN RAISE(ABORT, 'haulout: nothing was sent, because the body is not JSON text')
+    WHEN length(CAST(new.key AS BLOB)) NOT BETWEEN 1 AND 255
+      THEN RAISE(ABORT, 'haulout: nothing was sent, because the key must have 1 to 255 bytes')
+    WHEN CASE typeof(new.due) WHEN 'null' THEN 0 WHEN 'text' THEN julianday(new.due) IS NULL OR instr(new.due, '-') < 2
+      ELSE new.due >= 253402300800 END
+      THEN RAISE(ABORT, 'haulout: nothing was sent, because the due time is neither a date nor seconds since 1970, before the year 10000')
+    WHEN scopes = 0
+      THEN RAISE(ABORT, 'haulout: nothing was sent, because the scope or its cluster is unknown, or no node has joined it with ScopeBuilder::outside_messages')
+    WHEN scopes > 1 THEN RAISE(ABORT, 'haulout: nothing was sent, because several clusters have the scope: name one in the column cluster')
+    WHEN kinds = 0 THEN RAISE(ABORT, 'haulout: nothing was sent, because the scope has no actor of that kind')
+    WHEN requests = 0 THEN RAISE(ABORT, 'haulout: nothing was sent, because the kind has no request with that name')
+  END FROM (
+    SELECT total(kind = x'') AS scopes, total(kind <> x'' AND kind = CAST(new.kind AS BLOB)) AS kinds,
+      total(kind = CAST(new.kind AS BLOB) AND request = CAST(new.request AS BLOB)) AS requests
+    FROM haulout_accepting WHERE name = CAST(new.scope AS BLOB) AND cluster = coalesce(CAST(new.cluster AS BLOB), cluster)
+  );
+  INSERT INTO haulout_outside_messages (scope, target, spec, name, body, due, key, sent)
+  SELECT scope, sent.target, spec, request, CAST(x'c1006a' || coalesce(new.body, '{}') AS BLOB),
+    max(0, CASE typeof(new.due) WHEN 'text' THEN CAST(round((julianday(new.due) - 2440587.5) * 86400000) AS INTEGER) * 1000
+      ELSE CAST(round(new.due * 1000000) AS INTEGER) END),
+    CASE WHEN typeof(new.key) <> 'real' OR new.key <> CAST(new.key AS INTEGER)
+      -- 0.1.4 has stored such a key with its '.0', and a repeat must still match it.
+      OR EXISTS (
+        SELECT 1 FROM haulout_request_keys k WHERE k.scope = a.scope AND k.target = sent.target AND k.key = CAST('m' || new.key AS BLOB)
+          AND k.expires >= sent.at)
+      OR EXISTS (
+        SELECT 1 FROM haulout_outside_messages m WHERE m.scope = a.scope AND m.target = sent.target AND m.key = CAST(new.key AS BLOB))
+    THEN CAST(new.key AS BLOB) ELSE CAST(CAST(new.key AS INTEGER) AS BLOB) END,
+    sent.at
+  FROM haulout_accepting a, (
+    SELECT CAST(new.kind || '/' || iif(typeof(new.actor) = 'real' AND new.actor = CAST(new.actor AS INTEGER), CAST(new.actor AS INTEGER), new.actor)
+      AS BLOB) AS target, CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER) * 1000 AS at
+  ) sent WHERE name = CAST(new.scope AS BLOB) AND cluster = coalesce(CAST(new.cluster AS BLOB), cluster)
+    AND kind = CAST(new.kind AS BLOB) AND request = CAST(new.request AS BLOB);
+END
+;
+CREATE VIEW haulout_send_if_exists (scope, kind, actor, request, body, key, due, cluster) AS
+SELECT NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL WHERE 0;
+CREATE TRIGGER haulout_send_if_exists_inserted INSTEAD OF INSERT ON haulout_send_if_exists BEGIN
+  SELECT RAISE(ABORT, 'haulout: nothing was sent, because the body is not JSON text')
+  WHERE NOT json_valid(CAST(coalesce(new.body, '{}') AS TEXT));
+  INSERT INTO haulout_send VALUES (
+    new.scope, new.kind, new.actor, new.request, printf('%.128c"e", %s%.128c', '[', coalesce(new.body, '{}'), ']'), new.key, new.due,
+    new.cluster);
+END;
+COMMIT;
