@@ -102,7 +102,7 @@ impl Capability {
     /// The newest capability.
     const LAST: Capability = Capability::MovesByName;
     /// The newest capability of each release from 0.1.1 on. A release adds its entry here.
-    const LAST_OF_RELEASES: [Capability; 7] = [
+    const LAST_OF_RELEASES: [Capability; 8] = [
         Capability::FollowedLists,
         Capability::Admin,
         Capability::WakeCalls,
@@ -110,6 +110,7 @@ impl Capability {
         Capability::Lingering,
         Capability::Quarantine,
         Capability::Overrides,
+        Capability::MovesByName,
     ];
     /// The capabilities of 0.1.1 with their label values, which must never change.
     const LABELLED: [(Capability, &str); 2] =
@@ -536,7 +537,7 @@ mod tests {
     fn each_release_has_its_capabilities() {
         let this_patch: u8 = env!("CARGO_PKG_VERSION_PATCH").parse().unwrap();
         let bits: Vec<u32> = (0..this_patch).map(|patch| Capabilities::of_release(patch).unwrap().0).collect();
-        assert_eq!(bits, [0, 0x3, 0x1ff, 0x7ff, 0x7ff, 0xfff, 0x3fff, 0x3_ffff]);
+        assert_eq!(bits, [0, 0x3, 0x1ff, 0x7ff, 0x7ff, 0xfff, 0x3fff, 0x3_ffff, 0x1f_ffff]);
         assert_eq!(Capabilities::of_release(this_patch), None);
     }
 
