@@ -56,7 +56,8 @@ pub(crate) struct Deliver {
 }
 
 haulout::impl_request! {
-    Settings as "configure" => (), idempotent;
+    // Not idempotent: a retry could undo a later change, also the one that disables a failing endpoint. Callers give it a key.
+    Settings as "configure" => ();
     Publish as "publish" => ();
     Status as "status" => Endpoint, idempotent;
 }

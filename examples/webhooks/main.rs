@@ -52,7 +52,9 @@ fn http(prints_requests: bool) -> Http {
 async fn publish(webhooks: &Supervisor, server: &str, events: u32) -> Result<(), BoxError> {
     let endpoint = webhooks.actor::<Endpoint>(server);
     let url = format!("https://example.com/{server}");
-    endpoint.call(Settings { url, per_second: 20, is_enabled: true, is_in_order: server == "ordered" }).await?;
+    let settings = Settings { url, per_second: 20, is_enabled: true, is_in_order: server == "ordered" };
+    // A service would use the id of the request that changes the settings.
+    endpoint.call(settings).key(format!("settings_{}", std::process::id())).await?;
     for number in 0..events {
         let event_id = format!("evt_{}_{number}", std::process::id());
         endpoint.call(Publish { event_id: event_id.clone(), body: "{}".into() }).key(event_id).await?;

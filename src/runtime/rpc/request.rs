@@ -45,6 +45,9 @@ pub trait Request: Serialize + DeserializeOwned + Send + 'static {
     /// A call that ends [in doubt](crate::CallError::InDoubt) is then sent again within its timeout, if that [can
     /// help](crate::CallError::is_temporary). After a panic of the child or a dropped reply, it is sent at most twice more. Later calls
     /// through the same handle may overtake a retry. If no attempt succeeds, the error is in doubt.
+    ///
+    /// A retry can overwrite what another caller has written since the first attempt. So set this for a write such as "set the limit to 50"
+    /// only if there is a single writer. Give other writes an [idempotency key](crate::manual::actors#calls-with-a-key).
     #[doc(alias = "retry")]
     const IDEMPOTENT: bool = false;
 }
