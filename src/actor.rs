@@ -164,6 +164,10 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
 }
 
 /// The handler of one request, for calls, durable messages and alarms alike. The [module](self) has an example.
+///
+/// A caller gets the reply after the handler's commit. If the handler changes nothing or fails, the caller gets the reply when the store
+/// has confirmed that this copy of the actor is the current one. That costs a round trip to the database and writes nothing. Use a
+/// [`HandleRead`] for a query that may be answered from memory. See [`manual::actors`](crate::manual::actors#requests-that-only-read).
 #[diagnostic::on_unimplemented(
     message = "the actor `{Self}` has no handler for `{R}`",
     note = "write `impl Handle<{R}> for {Self}`, or list it as `ReadOnly<{R}>` or `Streamed<{R}>` if it has a `HandleRead` or a `HandleStream`",
@@ -188,6 +192,9 @@ pub trait Handle<R: Request>: Actor {
 /// The state is not serialized after it, so it takes the same time however large the state is. Like every handler it runs alone, and its
 /// reply waits for the commits of earlier ones. A request can change between this and a [`Handle`] from one version of the service to the
 /// next. It must not change the state through a `Mutex` or a `Cell`: that would be neither saved nor undone with it.
+///
+/// It is answered from memory, so its reply [can be stale](crate::manual::guarantees#which-calls-are-linearizable) during and shortly after
+/// a network partition or a pause, unless the actor is [exclusive](Actor::EXCLUSIVE). Use a `Handle` for a read that must be up to date.
 ///
 /// # Example
 /// ```

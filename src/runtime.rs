@@ -56,6 +56,7 @@ pub(crate) mod for_actors {
     pub(crate) use super::child::monitoring::handler_monitor::{abridged, with_sources};
     pub(crate) use super::child::monitoring::task_monitor::TaskMonitor;
     pub(crate) use super::child::state::state_codec::StateType;
+    pub(crate) use super::child::state::token_check::TokenCheck;
     pub(crate) use super::child::time_share::{Side, TimeShare};
     pub(crate) use super::child::work::{Awake, Urgency, Working};
     #[cfg(feature = "json")]
@@ -84,4 +85,5 @@ pub(crate) mod for_actors {
     pub(crate) use crate::proto::store::messages::{from_system_time, micros, to_system_time};
     pub(crate) use crate::proto::store::outside_messages::AcceptedKind;
     pub(crate) use crate::proto::store::{request_keys, row_keys, rows};
+    pub(crate) use crate::proto::{Time, TokenVerdict};
 }

@@ -408,6 +408,7 @@ impl SingleNode {
             | Output::Saved { .. }
             | Output::Committed { .. }
             | Output::Found { .. }
+            | Output::TokenChecked { .. }
             | Output::WakeCall { .. }
             | Output::StoreClock { .. } => panic!("a node without a store uses one"),
             Output::CloseIfIdle { .. }

@@ -41,7 +41,7 @@ pub(crate) use options::address;
 pub use options::{NodeOptions, Options, Resume};
 use process::{Input, Process};
 pub(crate) use releases::{RELEASE_LABEL, parse_release};
-pub use store::{Backup, Passage, SAVES, SAVES_MUCH, STORE, StoreMessage, StorePath};
+pub use store::{Backup, CHECKS, ONLY_LOADS, Passage, SAVES, SAVES_MUCH, STORE, StoreMessage, StorePath};
 pub use traffic::Traffic;
 use workload::commands::LOOK;
 pub use workload::commands::Request;

@@ -1,8 +1,9 @@
 //! What runs an actor. Nothing here is exported.
 //!
 //! `registration` makes an actor a kind of `child`, whose loop passes each request to a `run`. A handler changes the `state` and collects
-//! its `effects`, and `commits` writes both to the store.
+//! its `effects`, and `commits` writes both to the store. If there is nothing to write, its reply waits in `acknowledgements`.
 
+mod acknowledgements;
 pub(super) mod actor_type;
 mod checks;
 mod child;

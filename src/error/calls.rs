@@ -288,7 +288,8 @@ pub enum InDoubt {
     #[doc(alias = "Timeout")]
     #[error("timed out waiting for the child's reply")]
     TimeUp,
-    /// The child dropped the request without replying. An actor does that if its commit fails.
+    /// The child dropped the request without replying. An actor does that if its commit fails, and if the store does not confirm that the
+    /// actor's copy is the current one.
     #[error("the child dropped the request without replying")]
     Dropped,
     /// The child panicked while handling the request.

@@ -85,6 +85,12 @@ pub enum StoreError {
         "the store is incomplete, because the index {0} is missing: wait for the restore to end, or create it as Store::schema_sql does"
     )]
     Incomplete(Arc<str>),
+    /// A delete has erased the state of an exclusive child, but the node with this name can't be reached and still holds the child's lock.
+    /// The run on that node may answer from the deleted state until the node learns of the delete.
+    #[error(
+        "the node {0} can't be reached and still holds the lock of the deleted child: check the network, and repeat the delete"
+    )]
+    LockHeld(Arc<str>),
 }
 
 /// The error of a start, update, terminate or apply whose store has failed. The variant tells whether the command took effect.

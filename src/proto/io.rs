@@ -110,6 +110,9 @@ pub enum ChildEvent {
     /// The run reads its tables or recorded calls, in one statement. [`Output::Found`] follows with this number, unless the run ends first.
     /// A run that has loaded may have any number of reads, beside its save.
     Read(u64, Vec<Query>),
+    /// The run asks whether it still has its token. [`Output::TokenChecked`] follows unless the run ends first. A run that has loaded may
+    /// have one check at a time, beside its reads and its save.
+    CheckToken,
     /// The run has an idle timeout.
     MayIdle,
     /// The run has been idle for this long, which is its idle timeout.
@@ -124,6 +127,17 @@ pub enum ChildEvent {
     WorkEnded,
     /// Whether `init` waits for a permit of a shared rate from now on. The end of `init` ends the wait too.
     AwaitsPermit(bool),
+}
+
+/// The result of a check whether a run still has its token, if the run may go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TokenVerdict {
+    /// The store had the run's token and its last commit at some time after the run asked.
+    Confirmed,
+    /// The store is away, and the node has no reason to doubt the token.
+    Waived,
+    /// The store is away, and another node may have taken the token. The run may ask again.
+    Inconclusive,
 }
 
 /// The work of a run beside its requests, such as the tasks of an actor.
@@ -561,6 +575,13 @@ pub enum Output {
         number: u64,
         /// What the store has, in the order of the queries.
         result: Result<Vec<Found>, LoadError>,
+    },
+    /// The answer to [`ChildEvent::CheckToken`].
+    TokenChecked {
+        /// The run.
+        run: RunId,
+        /// After an error the run has to end, as after a failed commit.
+        result: Result<TokenVerdict, SaveError>,
     },
     /// Call a child with [`Request::wake_call`](super::rpc::Request::wake_call), and pass the result to
     /// [`Node::handle_wake_call_result`](super::Node::handle_wake_call_result).

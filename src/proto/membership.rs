@@ -312,6 +312,12 @@ impl Membership {
             && !self.rules.lacks(Rule::DeafAccusesNobody)
     }
 
+    /// Whether a member is suspected, or this node receives nothing although it has members. It passes over all members.
+    pub(crate) fn has_silent_member(&self, now: Time) -> bool {
+        let are_all_silent = !self.active.is_empty() && self.isolation.is_isolated(now);
+        are_all_silent || self.foca.iter_members().any(|member| member.state() == State::Suspect)
+    }
+
     /// Returns the incarnation of this node.
     pub(crate) fn incarnation(&self) -> u16 {
         self.collected.incarnation

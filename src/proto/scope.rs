@@ -266,6 +266,13 @@ impl Scope {
         }
     }
 
+    /// Notes that this process was paused, so that other nodes may have taken the tokens of its runs.
+    pub(crate) fn note_pause(&mut self, now: Time) {
+        if let Some(store) = &mut self.store {
+            store.splits.note_pause(now);
+        }
+    }
+
     pub(crate) fn store_status(&self) -> Option<&StoreStatus> {
         self.durability.as_ref().map(|durability| durability.status())
     }
@@ -539,6 +546,11 @@ impl Scope {
         self.writer().note_departed_singletons(cx, down);
         let released: OrdSet<_> =
             down.iter().copied().filter(|member| self.listing().has_released_runs(*member)).collect();
+        if let Some(store) = &mut self.store
+            && released.len() < down.len()
+        {
+            store.splits.note_lost_member(cx.now());
+        }
         let runs = self.void_claims(cx, down);
         self.table.forget_members(cx, down);
         self.evidence().members_down(cx, down, &runs, causes);
@@ -629,6 +641,12 @@ impl Scope {
     /// Handles a new identity of this node, after it was declared down. Earlier permissions are void, and the other members have
     /// dropped its records.
     pub(crate) fn renewed(&mut self, cx: &mut Context) {
+        // A node that has not settled has no runs, and gets a new identity whenever it restarts at its old address.
+        if let Some(store) = &mut self.store
+            && self.sync.is_settled()
+        {
+            store.splits.note_rejoin(cx.now());
+        }
         if !cx.lacks(Rule::RejoinVoidsRounds) {
             self.runner().void_rounds(cx);
         }

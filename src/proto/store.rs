@@ -132,8 +132,10 @@ pub enum Operation {
     Save(Vec<Save>),
     /// Deletes the slots of these children if they still have this token, and neither a state nor a lock (S4).
     Forget(Vec<(ChildKey, u64)>),
-    /// Reads the token and the number of the slots of these children (V1). It takes no lock.
+    /// Reads the token and the number of the slots of these children (V1, V5). It takes no lock.
     ReadSlots(Vec<ChildKey>),
+    /// Reads which sessions hold the locks of these children, whose states have been erased (S9). It takes no lock.
+    ReadHolders(Vec<ChildKey>),
     /// Needs the connection, the tables, the locks and the commit that loads and saves need, and changes nothing.
     Probe,
     /// Deletes the states of these children if they still have this token, and makes that token outdated (S7).
@@ -289,6 +291,9 @@ pub enum Answer {
         /// In the order of the children. `None` for one without a slot.
         slots: Vec<Option<SlotPosition>>,
     },
+    /// To `ReadHolders`, in the order of the children. The session may have ended. `None` if the lock is free, or if a run has loaded or
+    /// saved with the slot's token, and so has begun after the erasure.
+    Holders(Vec<Option<u64>>),
     /// To `Erase`, in the order of the children.
     Erased(Vec<Erased>),
     /// To `Get` and `List`. An empty list is the last page.
@@ -541,6 +546,13 @@ pub struct SlotPosition {
     pub token: u64,
     /// The number of the last load or save with that token.
     pub number: u64,
+}
+
+impl SlotPosition {
+    /// Whether a slot at this position still has the token of a run, and everything that was confirmed to that run.
+    pub(crate) fn upholds(self, confirmed: SlotPosition) -> bool {
+        self.token == confirmed.token && self.number >= confirmed.number
+    }
 }
 
 /// The result of a save.

@@ -5,6 +5,7 @@ mod backlogs;
 mod delivery;
 mod handlers;
 pub(crate) mod monitoring;
+mod outdated_copies;
 pub(crate) mod puppet;
 mod reads;
 mod registration;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use haulout::proto::crdt::{Desired, Record};
 use haulout::proto::store::{SlotPosition, StoreSetup};
-use haulout::proto::{Dot, InstanceId, ScopeId, Time};
+use haulout::proto::{Dot, InstanceId, ScopeId, Time, TokenVerdict};
 use haulout::{ChildId, ChildInfo};
 
 use crate::NodeIdx;
@@ -102,6 +102,26 @@ pub(crate) struct Issue {
     pub(crate) grant: Option<(Dot, u64)>,
 }
 
+/// A run that has loaded, and so can save with its token.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Holding {
+    /// The index of the run in the journal.
+    pub(crate) run: usize,
+    pub(crate) token: u64,
+    /// When it got the result of its first load.
+    pub(crate) from: Time,
+}
+
+/// A run's check of its token.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TokenCheck {
+    /// The index of the run in the journal.
+    pub(crate) run: usize,
+    pub(crate) asked: Time,
+    /// When it got the result, and the verdict unless the check has failed.
+    pub(crate) answer: Option<(Time, Option<TokenVerdict>)>,
+}
+
 /// A change of a child's row.
 #[derive(Clone, Debug)]
 pub(crate) struct RowChange {
@@ -192,6 +212,9 @@ pub struct StoreLog {
     /// The store that each instance was given.
     pub(crate) setups: BTreeMap<InstanceId, StoreSetup>,
     pub(crate) issues: Vec<Issue>,
+    /// In the order in which the runs have loaded.
+    pub(crate) holdings: Vec<Holding>,
+    pub(crate) token_checks: Vec<TokenCheck>,
     pub(crate) rows: BTreeMap<(ScopeId, ChildId), Vec<RowChange>>,
     /// Every version that a node has sent to the store.
     pub(crate) versions: BTreeMap<(ScopeId, ChildId), Vec<Record<Desired>>>,

@@ -1,15 +1,16 @@
 //! The store of a simulated cluster: which nodes use it, and what they do with their outputs for it.
 //!
 //! `database` carries out requests, `transport` takes them there and back, `authority` follows the leases of exclusive runs, and
-//! `saved_state` makes children load and save. `messages` records what happens to durable messages, and `lost_commits` which runs are
-//! ahead of the store. Each of them owns its state, or works on a short-lived view that borrows only what it touches. The methods of
-//! [`Cluster`] pass the outputs of nodes to them, and their events back to the nodes.
+//! `saved_state` makes children load and save. `token_checks` makes them check their tokens. `messages` records what happens to durable
+//! messages, and `lost_commits` which runs are ahead of the store. Each of them owns its state, or works on a short-lived view that borrows
+//! only what it touches. The methods of [`Cluster`] pass the outputs of nodes to them, and their events back to the nodes.
 
 mod authority;
 mod database;
 mod lost_commits;
 mod messages;
 mod saved_state;
+mod token_checks;
 mod transport;
 
 use std::collections::BTreeMap;
@@ -21,7 +22,8 @@ use haulout::{Event, Shutdown, StopReason, StoreError};
 
 pub use database::Backup;
 pub(super) use database::DatabaseView;
-pub use saved_state::{SAVES, SAVES_MUCH};
+pub use saved_state::{ONLY_LOADS, SAVES, SAVES_MUCH};
+pub use token_checks::CHECKS;
 pub use transport::{Passage, StoreMessage, StorePath};
 
 use super::{Cluster, Input, Scheduled};
@@ -40,6 +42,7 @@ pub(super) struct Stores {
     transport: transport::Transport,
     leases: authority::Leases,
     savers: saved_state::Savers,
+    checkers: token_checks::Checkers,
     confirmations: lost_commits::Confirmations,
     log: StoreLog,
 }
@@ -53,6 +56,7 @@ impl Stores {
             transport: transport::Transport::new(seed),
             leases: authority::Leases::default(),
             savers: saved_state::Savers::new(seed),
+            checkers: token_checks::Checkers::new(seed),
             confirmations: lost_commits::Confirmations::default(),
             log: StoreLog::default(),
         }
@@ -74,6 +78,8 @@ pub(super) enum StoreInput {
     Progress(ScopeId, u64),
     /// A run loads or saves.
     Access(RunId),
+    /// A run checks its token.
+    CheckToken(RunId),
 }
 
 impl Cluster {
@@ -150,11 +156,15 @@ impl Cluster {
             Output::Lease { scope, until } => self.set_lease(at, scope, until),
             Output::RevokeChild { run } => self.revoke(at, boot, run),
             Output::Loaded { run, result } => {
+                if result.is_ok() {
+                    self.begin_checking(at, boot, run);
+                }
                 if let Some(mut savers) = self.savers_on(at) {
                     savers.loaded(run, result);
                 }
             }
             Output::Saved { run, result } => self.saved(at, boot, run, &result),
+            Output::TokenChecked { run, result } => self.token_checked(at, boot, run, result),
             Output::SetShutdownTimeout { run, timeout } => {
                 self.trace.show(self.now, at, "shutdown timeout", &(run, timeout));
                 self.change_stop(at, run, |simulated, now| simulated.set_shutdown_timeout(now, timeout));
@@ -183,6 +193,7 @@ impl Cluster {
                     savers.access(run);
                 }
             }
+            StoreInput::CheckToken(run) => self.check_token(at, run),
             StoreInput::Progress(scope, ticket) => {
                 if let Some(process) = &mut self.slots[at.0].process {
                     process.node.handle_store_progress(process.local(self.now), scope, ticket);

@@ -10,7 +10,7 @@ use super::children::{
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
 use super::on_demand::{calls, dormancy, jobs, runs, streams};
-use super::store::{backfill, durability, exclusive, half_working, liveness, lost_commits, saved_state};
+use super::store::{backfill, durability, exclusive, half_working, liveness, lost_commits, outdated_runs, saved_state};
 use super::{Checked, Evidence, Invariant, balance, messages, operators, overrides};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
@@ -618,6 +618,28 @@ pub(super) const ROWS: &[Row] = &[
         "reported-losses-are-real",
         lost_commits::reported_losses_are_real,
         "a node reports lost commits only after a restore, or for a state that was deleted around a restart of the database",
+    ),
+    row!(
+        Safety,
+        "store",
+        "deletes-stop-exclusive-runs",
+        exclusive::deletes_stop_exclusive_runs,
+        "when a delete succeeds, each earlier exclusive run of its child has been told to stop or is no longer authorised",
+    ),
+    row!(
+        Liveness,
+        "store",
+        "no-run-stays-outdated",
+        outdated_runs::no_run_stays_outdated,
+        "a run whose state a newer run has loaded is stopped, at the latest when the nodes have caught up",
+    ),
+    row!(
+        Safety,
+        "store",
+        "outdated-runs-pass-no-check",
+        outdated_runs::outdated_runs_pass_no_check,
+        "a run whose state a newer run has loaded passes no later check of its token, unless its node can't reach the store and has had \
+         no sign of that run",
     ),
     row!(
         Liveness,

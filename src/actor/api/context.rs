@@ -231,7 +231,7 @@ impl<A: Actor> ActorContext<A> {
     where
         A: HandleStream<R>,
     {
-        self.run.effects().after_commit.push(Box::new(|subscribers, undone| {
+        self.run.effects().on_commit(Box::new(|subscribers, undone| {
             if undone.is_none() {
                 subscribers.publish::<R>(item);
             }

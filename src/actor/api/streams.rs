@@ -33,6 +33,8 @@ pub struct Subscriber<R: Request> {
 
 enum Event<T> {
     Item(Arc<T>, Place),
+    /// The later events wait for this confirmation. If it fails, the stream is dropped.
+    Hold(Confirmation),
     /// The handler is committed, and has kept the stream open. The subscriber gets its stream now even if there is no item.
     Open,
     Finish,
@@ -93,11 +95,18 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
 
 /// A [`Subscriber`] without its type.
 pub(in crate::actor) trait AnySubscriber: Any + Send {
+    /// Holds back the result of the handler and all later items, until the store has confirmed that the actor is current (H10).
+    fn hold(&self, until: Confirmation);
+
     /// Ends or keeps the stream, when the result of its handler is committed.
     fn finish(self: Box<Self>, result: Result<(), String>, all: &mut Subscribers);
 }
 
 impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
+    fn hold(&self, until: Confirmation) {
+        _ = self.events.send(Event::Hold(until));
+    }
+
     fn finish(self: Box<Self>, result: Result<(), String>, all: &mut Subscribers) {
         let stays_open = self.stays_open && result.is_ok();
         let event = match result {
@@ -126,7 +135,7 @@ async fn forward<R: Request<Reply: Sync>>(
     mut events: mpsc::UnboundedReceiver<Event<R::Reply>>,
 ) {
     // Nothing is sent until the earlier handlers are committed, because an item may show their state (H4).
-    let mut next = if earlier.is_committed().await { events.recv().await } else { None };
+    let mut next = if earlier.is_committed().await { next_event(&mut events).await } else { None };
     let mut stream = match next {
         None => return,
         // A handler that fails before its first item is a refusal, and the caller never gets a stream.
@@ -141,7 +150,7 @@ async fn forward<R: Request<Reply: Sync>>(
             Some(Event::Item(item, _room)) => {
                 let Ok(()) = stream.send(item).await else { return };
             }
-            Some(Event::Open) => {}
+            Some(Event::Open | Event::Hold(_)) => {}
             Some(Event::Finish) => {
                 stream.finish();
                 return;
@@ -154,9 +163,22 @@ async fn forward<R: Request<Reply: Sync>>(
         }
         next = tokio::select! {
             biased;
-            next = events.recv() => next,
+            next = next_event(&mut events) => next,
             () = stream.closed() => None,
         };
+    }
+}
+
+/// Returns the next event that is not held back. `None` ends the stream with an error. It is not cancel safe.
+async fn next_event<T>(events: &mut mpsc::UnboundedReceiver<Event<T>>) -> Option<Event<T>> {
+    loop {
+        let until = match events.recv().await? {
+            Event::Hold(until) => until,
+            event => return Some(event),
+        };
+        if !until.is_committed().await {
+            return None;
+        }
     }
 }
 

@@ -98,7 +98,7 @@ impl Unchecked {
 
         // Otherwise the confirmer is dropped, which tells the calls and streams that wait for these handlers that they were not committed.
         if all.rewind.is_none() {
-            all.effects.after_commit.push(Box::new(move |_, _| confirmer.confirm()));
+            all.effects.on_commit(Box::new(move |_, _| confirmer.confirm()));
         }
         all
     }

@@ -105,14 +105,12 @@ async fn serve(
             }
             Next::Task(step) => Box::pin(run.take_task_step(step)).await?,
         }
-        // One batch may be under way while a second is filled. With more, the actor takes no requests, so that a slow store can't fill the
-        // memory (H7).
-        run.commits.reduce_to(2).await?;
+        run.commits.make_room().await?;
         next = run.commits.next(inbox).await?;
     }
     // The actor has to stop. Its last handlers and tasks are committed first, so that their callers get replies and no work is repeated.
     run.commits.stop_tasks();
-    run.commits.reduce_to(0).await?;
+    run.commits.finish().await?;
     Ok(None)
 }
 

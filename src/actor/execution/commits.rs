@@ -4,8 +4,8 @@
 //! commit is under way at a time, and the handlers that end meanwhile form a batch that shares the next. Replies wait for their batch, so
 //! no caller sees what a crash could undo (H3 to H8).
 //!
-//! No background task drives the commits. The actor awaits everything through this module, which polls the commit and the table of tasks
-//! beside it.
+//! No background task drives the commits. The actor awaits everything through this module, which polls the commit, the check of its token
+//! and the table of tasks beside it.
 
 use std::collections::VecDeque;
 use std::future::{IntoFuture, poll_fn};
@@ -13,10 +13,11 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use super::acknowledgements::Acknowledgements;
 use super::actor_type::ActorType;
 use super::checks::{Checked, UNDONE_WITH_EARLIER, Unchecked};
 use super::confirmation::{Confirmation, Confirmer};
-use super::effects::Effects;
+use super::effects::{AfterCommit, Effects};
 use super::state::{Snapshot, Write};
 use crate::actor::api::streams::Subscribers;
 use crate::actor::tables::Tables;
@@ -54,6 +55,8 @@ pub(super) struct Commits {
     batches: VecDeque<Batch>,
     /// The handlers after those in `batches`, if one of them has left a large state that has not been read back yet.
     unchecked: Option<Box<Unchecked>>,
+    /// The replies of the handlers before those in `batches` that have committed nothing.
+    acknowledgements: Acknowledgements,
     actor: &'static ActorType,
     /// The state to which the actor has to return, because a check has failed.
     rewind: Option<Snapshot>,
@@ -82,6 +85,7 @@ impl Commits {
             child,
             batches: VecDeque::new(),
             unchecked: None,
+            acknowledgements: Acknowledgements::default(),
             actor,
             rewind: None,
             subscribers,
@@ -112,12 +116,8 @@ impl Commits {
     fn push_checked(&mut self, write: Write, effects: Effects, handlers: usize) {
         let is_changed = !matches!(write, Write::Keep);
         match self.batches.back_mut() {
-            // There is nothing to store and no earlier commit to wait for, so the replies go out at once (H6).
-            None if !is_changed && !effects.need_commit() => {
-                for act in effects.after_commit {
-                    act(&mut self.subscribers, None);
-                }
-            }
+            // There is nothing to store and no earlier commit to wait for (H6).
+            None if !is_changed && !effects.need_commit() => self.release_uncommitted(effects.after_commit),
             Some(last) if last.can_take(&effects, handlers) => {
                 if is_changed {
                     last.write = write;
@@ -130,6 +130,24 @@ impl Commits {
                 self.batches.reserve_exact(1);
                 self.batches.push_back(Batch { write, effects, handlers, confirmer: Confirmer::new(), commit: None });
             }
+        }
+    }
+
+    /// Carries out the actions of handlers that have needed no commit. Their acknowledgements wait for a check instead (H10).
+    fn release_uncommitted(&mut self, actions: Vec<AfterCommit>) {
+        for AfterCommit { act, acknowledges_until } in actions {
+            match acknowledges_until {
+                Some(until) => self.acknowledgements.push(act, until),
+                None => act(&mut self.subscribers, None),
+            }
+        }
+    }
+
+    /// Carries out the actions of handlers whose commit the store has accepted. That commit has also confirmed the run's token.
+    fn release_committed(&mut self, actions: Vec<AfterCommit>) {
+        self.acknowledgements.note_commit(&mut self.subscribers);
+        for AfterCommit { act, .. } in actions {
+            act(&mut self.subscribers, None);
         }
     }
 
@@ -234,7 +252,7 @@ impl Commits {
     fn has_nothing_to_do(&self) -> bool {
         let is_committed = self.batches.is_empty() && self.unchecked.is_none() && self.rewind.is_none();
         let has_no_tasks = self.tasks.as_ref().is_none_or(|tasks| tasks.started_if_unused().is_some());
-        is_committed && has_no_tasks && self.subscribers.is_unused()
+        is_committed && self.acknowledgements.is_idle() && has_no_tasks && self.subscribers.is_unused()
     }
 
     fn has_task_step(&self) -> bool {
@@ -347,7 +365,8 @@ impl Commits {
         work: Pin<&mut F>,
     ) -> Poll<Result<F::Output, SaveError>> {
         self.take_notes(cx);
-        // The commit that is under way is polled first, so that its replies go out even if `work` is always ready.
+        // The check and the commit that are under way are polled first, so that their replies go out even if `work` is always ready.
+        self.acknowledgements.poll_check(cx, &self.child, &mut self.subscribers)?;
         if self.batches.front().is_some_and(|first| first.commit.is_some()) {
             self.advance(cx)?;
         }
@@ -359,21 +378,51 @@ impl Commits {
         result.map(Ok)
     }
 
-    /// Commits until at most this many batches are left.
-    pub(super) async fn reduce_to(&mut self, batches: usize) -> Result<(), SaveError> {
-        let is_over = |commits: &Commits| commits.batches.len() + usize::from(commits.unchecked.is_some()) > batches;
+    /// Waits until the actor may take another request. One batch may be under way while a second is filled. With more, the actor takes no
+    /// requests, so that a slow store can't fill the memory (H7).
+    pub(super) async fn make_room(&mut self) -> Result<(), SaveError> {
+        self.advance_while(|commits| commits.uncommitted_batches() > 2 || commits.acknowledgements.is_full()).await
+    }
+
+    /// Waits until all handlers so far are committed.
+    pub(super) async fn commit_all(&mut self) -> Result<(), SaveError> {
+        self.advance_while(|commits| commits.uncommitted_batches() > 0).await
+    }
+
+    /// Waits until all handlers so far are committed, and their callers have their replies.
+    pub(super) async fn finish(&mut self) -> Result<(), SaveError> {
+        self.commit_all().await?;
+        self.advance_while(|commits| commits.acknowledgements.is_worth_waiting_for()).await
+    }
+
+    fn uncommitted_batches(&self) -> usize {
+        self.batches.len() + usize::from(self.unchecked.is_some())
+    }
+
+    async fn advance_while(&mut self, must_wait: impl Fn(&Commits) -> bool) -> Result<(), SaveError> {
         poll_fn(|cx| {
-            if is_over(self) {
+            if must_wait(self) {
                 self.advance(cx)?;
             }
-            if is_over(self) { Poll::Pending } else { Poll::Ready(Ok(())) }
+            if must_wait(self) { Poll::Pending } else { Poll::Ready(Ok(())) }
         })
         .await
     }
 
-    /// Releases what waits for committed batches, and begins the next commit.
+    /// Releases what the store has confirmed, and begins the next commit or check.
     fn advance(&mut self, cx: &mut Context<'_>) -> Result<(), SaveError> {
         store_only!();
+        self.advance_commits(cx)?;
+        if self.batches.is_empty() {
+            self.acknowledgements.advance(cx, &self.child, &mut self.subscribers)
+        } else {
+            // The commit that is under way will confirm the token, so another check would only cost a statement.
+            self.acknowledgements.poll_check(cx, &self.child, &mut self.subscribers)
+        }
+    }
+
+    /// Releases what waits for committed batches, and begins the next commit.
+    fn advance_commits(&mut self, cx: &mut Context<'_>) -> Result<(), SaveError> {
         loop {
             // The next commit is about to begin. Unchecked handlers are checked now, as late as possible, so that they can join it.
             if self.batches.front().is_none_or(|first| first.commit.is_none()) {
@@ -403,8 +452,11 @@ impl Commits {
             if !effects.rows.is_empty() {
                 self.tables.confirm(effects.rows.len());
             }
-            for act in effects.after_commit.drain(..) {
-                act(&mut self.subscribers, None);
+            let actions = std::mem::take(&mut effects.after_commit);
+            if commit.is_some() {
+                self.release_committed(actions);
+            } else {
+                self.release_uncommitted(actions);
             }
             self.batches.pop_front();
             if self.batches.is_empty() {

@@ -11,16 +11,23 @@ use std::sync::Arc;
 use crate::actor::api::streams::Subscribers;
 use crate::actor::tasks::NewTask;
 use crate::for_actors::rows::{COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, RowChanges};
-use crate::for_actors::store_only;
 use crate::for_actors::task_rows::{Part, Row, RowKey};
+use crate::for_actors::{Time, store_only};
 use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, Message, MessageError};
 
 const TOO_MANY_TASKS: &str =
     "a handler can start 2,000 tasks with 15 MiB of input: start a part, and set an alarm for the rest";
 
-/// Something that waits for a commit, such as a reply (H4). It is dropped if the commit fails. It gets a reason if its handler was
-/// [undone](Effects::undo) after it had returned.
-pub(in crate::actor) type AfterCommit = Box<dyn FnOnce(&mut Subscribers, Option<&str>) + Send>;
+/// An action, such as sending a reply. It gets a reason if its handler was [undone](Effects::undo) after it had returned.
+pub(in crate::actor) type Act = Box<dyn FnOnce(&mut Subscribers, Option<&str>) + Send>;
+
+/// An action that waits for a commit (H4). It is dropped if the commit fails.
+pub(super) struct AfterCommit {
+    pub(super) act: Act,
+    /// If the action acknowledges a request, until when the caller waits for that. Without a commit, such an action waits for a check of
+    /// the run's token (H10).
+    pub(super) acknowledges_until: Option<Time>,
+}
 
 /// How much of a commit's limits some writes take.
 #[derive(Clone, Copy, Default)]
@@ -83,10 +90,25 @@ pub(in crate::actor) struct Effects {
     pub(in crate::actor) forces_save: bool,
     /// The durable messages and alarms to acknowledge.
     pub(in crate::actor) done: Vec<Delivery>,
-    pub(in crate::actor) after_commit: Vec<AfterCommit>,
+    pub(super) after_commit: Vec<AfterCommit>,
 }
 
 impl Effects {
+    /// Adds an action that waits until these effects and all earlier ones are committed.
+    pub(in crate::actor) fn on_commit(&mut self, act: Act) {
+        self.reply(None, act);
+    }
+
+    /// Like [`on_commit`](Self::on_commit), for an action that comes before those that were added so far.
+    pub(super) fn on_commit_first(&mut self, act: Act) {
+        self.after_commit.insert(0, AfterCommit { act, acknowledges_until: None });
+    }
+
+    /// Like [`on_commit`](Self::on_commit), for a reply that may have to wait for a check: see [`AfterCommit::acknowledges_until`].
+    pub(super) fn reply(&mut self, acknowledges_until: Option<Time>, act: Act) {
+        self.after_commit.push(AfterCommit { act, acknowledges_until });
+    }
+
     pub(in crate::actor) fn send(&mut self, message: Result<Message, MessageError>) {
         if let Some(Some(message)) = self.admit(message.map(Some)) {
             self.messages.push(message);
@@ -211,13 +233,13 @@ impl Effects {
         for delivery in self.done {
             delivery.fail(why);
         }
-        let why = why.to_owned();
-        let report: AfterCommit = Box::new(move |all, _| {
-            for act in self.after_commit {
-                act(all, Some(&why));
-            }
-        });
-        Effects { after_commit: vec![report], ..Effects::default() }
+        let why = Arc::<str>::from(why);
+        let mut reports = Effects::default();
+        for AfterCommit { act, acknowledges_until } in self.after_commit {
+            let why = why.clone();
+            reports.reply(acknowledges_until, Box::new(move |all, _| act(all, Some(&why))));
+        }
+        reports
     }
 
     /// Adds the effects of a later handler. Its alarms and rows of tasks replace earlier ones with the same name.

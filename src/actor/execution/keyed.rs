@@ -16,7 +16,7 @@ use super::state::Write;
 use crate::actor::tables::Tables;
 use crate::for_actors::outline::{HashRequest, KeyedRequest, RequestRecord};
 use crate::for_actors::request_keys::{ERASURE_RETENTION, REPLY_BYTES_MAX, RecordedCall, RequestKey};
-use crate::for_actors::{KEY_CONFLICT, OWN_REFUSAL, to_system_time};
+use crate::for_actors::{KEY_CONFLICT, OWN_REFUSAL, Time, to_system_time};
 use crate::{BoxError, ChildContext, Received, StoreError};
 
 /// The most keys of queued calls that are looked up together. With the largest replies, that is 8 MiB.
@@ -152,7 +152,7 @@ impl KeyedCall {
                 return Err(error);
             }
         };
-        commits.push(Write::Keep, answer_without_handler(received, reply));
+        commits.push(Write::Keep, answer_without_handler(received, None, reply));
         Ok(None)
     }
 }
@@ -170,13 +170,21 @@ fn why_not_repeated(request: &KeyedRequest) -> String {
 }
 
 /// Returns the effect that answers a call. It waits for earlier commits, because the answer may depend on one of them.
-pub(super) fn answer_without_handler(received: Received, reply: Result<Bytes, String>) -> Effects {
+/// `acknowledges_until` is that of [`Effects::reply`].
+pub(super) fn answer_without_handler(
+    received: Received,
+    acknowledges_until: Option<Time>,
+    reply: Result<Bytes, String>,
+) -> Effects {
     let mut effects = Effects::default();
     if let Some((_, to)) = received.into_raw() {
-        effects.after_commit.push(Box::new(|_, _| match reply {
-            Ok(reply) => to.send_raw(reply),
-            Err(why) => to.refuse(why),
-        }));
+        effects.reply(
+            acknowledges_until,
+            Box::new(|_, _| match reply {
+                Ok(reply) => to.send_raw(reply),
+                Err(why) => to.refuse(why),
+            }),
+        );
     }
     effects
 }

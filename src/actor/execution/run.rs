@@ -15,6 +15,7 @@ use tracing::debug;
 use super::actor_type::ActorType;
 use super::checks::UNDONE_WITH_EARLIER;
 use super::commits::Commits;
+use super::confirmation::Confirmer;
 use super::effects::Effects;
 use super::erased::{AnyContext, AnyReply, AnyRequest, Arguments, Decode, Subscribe};
 use super::if_exists::Predecessors;
@@ -29,7 +30,7 @@ use crate::actor::api::streams::AnySubscriber;
 use crate::actor::tables::{Draft, Tables};
 use crate::actor::tasks::{FailedAttempt, Finished, LimitChanges, LiveTask, TaskRequest, TaskStep, TaskTable};
 use crate::for_actors::task_rows::Part;
-use crate::for_actors::{Conditions, NO_SUCH_ACTOR, store_only};
+use crate::for_actors::{Conditions, NO_SUCH_ACTOR, Time, store_only};
 use crate::messages::Delivery;
 use crate::{BoxError, ChildContext, HandlerMonitor, Received, ReplyTo};
 
@@ -164,7 +165,7 @@ impl Run {
 
         if if_exists && !self.exists()? {
             // Boxed, so that this rare case does not enlarge the future of every request.
-            return Box::pin(self.turn_away(received)).await;
+            return Box::pin(self.turn_away(route, received)).await;
         }
         match route.handler {
             Handler::Request(decode, _) | Handler::Read(decode, _) => self.serve(route, decode, received, call).await,
@@ -174,6 +175,15 @@ impl Run {
         }
     }
 
+    /// Returns until when the caller of a request waits, if its reply must not come from an outdated copy of the actor (H10). The lock of
+    /// an exclusive actor already rules such a copy out.
+    fn acknowledges_until(&self, route: &Route, received: &Received) -> Option<Time> {
+        if !route.may_change_state() || self.actor.is_exclusive {
+            return None;
+        }
+        received.awaited_until()
+    }
+
     /// Whether the actor has a saved state, or will have one when the earlier handlers are committed.
     fn exists(&mut self) -> Result<bool, BoxError> {
         self.rewind()?;
@@ -181,10 +191,12 @@ impl Run {
     }
 
     /// Refuses a call that is only for an existing actor. Drops such a message, unless an earlier one could still create the actor.
-    async fn turn_away(&mut self, mut received: Received) -> Result<(), BoxError> {
+    async fn turn_away(&mut self, route: &Route, mut received: Received) -> Result<(), BoxError> {
         store_only!();
         let Some(delivery) = received.take_delivery() else {
-            self.commits.push(Write::Keep, answer_without_handler(received, Err(NO_SUCH_ACTOR.into())));
+            let acknowledges_until = self.acknowledges_until(route, &received);
+            let refusal = answer_without_handler(received, acknowledges_until, Err(NO_SUCH_ACTOR.into()));
+            self.commits.push(Write::Keep, refusal);
             return Ok(());
         };
         let child = self.ctx.run().child.clone();
@@ -194,7 +206,7 @@ impl Run {
             None => {
                 // The search reads the store. An earlier message that was handled without creating the actor is pending there until its
                 // commit, and would be taken for one that could still create it.
-                self.commits.reduce_to(0).await?;
+                self.commits.commit_all().await?;
                 predecessors.may_drop(&child, delivery.id()).await
             }
         };
@@ -206,7 +218,7 @@ impl Run {
         debug!(target: "haulout::scope", child = ?child.id().to_string(), "a message is dropped, because its actor does not exist");
         let mut effects = Effects::default();
         effects.done.push(delivery);
-        effects.after_commit.push(Box::new(move |_, undone| {
+        effects.on_commit(Box::new(move |_, undone| {
             if undone.is_none() {
                 child.count_dropped_message();
             }
@@ -223,6 +235,7 @@ impl Run {
         mut received: Received,
         call: Option<NewCall>,
     ) -> Result<(), BoxError> {
+        let acknowledges_until = self.acknowledges_until(route, &received);
         let Some((request, origin)) = read_request(&mut received, route.name, decode) else { return Ok(()) };
         let (reply, delivery) = match origin {
             Origin::Call(reply) => (Some(reply), None),
@@ -252,10 +265,13 @@ impl Run {
 
         let delivery = self.ctx.run().delivery.take();
         if let Some(reply) = reply {
-            effects.after_commit.push(Box::new(|_, undone| match or_undone(result, undone) {
-                Ok(value) => _ = guarded(move || reply.send_encoded(value.encode())),
-                Err(error) => reply.refuse(error),
-            }));
+            effects.reply(
+                acknowledges_until,
+                Box::new(|_, undone| match or_undone(result, undone) {
+                    Ok(value) => _ = guarded(move || reply.send_encoded(value.encode())),
+                    Err(error) => reply.refuse(error),
+                }),
+            );
         } else if let Some(delivery) = delivery {
             match result {
                 Ok(_) => effects.done.push(delivery),
@@ -274,14 +290,21 @@ impl Run {
         subscribe: Subscribe,
         mut received: Received,
     ) -> Result<(), BoxError> {
+        let acknowledges_until = self.acknowledges_until(route, &received);
         let Some((request, reply)) = received.read_with(route.name, |body| decode(body, false)) else { return Ok(()) };
         self.ctx.run().received = Some(received);
         self.prepare()?;
         let mut to = subscribe(reply, self.ctx.run().earlier.clone());
         let result = self.handle(route, request, Some(&mut *to)).await?;
         let (result, mut effects) = self.conclude(route, result)?;
+        // Only the delivery waits for a check. If the subscriber were added after it, it would miss what is published meanwhile.
+        if acknowledges_until.is_some() {
+            let mut confirmer = Confirmer::new();
+            to.hold(confirmer.confirmation());
+            effects.reply(acknowledges_until, Box::new(move |_, _| confirmer.confirm()));
+        }
         // The subscriber is added before the handler's other actions, so that it gets what its own handler has published.
-        effects.after_commit.insert(0, Box::new(|all, undone| to.finish(or_undone(result, undone).map(drop), all)));
+        effects.on_commit_first(Box::new(|all, undone| to.finish(or_undone(result, undone).map(drop), all)));
         self.push(effects);
         Ok(())
     }
@@ -334,7 +357,7 @@ impl Run {
             }
         }
         task.note_failure_handled();
-        effects.after_commit.push(Box::new(|_, _| _ = committed.send(())));
+        effects.on_commit(Box::new(|_, _| _ = committed.send(())));
         self.push(effects);
         Ok(())
     }

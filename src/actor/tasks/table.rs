@@ -318,7 +318,7 @@ impl TaskTable {
         }
 
         let shared = self.shared.clone();
-        effects.after_commit.push(Box::new(move |_, _| {
+        effects.on_commit(Box::new(move |_, _| {
             // This aborts the workers of the ended tasks.
             drop(ended);
             for (task, is_near) in &created {
@@ -489,7 +489,7 @@ impl TaskTable {
     ) -> Option<Effects> {
         let mut effects = self.row_effects(task, rows)?;
         self.add_rate_record(task, &mut effects);
-        effects.after_commit.push(Box::new(|_, _| _ = worker.send(())));
+        effects.on_commit(Box::new(|_, _| _ = worker.send(())));
         Some(effects)
     }
 

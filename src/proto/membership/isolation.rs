@@ -38,9 +38,14 @@ impl Isolation {
         self.isolated_from = now;
     }
 
+    /// Whether nothing has arrived for longer than live members would be silent.
+    pub(crate) fn is_isolated(&self, now: Time) -> bool {
+        now >= self.isolated_from
+    }
+
     /// Whether nothing has arrived for longer than live members would be silent, but not for so long that they are probably gone.
     pub(crate) fn withholds_judgement(&self, now: Time, suspicion_max: Duration) -> bool {
-        now >= self.isolated_from && now.since(self.isolated_from) < suspicion_max * SUSPICIONS
+        self.is_isolated(now) && now.since(self.isolated_from) < suspicion_max * SUSPICIONS
     }
 }
 

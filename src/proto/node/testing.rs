@@ -389,6 +389,7 @@ impl Nodes {
             | Output::Saved { .. }
             | Output::Committed { .. }
             | Output::Found { .. }
+            | Output::TokenChecked { .. }
             | Output::WakeCall { .. }
             | Output::StoreClock { .. } => {}
         }

@@ -6,7 +6,8 @@
 //! the scope. Requests go out in [`Durability::flush`], after a batch of inputs, so that many changes share a transaction.
 //!
 //! - `commands` holds a command until its child has been read from the store, and its reply until the change is committed. `applies` does
-//!   the same for a whole set of children, and `deletions` adds the erasing of a state.
+//!   the same for a whole set of children, and `deletions` adds the erasing of a state. `lock_waits` holds the reply to a delete while a
+//!   node that is cut off has the child's lock.
 //! - `merge` takes rows from the store into the table, and `compare` does that for all children.
 //! - `backfill` stores what members without a store have changed.
 //! - `session` renews the lease and changes locks, and `closing` ends the session of a leaving node.
@@ -40,6 +41,7 @@ mod closing;
 mod commands;
 mod compare;
 mod deletions;
+mod lock_waits;
 mod loopback;
 mod merge;
 mod other_server;
@@ -53,6 +55,7 @@ use closing::Closing;
 use commands::Commands;
 use compare::Comparisons;
 use deletions::Deletions;
+use lock_waits::LockWaits;
 use status::Status;
 
 /// The commands, comparisons and repairs that wait for the store, and this node's view of that store.
@@ -60,6 +63,7 @@ use status::Status;
 pub(crate) struct DurabilityState {
     commands: Commands,
     deletions: Deletions,
+    lock_waits: LockWaits,
     applies: Applies,
     comparisons: Comparisons,
     backfill: Backfill,
@@ -78,6 +82,7 @@ impl DurabilityState {
         DurabilityState {
             commands: Commands::default(),
             deletions: Deletions::default(),
+            lock_waits: LockWaits::default(),
             applies: Applies::default(),
             comparisons: Comparisons::default(),
             backfill: Backfill::default(),
@@ -121,9 +126,9 @@ impl Durability<'_> {
 
     /// Returns all channels, that of the session first. Timeouts are handled in this order.
     fn channels(&self) -> impl Iterator<Item = &Channel> {
-        let DurabilityState { commands, comparisons, deletions, .. } = &*self.state;
+        let DurabilityState { commands, comparisons, deletions, lock_waits, .. } = &*self.state;
         let mut store = self.store.channels();
-        let own = [&commands.channel, &comparisons.channel, &deletions.channel];
+        let own = [&commands.channel, &comparisons.channel, &deletions.channel, &lock_waits.channel];
         let session = store.next();
         let journal = store.next();
         session.into_iter().chain(journal).chain(own).chain(store)
@@ -132,8 +137,8 @@ impl Durability<'_> {
     /// Restarts the timeout of a request that is making progress.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
         store_only!();
-        let DurabilityState { commands, comparisons, deletions, .. } = &mut *self.state;
-        let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel];
+        let DurabilityState { commands, comparisons, deletions, lock_waits, .. } = &mut *self.state;
+        let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel, &mut lock_waits.channel];
         for channel in self.store.channels_mut().chain(own) {
             channel.note_progress(cx, ticket);
         }
@@ -165,6 +170,7 @@ impl Durability<'_> {
         // This node has the wrong store and sends it nothing, so its runs would otherwise wait for ever (M3).
         if let Some(refusal) = self.state.status.refusal() {
             self.store.reads.refuse_all(cx, refusal);
+            self.store.token_checks.refuse_all(cx, refusal);
             let findings = self.store.saves.refuse_all(cx, refusal);
             self.runner().handle_findings(cx, findings);
         }
@@ -186,6 +192,8 @@ impl Durability<'_> {
             self.handle_late_renewal(cx, sent, number, result);
         } else if self.state.deletions.channel.awaits(ticket) {
             self.handle_erased(cx, result);
+        } else if self.state.lock_waits.channel.awaits(ticket) {
+            self.handle_holders(cx, result);
         } else if self.store.journal.channel.awaits(ticket) {
             self.handle_written(cx, result);
         } else if self.state.commands.channel.awaits(ticket) {
@@ -198,6 +206,9 @@ impl Durability<'_> {
             self.handle_moved(cx, result);
         } else if let Some(sweeps) = self.store.sweeps.as_mut().filter(|sweeps| sweeps.channel.awaits(ticket)) {
             sweeps.handle(cx, result);
+        } else if self.store.token_checks.channel.awaits(ticket) {
+            let findings = self.store.token_checks.handle(cx, &mut self.store.saves, result);
+            self.runner().handle_findings(cx, findings);
         } else if self.store.reads.channels().any(|channel| channel.awaits(ticket)) {
             let findings = self.store.reads.handle(cx, &mut self.store.saves, ticket, result);
             self.runner().handle_findings(cx, findings);
@@ -250,6 +261,7 @@ impl Durability<'_> {
         if may_send {
             self.send_reads(cx);
             self.send_erasures(cx);
+            self.state.lock_waits.send(cx, self.table.scope());
             self.store.journal.send(cx, self.table);
             self.send_snapshot(cx);
             if let Some(wakes) = &mut self.store.wakes {
@@ -262,8 +274,12 @@ impl Durability<'_> {
                 sweeps.send(cx, self.table.scope());
             }
             self.store.reads.send(cx, self.table.scope(), &self.store.saves);
+            // Checks are sent even if they are about to be waived, because only an answer shows that the store is back.
+            self.store.token_checks.send(cx, self.table.scope());
+            self.store.settle_token_checks(cx);
         }
         if may_send && may_load {
+            self.store.splits.advance(cx, self.table, &mut self.store.saves);
             self.store.saves.send(cx, self.table, self.store.lease.floor(), self.store.wakes.as_ref());
         }
 
@@ -273,6 +289,7 @@ impl Durability<'_> {
         let state = &self.state;
         let requests = [
             state.deletions.deadline(),
+            state.lock_waits.deadline(),
             state.commands.read_deadline(),
             store.journal.deadline(),
             state.comparisons.deadline(),
@@ -281,6 +298,8 @@ impl Durability<'_> {
             store.outside.as_ref().and_then(|outside| outside.deadline(may_poll)),
             store.sweeps.as_ref().and_then(Sweeps::deadline),
             store.reads.deadline(),
+            store.token_checks_deadline(cx.now()),
+            if may_load { store.splits.deadline(&store.saves) } else { None },
         ];
         let others = [
             session,

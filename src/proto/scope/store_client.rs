@@ -9,6 +9,7 @@
 //! - `lease` and `locks`: the session, and the locks of exclusive children.
 //! - `journal`: the changes of children that the store has not confirmed.
 //! - `saves` and `reads`: the states and tables of runs. `health` tracks whether loads and saves work.
+//! - `token_checks`: whether a run that commits nothing still has its token. `splits` tracks whether that is in doubt.
 //! - `wakes` and `message_mover`: the delivery of durable messages.
 //! - `sweeps`: the removal of data that is no longer needed.
 //!
@@ -16,7 +17,9 @@
 
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::store_gate::store_only;
+use crate::proto::context::Context;
 use crate::proto::store::StoreSetup;
+use crate::proto::{Rule, Time};
 use crate::spec::Kind;
 
 mod channel;
@@ -27,18 +30,22 @@ mod locks;
 mod message_mover;
 mod reads;
 mod saves;
+mod splits;
 mod sweeps;
+mod token_checks;
 mod wakes;
 
 pub(super) use channel::{Channel, REQUEST_TIMEOUT, unexpected};
 pub(super) use health::Health;
 pub(super) use journal::Journal;
-pub(super) use lease::Lease;
+pub(super) use lease::{Lease, Strangers};
 pub(super) use locks::Locks;
 pub(super) use message_mover::Outside;
 pub(super) use reads::Reads;
 pub(super) use saves::{Action, DoneCommit, Findings, Saves};
+pub(super) use splits::Splits;
 pub(super) use sweeps::Sweeps;
+pub(super) use token_checks::TokenChecks;
 pub(super) use wakes::Wakes;
 
 /// Everything that one scope of this node has asked of its store or has been granted by it.
@@ -51,6 +58,8 @@ pub(crate) struct StoreState {
     /// `None` unless this node uses durable messages.
     pub(super) wakes: Option<Wakes>,
     pub(super) reads: Reads,
+    pub(super) token_checks: TokenChecks,
+    pub(super) splits: Splits,
     /// `None` unless this node has actors or accepts messages from outside.
     pub(super) sweeps: Option<Sweeps>,
     /// `None` unless this node accepts messages from outside.
@@ -69,10 +78,31 @@ impl StoreState {
             saves: Saves::new(setup.lease),
             wakes: None,
             reads: Reads::new(setup.lease),
+            token_checks: TokenChecks::default(),
+            splits: Splits::new(setup.lease),
             sweeps: None,
             outside: None,
             loading_kinds: OrdSet::new(),
         }
+    }
+
+    /// Gives the checks of tokens their results without the store, if that is away (V6).
+    pub(super) fn settle_token_checks(&mut self, cx: &mut Context) {
+        if !self.token_checks.is_store_away(cx.now(), &self.lease.channel) {
+            return;
+        }
+        let has_doubt = self.splits.has_doubt(cx, &self.saves) && !cx.lacks(Rule::DoubtForbidsWaivers);
+        if has_doubt || cx.lacks(Rule::OutagesWaiveChecks) {
+            self.token_checks.expire(cx);
+        } else {
+            self.token_checks.waive_all(cx, &self.saves);
+        }
+    }
+
+    /// Returns when the checks of tokens need attention next.
+    pub(super) fn token_checks_deadline(&self, now: Time) -> Option<Time> {
+        let end_of_doubt = if self.token_checks.is_idle() { None } else { self.splits.end_of_pause_doubt(now) };
+        [self.token_checks.deadline(now), end_of_doubt].into_iter().flatten().min()
     }
 
     /// Returns all channels, beginning with those of the session and the journal.
@@ -82,7 +112,7 @@ impl StoreState {
             self.sweeps.as_ref().map(|sweeps| &sweeps.channel),
             self.outside.as_ref().map(|outside| &outside.channel),
         ];
-        let single = [&self.lease.channel, &self.journal.channel].into_iter();
+        let single = [&self.lease.channel, &self.journal.channel, &self.token_checks.channel].into_iter();
         single.chain(self.saves.channels()).chain(self.reads.channels()).chain(optional.into_iter().flatten())
     }
 
@@ -92,7 +122,7 @@ impl StoreState {
             self.sweeps.as_mut().map(|sweeps| &mut sweeps.channel),
             self.outside.as_mut().map(|outside| &mut outside.channel),
         ];
-        let single = [&mut self.lease.channel, &mut self.journal.channel].into_iter();
+        let single = [&mut self.lease.channel, &mut self.journal.channel, &mut self.token_checks.channel].into_iter();
         single.chain(self.saves.channels_mut()).chain(self.reads.channels_mut()).chain(optional.into_iter().flatten())
     }
 }

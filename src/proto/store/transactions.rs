@@ -153,6 +153,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Save(saves) => transaction.save_all(saves),
         Operation::Forget(slots) => transaction.forget(slots),
         Operation::ReadSlots(keys) => transaction.read_slots(keys),
+        Operation::ReadHolders(keys) => transaction.read_holders(keys),
         Operation::Probe => tables.probe().map(|()| Answer::Done),
         Operation::Erase { floor, slots, with_keys } => transaction.erase_all(slots, *floor, *with_keys),
         Operation::Get(key) => {
@@ -554,6 +555,15 @@ impl<T: Tables> Transaction<'_, T> {
             slots.push(slot.map(|Slot { token, number, .. }| SlotPosition { token, number }));
         }
         Ok(Answer::Slots { generation: self.tables.generation(), slots })
+    }
+
+    fn read_holders(&mut self, keys: &[ChildKey]) -> Result<Answer> {
+        let mut holders = Vec::new();
+        for key in keys {
+            let unused = self.tables.slot(key)?.filter(|slot| slot.number == 0);
+            holders.push(unused.and_then(|slot| slot.session));
+        }
+        Ok(Answer::Holders(holders))
     }
 
     fn forget(&mut self, slots: &[(ChildKey, u64)]) -> Result<Answer> {

@@ -156,9 +156,14 @@ impl Supervisor {
     /// no error if there is neither a child nor a state. The next start or on-demand call begins without state. Without a store, this only
     /// terminates the child. It costs about five round trips to the store, which concurrent deletes share.
     ///
+    /// If an [exclusive](crate::ChildSpec::exclusive) child runs on a node that has crashed or can't be reached, this also waits until that
+    /// node's lock is released or has expired, so that the run answers nothing afterwards. That takes about 11 s after a crash. It does not
+    /// wait for a node whose [lease](crate::Store::lease) is longer than 12 s.
+    ///
     /// # Errors
     /// [`TerminateError::Store`] if the store fails. With `NotApplied`, nothing was changed. With `NotDurable`, the child is terminated
-    /// and its state may still be there, so call this again. It is also `NotApplied` if other members have a store and this node has none.
+    /// and its state may still be there, so call this again. It is `NotDurable` with [`LockHeld`](crate::StoreError::LockHeld) if a lock is
+    /// still held after 15 s. It is also `NotApplied` if other members have a store and this node has none.
     /// [`TerminateError::Spec`] if the id is empty or too long.
     ///
     /// # Example

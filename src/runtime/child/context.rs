@@ -253,7 +253,12 @@ impl ChildContext {
     #[doc(alias = "deadline", alias = "grace_period")]
     pub fn time_left(&self) -> Option<Duration> {
         let abort_at = self.inner.signal.notice()?.abort_at?;
-        Some(abort_at.since(self.services().clock.now()))
+        Some(abort_at.since(self.monotonic_now()))
+    }
+
+    /// Returns the time of the node's monotonic clock.
+    pub(crate) fn monotonic_now(&self) -> Time {
+        self.services().clock.now()
     }
 }
 

@@ -441,6 +441,12 @@ impl Received {
         Conditions { key: Some((RequestKey::of_call(&key), request.body.clone())), age_of_retry, if_exists }
     }
 
+    /// Returns until when a caller waits for the reply, by the node's monotonic clock. `None` if no caller waits, or the request was read.
+    pub(crate) fn awaited_until(&self) -> Option<Time> {
+        let taken = self.taken.as_ref()?;
+        taken.request.wants_reply.then_some(taken.until)
+    }
+
     /// Returns the delivery of a durable message, without reading its request.
     pub(crate) fn take_delivery(&mut self) -> Option<Delivery> {
         self.delivery.take()

@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 use tracing::warn;
 
 use super::context::{ChildContext, NodeServices, Permission, StartInfo};
@@ -25,7 +26,7 @@ use crate::logging::{Escaped, line, target};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::rpc::RunMark;
 use crate::proto::store::rows::Found;
-use crate::proto::{ChildEvent, RunId, RunTable, ScopeId, StartChild, Time};
+use crate::proto::{ChildEvent, RunId, RunTable, ScopeId, StartChild, Time, TokenVerdict};
 use crate::runtime::observe::blocking::Threads;
 use crate::runtime::sync::{erased, lock, panic_text};
 use crate::spec::{ChildId, Kind, Shutdown, Spec};
@@ -360,18 +361,35 @@ impl Runs {
         }
     }
 
-    /// Passes the result of a read to its run. The stop signal of one that is superseded comes first.
+    /// Passes the result of a read to its run.
     pub(crate) fn complete_read(&mut self, run: RunId, number: u64, result: Result<Vec<Found>, LoadError>) {
         let Some(store) = self.by_id.get(run).and_then(|run| run.ctx.store_use()) else { return };
         let Some(reader) = store.take_read(number) else { return };
+        self.send_result(reader, result);
+    }
+
+    /// Passes the result of a check of its token to a run.
+    pub(crate) fn complete_token_check(&mut self, run: RunId, result: Result<TokenVerdict, SaveError>) {
+        let Some(store) = self.by_id.get(run).and_then(|run| run.ctx.store_use()) else { return };
+        let Some(checker) = store.take_token_check() else { return };
+        self.send_result(checker, result);
+    }
+
+    /// Wakes the task that waits for a result. An error waits for the end of this turn, so that the stop signal of a superseded run comes
+    /// first.
+    fn send_result<T, E>(&mut self, to: oneshot::Sender<Result<T, E>>, result: Result<T, E>)
+    where
+        T: Send + 'static,
+        E: Send + 'static,
+    {
         let has_failed = result.is_err();
-        let wake_reader = move |_: &Handle| {
-            let _ = reader.send(result);
+        let wake = move |_: &Handle| {
+            let _ = to.send(result);
         };
         if has_failed {
-            self.wake_batches.add_after_turn(wake_reader);
+            self.wake_batches.add_after_turn(wake);
         } else {
-            self.wake_batches.add(wake_reader);
+            self.wake_batches.add(wake);
         }
     }
 
@@ -414,6 +432,7 @@ impl Runs {
             | ChildEvent::Save(_)
             | ChildEvent::Commit(..)
             | ChildEvent::Read(..)
+            | ChildEvent::CheckToken
             | ChildEvent::StateUnreadable(_)
             | ChildEvent::StateRefused
             | ChildEvent::StateUnsaved => {}

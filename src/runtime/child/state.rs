@@ -5,3 +5,4 @@ pub(crate) mod state_codec;
 pub(crate) mod state_use;
 pub(crate) mod store_use;
 mod table_reads;
+pub(crate) mod token_check;

@@ -160,6 +160,7 @@ impl Driver {
             }
             Output::Committed { run, result } => self.runs.complete(run, Completed::Save(result)),
             Output::Found { run, number, result } => self.runs.complete_read(run, number, result),
+            Output::TokenChecked { run, result } => self.runs.complete_token_check(run, result),
             Output::WakeCall { scope, id, start, body, timeout } => {
                 let request = Request { body, ..Request::wake_call(start) };
                 self.wake_call(Target::new(scope, id), request, timeout);

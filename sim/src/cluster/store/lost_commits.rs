@@ -12,7 +12,7 @@ use super::Stores;
 use super::database::Databases;
 use super::messages::saves_of;
 use crate::checker::journal::Journal;
-use crate::checker::store_log::{Lead, NEVER, StoreLog};
+use crate::checker::store_log::{Holding, Lead, NEVER, StoreLog};
 use crate::cluster::Cluster;
 
 /// Which loads and saves the store has confirmed to each instance, and which of those each run has been told of.
@@ -121,7 +121,10 @@ impl LeadRecorder<'_> {
         if !uses_main_store {
             return;
         }
-        self.confirmations.told.insert(entry, Told { position, failed: None });
+        let earlier = self.confirmations.told.insert(entry, Told { position, failed: None });
+        if earlier.is_none() {
+            self.log.holdings.push(Holding { run: entry, token: position.token, from: self.now });
+        }
         // The answer may have been on its way during a restore.
         if self.log.may_be_lost(sent, self.now) {
             self.begin_lead(entry, position, None);

@@ -16,7 +16,7 @@ use crate::base::random::{Random, Range};
 use crate::base::trace::Trace;
 use crate::checker::journal::Journal;
 use crate::checker::store_log::{Access, AccessKind, AccessResult, OwnStop, StoreLog};
-use crate::children::SimulatedRun;
+use crate::children::{SimulatedRun, word};
 use crate::cluster::{Cluster, Process, Scheduled};
 
 /// A child whose arguments begin with this loads its state after `init`, saves at intervals, and saves once more when it is stopped. It
@@ -24,6 +24,8 @@ use crate::cluster::{Cluster, Process, Scheduled};
 pub const SAVES: &str = "saves";
 /// The same, with a state of 100 kB.
 pub const SAVES_MUCH: &str = "saves-much";
+/// A child that [saves](SAVES) only loads, if its arguments have this word.
+pub const ONLY_LOADS: &str = "only-loads";
 const MUCH_BYTES: usize = 100_000;
 
 /// The delay before a failed load is repeated.
@@ -47,6 +49,7 @@ struct Saver {
     /// The index of its last save that was repeated on its way.
     repeated: Option<usize>,
     state_bytes: usize,
+    only_loads: bool,
     has_signal: bool,
     /// Whether it waits to begin its last save, and the index of that save until it has ended.
     is_last_due: bool,
@@ -56,6 +59,11 @@ struct Saver {
 impl Savers {
     pub(super) fn new(seed: u64) -> Self {
         Savers { random: Random::stream(seed, "saves"), interval: Some(Range::millis(0, 1_000)), runs: BTreeMap::new() }
+    }
+
+    /// Whether runs no longer save.
+    pub(super) fn have_ended(&self) -> bool {
+        self.interval.is_none()
     }
 
     /// Notes that a request is repeated on its way. Its node can't know that, so an error says nothing about the saves in it.
@@ -144,7 +152,8 @@ impl NodeSavers<'_> {
         if let Some(entry) = self.process.entry_of(run).filter(saves) {
             let is_much = self.journal.runs()[entry].spec.args.starts_with(SAVES_MUCH.as_bytes());
             let state_bytes = if is_much { MUCH_BYTES } else { 0 };
-            self.savers.runs.insert(entry, Saver { state_bytes, ..Saver::default() });
+            let only_loads = word(&self.journal.runs()[entry].spec, ONLY_LOADS).is_some();
+            self.savers.runs.insert(entry, Saver { state_bytes, only_loads, ..Saver::default() });
             self.access_after(Duration::ZERO, run);
         }
     }
@@ -168,7 +177,7 @@ impl NodeSavers<'_> {
         }
 
         let simulated = self.process.run_mut(run);
-        let may_save = has_loaded && savers.interval.is_some() && shutdown != Shutdown::Brutal;
+        let may_save = has_loaded && savers.interval.is_some() && !saver.only_loads && shutdown != Shutdown::Brutal;
         saver.is_last_due = match simulated {
             Some(simulated) if may_save => simulated.await_last_save(now),
             _ => false,
@@ -204,7 +213,7 @@ impl NodeSavers<'_> {
         let (kind, event) = match random.below(20) {
             _ if saver.token.is_none() => (AccessKind::Load, ChildEvent::Load),
             _ if is_last => (AccessKind::Save, save()),
-            _ if interval.is_none() => return,
+            _ if interval.is_none() || saver.only_loads => return,
             0 | 1 => (AccessKind::Load, ChildEvent::Load),
             2 => (AccessKind::Delete, ChildEvent::Save(None)),
             _ => (AccessKind::Save, save()),

@@ -76,9 +76,9 @@ impl StorePath {
 }
 
 fn is_for_states(operation: &Operation) -> bool {
-    use Operation::{Commit, Erase, Forget, Load, Move, Poll, Probe, ReadRows, ReadSlots, Save, Sweep};
+    use Operation::{Commit, Erase, Forget, Load, Move, Poll, Probe, ReadHolders, ReadRows, ReadSlots, Save, Sweep};
     matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. } | Commit(_) | Poll { .. })
-        || matches!(operation, ReadRows(_) | ReadSlots(_) | Sweep { .. } | Move { .. })
+        || matches!(operation, ReadRows(_) | ReadSlots(_) | ReadHolders(_) | Sweep { .. } | Move { .. })
 }
 
 /// A request or an answer, as the hook of [`Cluster::on_store_message`] sees it.

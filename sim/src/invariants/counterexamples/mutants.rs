@@ -76,6 +76,13 @@ const STORE: &[Mutant] = &[
     ("no-run-stays-ahead", Rule::RunsAreVerified, "store-loses-commits-between-two-renewals"),
     ("losses-are-reported", Rule::LoadsAwaitVerification, "store-loses-commits-in-a-long-failover"),
     ("reported-losses-are-real", Rule::NewerTokensAreNoLoss, "store-is-reached-from-both-sides"),
+    (
+        "deletes-stop-exclusive-runs",
+        Rule::DeletesAwaitUnreachedHolders,
+        "store-exclusive-child-is-deleted-beyond-a-partition",
+    ),
+    ("no-run-stays-outdated", Rule::SplitsAreVerified, "store-outdated-run-outlives-the-newer-one"),
+    ("outdated-runs-pass-no-check", Rule::TokensAreChecked, "store-outdated-run-checks-its-token"),
     ("store-agrees", Rule::StoreIsCompared, "store-is-restored-with-its-clock-set-back"),
     ("leases-hold", Rule::ExpirySkipsPauses, "store-clock-of-another-node-jumps"),
 ];

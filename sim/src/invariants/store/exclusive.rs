@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 
 use haulout::ChildId;
-use haulout::proto::Time;
+use haulout::proto::{Command, Reply, Time};
 
+use super::has_outsider;
 use crate::base::trace::At;
 use crate::checker::journal::Run;
 use crate::checker::scope_view::View;
@@ -144,6 +145,32 @@ pub(in crate::invariants) fn jobs_are_granted_once(evidence: &Evidence<'_>) -> C
             {
                 let detail = format!("it is granted again, although it succeeded at {}", At(ended));
                 return Err(Violation::safety("jobs-are-granted-once", again.at, detail).of(id).on(holder.run.node));
+            }
+        }
+    }
+    Ok(cases)
+}
+
+/// Checks that when a delete succeeds, each exclusive run that was granted its lock before the delete has been told to stop or has lost its
+/// authority.
+pub(in crate::invariants) fn deletes_stop_exclusive_runs(evidence: &Evidence<'_>) -> Checked {
+    let view = evidence.view;
+    let by_child = holders(view);
+    let mut cases = Cases::default();
+    for call in &view.history.calls {
+        let Command::Delete { id, .. } = &call.command else { continue };
+        let Some((answered, Reply::Terminated(Ok(())))) = call.answer else { continue };
+        let is_earlier = |holder: &&Holder<'_>| holder.period.from < call.called && holder.to() > call.called;
+        for holder in by_child.get(id).into_iter().flatten().filter(is_earlier) {
+            let is_excused = view.cluster.store_log().may_be_lost(holder.granted(), answered)
+                || has_outsider(view, call.called, answered);
+            let stopped = holder.to().min(holder.run.signalled.unwrap_or(NEVER));
+            if cases.judges(is_excused) && stopped > answered {
+                let detail =
+                    format!("the delete of {id} has returned, and an earlier exclusive run still serves requests");
+                return Err(Violation::safety("deletes-stop-exclusive-runs", answered, detail)
+                    .of(id)
+                    .on(holder.run.node));
             }
         }
     }

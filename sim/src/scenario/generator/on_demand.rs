@@ -9,7 +9,7 @@ use haulout::Config;
 use super::store::{node_selector, pick};
 use super::{Draw, Profile, incidents, round};
 use crate::base::random::{Random, Range};
-use crate::cluster::{ACTORS_LABEL, ON_DEMAND_MAX_LABEL, SAVES, SKIPS_LABEL, STORE};
+use crate::cluster::{ACTORS_LABEL, CHECKS, ON_DEMAND_MAX_LABEL, ONLY_LOADS, SAVES, SKIPS_LABEL, STORE};
 use crate::network::Link;
 use crate::scenario::{Act, Action, How, KindPlan, NodePlan, RunPlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
 
@@ -328,7 +328,7 @@ impl Users<'_> {
             3 if setup.has_two_kinds => (format!("shared-{}", number % 2), String::new()),
             4 | 5 if setup.has_deletes => (format!("deleted-{}", number % 2), String::new()),
             6..=8 if setup.has_jobs => (format!("worker-{}", number % 6), JOBS[number % 6].into()),
-            _ => (format!("room-{number}"), String::new()),
+            _ => (format!("room-{number}"), ["", "", CHECKS, ONLY_LOADS][number % 4].into()),
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod contention;
 mod faults;
+mod readers;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -141,6 +142,7 @@ impl Draw {
         let mut events = faults::events(&setting);
         events.extend(workload::events(&setting, self.children.unwrap_or(ids)));
         events.extend(contention::events(&setting));
+        events.extend(readers::events(&setting));
         events.retain(|timed| timed.at <= self.duration);
         events.sort_by_key(|timed| timed.at);
 

@@ -1,10 +1,11 @@
-//! M2 and M3: one cluster, with one store.
+//! M2, M3 and M5: one cluster, with one store.
 
 use haulout::proto::Rule;
 use haulout::proto::store::StoreSetup;
+use haulout::{Event, Profile, StoreStatus};
 use haulout_sim::STORE;
 
-use super::support::{cluster, holds};
+use super::support::{cluster, cluster_with_profile, holds};
 use crate::support::{A, B, id_owned, needs, run_child, runs_on, secs, spec};
 
 /// Goal: no second cluster begins. Method: a new node reaches the store, but not the only member.
@@ -31,5 +32,34 @@ fn a_node_with_another_store_runs_nothing() {
         cluster.add_node("b");
         cluster.run_for(secs(30));
         (runs_on(&cluster, &id, A) && !runs_on(&cluster, &id, B)).then_some(()).ok_or("it moved to b".into())
+    });
+}
+
+/// Goal: no other server is reported when there is only one. Method: all other members leave while one is cut off or paused. The cluster
+/// is small, and then so large that the node needs a long time to find each of them silent.
+#[test]
+fn members_that_have_left_unnoticed_are_on_no_other_server() {
+    needs(Rule::SilenceIsNoOtherServer, |rules| {
+        let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"];
+        for (size, is_paused) in [(3, false), (3, true), (12, false), (12, true)] {
+            let mut cluster = cluster_with_profile(rules, Profile::Lan, &names[..size]);
+            cluster.split(&[A]);
+            if is_paused {
+                cluster.pause(A);
+            }
+            for node in cluster.nodes().skip(1) {
+                let _ = cluster.leave(node);
+            }
+            cluster.run_for(secs(5));
+            if is_paused {
+                cluster.resume(A);
+            }
+            cluster.run_for(secs(90));
+            let is_report = |event: &Event| matches!(event, Event::Store(StoreStatus::OtherServer { .. }));
+            if cluster.events(A).iter().any(|(_, _, event)| is_report(event)) {
+                return Err(format!("another server is reported among {size} nodes; paused: {is_paused}"));
+            }
+        }
+        Ok(())
     });
 }

@@ -9,7 +9,11 @@ use crate::support::{A, B, Guarantee, RECOVERY, id_owned, run_child, secs, spec}
 
 /// Returns a cluster without nodes that has a store, and detects failures well within a lease.
 pub(super) fn empty(rules: Rules) -> Cluster {
-    let config = Config { profile: Profile::Local, ..Config::default() };
+    empty_with_profile(rules, Profile::Local)
+}
+
+fn empty_with_profile(rules: Rules, profile: Profile) -> Cluster {
+    let config = Config { profile, ..Config::default() };
     let mut cluster = Cluster::new(Options { sabotage: rules, config, ..Options::default() });
     cluster.use_store(Some(STORE));
     cluster
@@ -18,7 +22,12 @@ pub(super) fn empty(rules: Rules) -> Cluster {
 /// Returns an idle cluster of these nodes.
 #[track_caller]
 pub(super) fn cluster(rules: Rules, names: &[&str]) -> Cluster {
-    let mut cluster = empty(rules);
+    cluster_with_profile(rules, Profile::Local, names)
+}
+
+#[track_caller]
+pub(super) fn cluster_with_profile(rules: Rules, profile: Profile, names: &[&str]) -> Cluster {
+    let mut cluster = empty_with_profile(rules, profile);
     for name in names {
         cluster.add_node(name);
     }

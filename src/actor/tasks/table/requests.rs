@@ -38,7 +38,7 @@ impl TaskRequest {
 
     /// Answers for an actor without tasks, when these effects are committed.
     pub(super) fn answer_without_tasks(self, effects: &mut Effects) {
-        effects.after_commit.push(Box::new(|_, _| match self {
+        effects.on_commit(Box::new(|_, _| match self {
             TaskRequest::Wait { reply, .. } => reply.send(()),
             TaskRequest::Change(_, reply) => reply.send(0),
             TaskRequest::Progress(_, reply) => reply.send(None),
@@ -63,7 +63,7 @@ impl Waiters {
     /// Answers the callers that wait for the task with this name, when these effects are committed.
     pub(super) fn answer(&mut self, name: &str, effects: &mut Effects) {
         for reply in self.0.remove(name).unwrap_or_default() {
-            effects.after_commit.push(Box::new(|_, _| reply.send(())));
+            effects.on_commit(Box::new(|_, _| reply.send(())));
         }
     }
 
@@ -107,7 +107,7 @@ impl TaskTable {
                 let changed = self.change(&name, change, true);
                 let count = usize::from(changed.is_some());
                 let mut effects = changed.unwrap_or_default();
-                effects.after_commit.push(Box::new(move |_, _| reply.send(count)));
+                effects.on_commit(Box::new(move |_, _| reply.send(count)));
                 // The change may have put another task in front, which may still be held in the store.
                 let mut to_commit = self.release_first_tasks();
                 to_commit.push(effects);

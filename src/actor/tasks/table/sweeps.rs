@@ -138,7 +138,7 @@ impl TaskTable {
             let shared = self.shared.clone();
             // These empty effects are confirmed after all of the slice's, and so tell when the next slice may follow.
             let mut end = Effects::default();
-            end.after_commit.push(Box::new(move |_, _| shared.send(Note::SliceCommitted)));
+            end.on_commit(Box::new(move |_, _| shared.send(Note::SliceCommitted)));
             to_commit.push(end);
         }
         self.sweeps = Some(sweeps);

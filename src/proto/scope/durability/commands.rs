@@ -72,21 +72,26 @@ pub(super) struct Commands {
     uncommitted: VecDeque<Uncommitted>,
     /// The reports of completed children, each with the barrier that it waits for.
     completions: VecDeque<(u64, Event)>,
-    /// The deletes whose first terminate is in one of the stages.
+    /// The deletes that have a terminate in one of the stages.
     deleting: OrdMap<RequestId, Deletion>,
-    /// The deletes whose first terminate is durable, until `deletions` takes them over.
+    /// The deletes whose terminate is durable, until `deletions` takes them over.
     terminated: Vec<(RequestId, Deletion)>,
 }
 
-/// What a delete erases once its child is terminated.
+/// What a delete erases, and how far it has come.
 #[derive(Debug)]
 pub(super) struct Deletion {
     pub(super) key: ChildKey,
     pub(super) with_keys: bool,
+    pub(super) began: Time,
+    /// Whether the state is erased, so that its terminate is the second one.
+    pub(super) is_erased: bool,
+    /// The sessions whose nodes may have missed one of its terminates.
+    pub(super) unreached: Vec<u64>,
 }
 
 impl Commands {
-    /// Gives a command its reply, unless the user has stopped waiting. A delete whose child is now terminated goes on to erase the state
+    /// Gives a command its reply, unless the user has stopped waiting. A delete whose child is now terminated goes on to its next step
     /// instead.
     pub(super) fn answer(&mut self, cx: &mut Context, request: RequestId, reply: Reply) {
         let deletion = self.deleting.remove(&request);
@@ -108,8 +113,10 @@ impl Commands {
     }
 
     /// Begins the last step of a delete, which ends any run that a call has started since the first.
-    pub(super) fn terminate_again(&mut self, since: Time, scope: ScopeId, request: RequestId, key: ChildKey) {
+    pub(super) fn terminate_again(&mut self, since: Time, scope: ScopeId, request: RequestId, deletion: Deletion) {
+        let key = deletion.key.clone();
         let command = Command::Terminate { scope, id: key.id().clone(), replicated: 0 };
+        self.deleting.insert(request, Deletion { is_erased: true, ..deletion });
         self.unread.push_back(Unread { request, key, command, since, ends_delete: true });
     }
 
@@ -215,7 +222,14 @@ impl Durability<'_> {
             let commands = &mut self.state.commands;
             commands.open.insert(request, failure);
             if let (Command::Delete { with_keys, .. }, Some(key)) = (&command, &key) {
-                commands.deleting.insert(request, Deletion { key: key.clone(), with_keys: *with_keys });
+                let deletion = Deletion {
+                    key: key.clone(),
+                    with_keys: *with_keys,
+                    began: cx.now(),
+                    is_erased: false,
+                    unreached: Vec::new(),
+                };
+                commands.deleting.insert(request, deletion);
             }
 
             // A command reads its child first, or it could lose to an older row or be answered from a version that is over.

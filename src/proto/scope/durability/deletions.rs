@@ -7,7 +7,7 @@
 //! 2. It erases the state and outdates the slot's token, so that a run which has that token can't save.
 //! 3. It terminates the child again, because a call may have started a run in between that has loaded the state.
 //!
-//! `commands` carries out the terminates. This file has the second step.
+//! `commands` carries out the terminates. This file has the second step. `lock_waits` may then hold back the reply.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -34,8 +34,7 @@ const ERASE_TIMEOUT: Duration = COMMAND_TIMEOUT.saturating_mul(2);
 #[derive(Debug)]
 struct Erasure {
     request: RequestId,
-    key: ChildKey,
-    with_keys: bool,
+    deletion: Deletion,
     /// The token of the slot, or 0 until the store has reported it. The store erases only if the slot still has it, so a late request can't
     /// erase a later state.
     token: u64,
@@ -80,13 +79,13 @@ impl Durability<'_> {
         }
 
         // A request deletes the keys of all its children or of none. The oldest command decides.
-        let with_keys = first.with_keys;
+        let with_keys = first.deletion.with_keys;
         let count_max = if with_keys { BATCH_WITH_KEYS_MAX } else { BATCH_MAX };
         let mut slots = OrdMap::new();
         *sent_for = OrdSet::new();
-        for erasure in erasing.iter().filter(|erasure| erasure.with_keys == with_keys).take(count_max) {
+        for erasure in erasing.iter().filter(|erasure| erasure.deletion.with_keys == with_keys).take(count_max) {
             // Several commands may delete one child, which a request names only once. Tokens only rise, so the highest is the latest.
-            let token = slots.entry(erasure.key.clone()).or_insert(0);
+            let token = slots.entry(erasure.deletion.key.clone()).or_insert(0);
             *token = erasure.token.max(*token);
             sent_for.insert(erasure.request);
         }
@@ -102,7 +101,7 @@ impl Durability<'_> {
     pub(super) fn handle_erased(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let Deletions { channel, erasing, sent, sent_for, .. } = &mut self.state.deletions;
         // The schema may lack what deletes of keys need. That is not a failure of the store, and must not hold up the other deletes.
-        let is_refused = |erasure: &Erasure| erasure.with_keys && sent_for.contains(&erasure.request);
+        let is_refused = |erasure: &Erasure| erasure.deletion.with_keys && sent_for.contains(&erasure.request);
         if let Err(error @ StoreError::Permission(_)) = &result
             && erasing.iter().any(is_refused)
         {
@@ -123,11 +122,11 @@ impl Durability<'_> {
         let mut done = Vec::new();
         for mut erasure in std::mem::take(erasing) {
             if sent_for.contains(&erasure.request)
-                && let Ok(at) = sent.binary_search(&erasure.key)
+                && let Ok(at) = sent.binary_search(&erasure.deletion.key)
             {
                 match all[at] {
                     Erased::Done => {
-                        done.push((erasure.request, erasure.key));
+                        done.push((erasure.request, erasure.deletion));
                         continue;
                     }
                     // Nothing was erased, because the slot has another token. The next request names that one.
@@ -138,23 +137,29 @@ impl Durability<'_> {
             erasing.push_back(erasure);
         }
 
-        for (request, key) in done {
+        for (request, deletion) in done {
             // A call may have started a run that loaded before the erase, and that run would answer from the deleted state.
             if cx.lacks(Rule::DeletesEndLaterRuns) {
                 self.state.commands.answer(cx, request, Reply::Terminated(Ok(())));
             } else {
-                self.state.commands.terminate_again(cx.now(), self.table.scope(), request, key);
+                self.state.commands.terminate_again(cx.now(), self.table.scope(), request, deletion);
             }
         }
     }
 
     /// Takes over the commands whose child has been terminated, and fails those whose states could not be erased in time.
     pub(super) fn advance_deletions(&mut self, cx: &mut Context) {
+        for (request, mut deletion) in self.state.commands.take_terminated() {
+            self.note_unreached(cx, &mut deletion);
+            if deletion.is_erased {
+                self.end_delete(cx, request, deletion);
+            } else {
+                self.state.deletions.erasing.push_back(Erasure { request, deletion, token: 0, since: cx.now() });
+            }
+        }
+
         let deletions = &mut self.state.deletions;
         let commands = &mut self.state.commands;
-        for (request, Deletion { key, with_keys }) in commands.take_terminated() {
-            deletions.erasing.push_back(Erasure { request, key, with_keys, token: 0, since: cx.now() });
-        }
         while deletions.expiry().is_some_and(|due| due <= cx.now())
             && let Some(Erasure { request, .. }) = deletions.erasing.pop_front()
         {

@@ -3,6 +3,9 @@
 //! A copy of a database has the id of its original, so nodes could write to both unnoticed. But each member renews its session only on the
 //! server that it uses, and every renewal returns all sessions there. So a member that says it has a lease, and whose session this node
 //! does not get, is on another server.
+//!
+//! A node that is cut off or was paused may still count nodes as members that have left meanwhile, and whose sessions are rightly gone. So
+//! the time in which members are silent does not count.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +14,7 @@ use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::scope::roster::{Member, Roster};
 use crate::proto::store::Session;
-use crate::proto::{InstanceId, Time};
+use crate::proto::{InstanceId, Rule, Time};
 
 /// How long a session must be missing. A member needs some seconds to follow a failover, or to tell the others that it has lost its lease.
 const MISSING_MIN: Duration = Duration::from_secs(10);
@@ -21,8 +24,19 @@ const MISSING_MIN: Duration = Duration::from_secs(10);
 struct Missing {
     instance: InstanceId,
     name: Arc<str>,
-    since: Time,
+    /// For how long it has been missing while no member was silent.
+    lasted: Duration,
     last_checked: Time,
+}
+
+impl Missing {
+    /// Adds the time since the last check, unless the member may have left without this node's knowledge.
+    fn lasted_by_now(&self, cx: &Context) -> Duration {
+        if cx.membership().has_silent_member(cx.now()) && !cx.lacks(Rule::SilenceIsNoOtherServer) {
+            return self.lasted;
+        }
+        self.lasted + cx.now().since(self.last_checked)
+    }
 }
 
 /// The one member that is watched because its session is missing. One is enough for the report.
@@ -41,11 +55,12 @@ impl OtherServer {
         // After a gap in this node's renewals, nothing is known of the time in between.
         let earlier = self.missing.take().filter(|earlier| now.since(earlier.last_checked) < MISSING_MIN);
         for (instance, member) in roster.others().filter(is_missing) {
-            let since = earlier.as_ref().filter(|earlier| earlier.instance == instance).map(|earlier| earlier.since);
+            let watched = earlier.as_ref().filter(|earlier| earlier.instance == instance);
             // The member that was watched before is preferred, or its time would begin again whenever another is missing too.
-            if since.is_some() || self.missing.is_none() {
+            if watched.is_some() || self.missing.is_none() {
                 let name = member.record.name.clone();
-                self.missing = Some(Missing { instance, name, since: since.unwrap_or(now), last_checked: now });
+                let lasted = watched.map_or(Duration::ZERO, |watched| watched.lasted_by_now(cx));
+                self.missing = Some(Missing { instance, name, lasted, last_checked: now });
             }
         }
     }
@@ -55,7 +70,7 @@ impl OtherServer {
         // The session of a member that has crashed can expire before that member is declared down.
         let missing_min = MISSING_MIN.max(2 * cx.membership().suspicion_max());
         let missing = self.missing.as_ref()?;
-        (missing.last_checked.since(missing.since) >= missing_min).then_some(&missing.name)
+        (missing.lasted >= missing_min).then_some(&missing.name)
     }
 }
 

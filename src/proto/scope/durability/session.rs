@@ -17,7 +17,7 @@ use crate::logging::line;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim};
-use crate::proto::scope::store_client::unexpected;
+use crate::proto::scope::store_client::{Strangers, unexpected};
 use crate::proto::scope::table::WaitingFor;
 use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewed, Session, TOKEN_MAX};
 use crate::proto::{Output, Rule, Time};
@@ -266,6 +266,11 @@ impl Durability<'_> {
             self.state.status.other_server.check(cx, self.roster, &sessions);
         }
         let has_other_ended = self.store.lease.extend(cx, sent, number, sessions);
+        // A node that has not settled has no runs, and does not know all members yet.
+        let has_use_for_strangers = self.sync.is_settled() && !cx.lacks(Rule::StrangersProlongSplits);
+        let strangers =
+            if has_use_for_strangers { self.store.lease.settled_strangers(cx.now()) } else { Strangers::None };
+        self.store.splits.note_strangers(cx.now(), strangers);
         // The locks of a session that has ended are free now.
         if has_other_ended {
             self.store.locks.hurry(cx.now());

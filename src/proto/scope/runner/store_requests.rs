@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::{Runner, StoreRequests};
-use crate::error::LoadError;
+use crate::error::{LoadError, SaveError};
 use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
@@ -52,6 +52,15 @@ impl Runner<'_> {
             Some(Shutdown::Infinity) => Shutdown::Timeout(left),
         };
         self.stop_run_within(cx, key, StopReason::LeaseEnding, Some(shutdown));
+    }
+
+    /// Passes a run's check of its token to the store (V5).
+    pub(super) fn check_token(&mut self, cx: &mut Context, key: &ChildKey, run: RunId) {
+        let may_fail = self.kinds().is_better_off_elsewhere(run);
+        match &mut self.store {
+            Some(store) => store.token_checks.push(cx, &store.saves, run, key, may_fail),
+            None => cx.output(Output::TokenChecked { run, result: Err(SaveError::NotLoaded) }),
+        }
     }
 
     /// Stops a run whose token is outdated (S3).

@@ -249,6 +249,7 @@ impl Runner<'_> {
                 Some(store) => store.reads.push(cx.now(), run, key, number, queries),
                 None => cx.output(Output::Found { run, number, result: Err(crate::error::LoadError::NoStore) }),
             },
+            ChildEvent::CheckToken => self.check_token(cx, key, run),
             ChildEvent::HasGrace(period) => self.stops().add_grace(cx, run, period),
             ChildEvent::Work(workload) => {
                 self.stops.set_workload(run, workload);

@@ -14,7 +14,7 @@ use super::channel::{Channel, InFlight};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::store::{Renewed, Session};
-use crate::proto::{Rule, Time};
+use crate::proto::{InstanceId, Rule, Time};
 
 /// The longest interval between two renewals. It bounds how late the last renewal of a dead node is noticed.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
@@ -55,6 +55,24 @@ struct Peer {
     expires: Time,
     /// When this node last saw its number change.
     renewed: Option<Time>,
+    /// Since when each answer has shown it as settled, while its node was not a member here.
+    apart_since: Option<Time>,
+}
+
+/// What an answer shows of the settled nodes that are not members here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Strangers {
+    /// No such node has a session.
+    None,
+    /// Some have sessions, which were not renewed since the answer before.
+    MaybeDead,
+    /// At least one has renewed its session.
+    Alive,
+}
+
+/// Whether an instance is this node, or an active member.
+fn is_member(cx: &Context, instance: InstanceId) -> bool {
+    instance == cx.me().instance || cx.membership().identity_of(instance).is_some()
 }
 
 /// This node's session and lease, and what it has observed of the other sessions.
@@ -319,8 +337,9 @@ impl Lease {
             // The holder relies on the length of its own lease, which may be longer than this node's.
             let length = if cx.lacks(Rule::ExpiryUsesHoldersLease) { self.length } else { session.lease };
             let expires = seen + length;
-            let peer = match before.remove(&session.id) {
-                None => Peer { session, first_seen: cx.now(), expires, renewed: None },
+            let is_apart = session.is_settled && !is_member(cx, session.instance);
+            let mut peer = match before.remove(&session.id) {
+                None => Peer { session, first_seen: cx.now(), expires, renewed: None, apart_since: None },
                 Some(old) if old.session.number != session.number => {
                     Peer { session, expires, renewed: Some(cx.now()), ..old }
                 }
@@ -329,19 +348,38 @@ impl Lease {
                 Some(old) if old.expires <= sent => Peer { expires: cx.now() + EXPIRY_RETRY, ..old },
                 Some(old) => old,
             };
+            peer.apart_since = if is_apart { peer.apart_since.or(Some(cx.now())) } else { None };
             self.peers.insert(peer.session.id, peer);
         }
         !before.is_empty()
+    }
+
+    /// Returns what the answer that has just arrived shows of the settled nodes that are not members here.
+    pub(crate) fn settled_strangers(&self, now: Time) -> Strangers {
+        let mut strangers = Strangers::None;
+        for peer in self.peers.values() {
+            let Some(apart_since) = peer.apart_since else { continue };
+            // The first answer after a node has gone may show a renewal from before its crash or its leave.
+            if peer.renewed == Some(now) && apart_since < now {
+                return Strangers::Alive;
+            }
+            strangers = Strangers::MaybeDead;
+        }
+        strangers
     }
 
     pub(crate) fn peer(&self, id: u64) -> Option<&Session> {
         self.peers.get(&id).map(|peer| &peer.session)
     }
 
+    /// Returns the sessions of the other nodes.
+    pub(crate) fn sessions(&self) -> impl Iterator<Item = &Session> {
+        self.peers.values().map(|peer| &peer.session)
+    }
+
     /// Returns the sessions of the nodes that are not members here.
     fn strangers<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = &'a Peer> {
-        let is_known = |instance| instance == cx.me().instance || cx.membership().identity_of(instance).is_some();
-        self.peers.values().filter(move |peer| !is_known(peer.session.instance))
+        self.peers.values().filter(move |peer| !is_member(cx, peer.session.instance))
     }
 
     /// Returns the sessions of the nodes that this one should try to join (M1).

@@ -352,6 +352,11 @@ impl Saves {
         Some((user.token?, user.confirmed))
     }
 
+    /// Whether a run has ended, or is known to have lost its token.
+    pub(super) fn is_outdated(&self, run: RunId) -> bool {
+        self.users.get(&run).is_none_or(|user| user.is_outdated)
+    }
+
     pub(crate) fn is_saving(&self, run: RunId) -> bool {
         self.users.get(&run).is_some_and(|user| user.is_saving)
     }
@@ -386,7 +391,12 @@ impl Saves {
         self.users.entry(run).or_default().outlasts_outages = outlasts_outages;
     }
 
-    pub(super) fn outlasts_outages(&self, run: RunId) -> bool {
+    /// Whether this node keeps failing to save, while another member can.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.is_cut_off
+    }
+
+    pub(crate) fn outlasts_outages(&self, run: RunId) -> bool {
         self.users.get(&run).is_some_and(|user| user.outlasts_outages)
     }
 

@@ -382,6 +382,18 @@ subject! {
     /// - Part of: S7 in `docs/internals/store.md`
     DeletesEndLaterRuns,
 
+    /// A delete is answered only when no node that may have missed its terminate holds the child's lock.
+    ///
+    /// Without it: An exclusive child on a node that is cut off answers from its state after the delete has returned.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/durability/lock_waits.rs` `end_delete`
+    /// - Scenario: `sim/regressions/store-exclusive-child-is-deleted-beyond-a-partition.toml`
+    /// - Invariant: `deletes-stop-exclusive-runs`
+    /// - Profile: `on-demand`
+    /// - Part of: S9 in `docs/internals/store.md`
+    DeletesAwaitUnreachedHolders,
+
     /// When the database has restarted, failed over or been restored, a node compares the last commit of each run with the store.
     ///
     /// Without it: After the store has lost commits, a run that only reads answers for ever from a state that the store lacks.
@@ -417,6 +429,88 @@ subject! {
     /// - Profile: `store`
     /// - Part of: V2 in `docs/internals/store.md`
     NewerTokensAreNoLoss,
+
+    // The store: outdated runs
+    // Explained in: store.md#outdated-runs
+
+    /// A node verifies the tokens of all its runs one lease after the last sign of a split, and at once when it rejoins.
+    ///
+    /// Without it: A run whose token was taken during a partition answers for ever from an outdated state, if it only reads.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/store_client/splits.rs` `advance`
+    /// - Scenario: `sim/regressions/store-outdated-run-outlives-the-newer-one.toml`
+    /// - Invariant: `no-run-stays-outdated`
+    /// - Profile: `store`
+    /// - Part of: V4 in `docs/internals/store.md`
+    SplitsAreVerified,
+
+    /// A split lasts while a settled node that is not a member has a session, and a renewal of that session is a sign of a split.
+    ///
+    /// Without it: In a long partition, a node verifies its runs too early, and then trusts tokens that the other side has taken.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/durability/session.rs` `extend_lease`
+    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_split_lasts_while_the_store_shows_a_live_stranger`
+    /// - Profile: `store`
+    /// - Part of: V4 in `docs/internals/store.md`
+    StrangersProlongSplits,
+
+    /// A run's check of its token asks the store.
+    ///
+    /// Without it: An outdated copy of an actor acknowledges a write that changes nothing in that copy, and the write is lost.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/store_client/token_checks.rs` `push`
+    /// - Scenario: `sim/regressions/store-outdated-run-checks-its-token.toml`
+    /// - Invariant: `outdated-runs-pass-no-check`
+    /// - Profile: `store`
+    /// - Part of: V5 in `docs/internals/store.md`
+    TokensAreChecked,
+
+    /// A check passes without the store if that is away, and the node has no reason for doubt.
+    ///
+    /// Without it: Calls that change nothing fail while the database is down.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/store_client.rs` `settle_token_checks`
+    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `checks_pass_while_the_database_is_away`
+    /// - Profile: `store`
+    /// - Part of: V6 in `docs/internals/store.md`
+    OutagesWaiveChecks,
+
+    /// No check passes without the store while a pass of the verification is pending, or another reason for doubt holds.
+    ///
+    /// Without it: A node that is cut off from the store and from its members acknowledges writes that are lost.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/store_client.rs` `settle_token_checks`
+    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_node_that_is_cut_off_from_everything_passes_no_check`
+    /// - Profile: `store`
+    /// - Part of: V6 in `docs/internals/store.md`
+    DoubtForbidsWaivers,
+
+    /// A suspected member is a reason for doubt, and so is the silence of all members.
+    ///
+    /// Without it: A node that is cut off waives checks until it declares a member down, which may be long after it was replaced.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/store_client/splits.rs` `has_doubt`
+    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `silent_members_are_a_reason_for_doubt`
+    /// - Profile: `store`
+    /// - Part of: V6 in `docs/internals/store.md`
+    SilenceRaisesDoubt,
+
+    /// A pause of the process is a reason for doubt for one lease.
+    ///
+    /// Without it: A node that was replaced during a pause waives checks until it learns that it was declared down.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/store_client/splits.rs` `has_doubt`
+    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_pause_is_a_reason_for_doubt`
+    /// - Profile: `store`
+    /// - Part of: V6 in `docs/internals/store.md`
+    PausesRaiseDoubt,
 
     // The store: timeouts
     // Explained in: store.md#timeouts
@@ -520,4 +614,15 @@ subject! {
     /// - Profile: `store`
     /// - Part of: M3 in `docs/internals/store.md`
     OneStorePerScope,
+
+    /// The time in which members are silent does not count towards the report of a member on another database server.
+    ///
+    /// Without it: A node that was cut off or paused while the others left reports that they write to another server.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/durability/other_server.rs` `lasted_by_now`
+    /// - Test: `sim/tests/rules/store/membership.rs` `members_that_have_left_unnoticed_are_on_no_other_server`
+    /// - Profile: `store`
+    /// - Part of: M5 in `docs/internals/store.md`
+    SilenceIsNoOtherServer,
 }

@@ -16,7 +16,7 @@ use crate::proto::base::store_gate::store_only;
 use crate::proto::store::mailbox::Mailbox;
 use crate::proto::store::messages::{Exchange, Fetched};
 use crate::proto::store::rows::Found;
-use crate::proto::{Rules, StartChild, Time};
+use crate::proto::{Rules, StartChild, Time, TokenVerdict};
 use crate::runtime::child::work::Work;
 use crate::runtime::sync::lock;
 use crate::runtime::system::clock::Clock;
@@ -84,6 +84,8 @@ pub(crate) enum Completed {
 
 type Reader = oneshot::Sender<Result<Vec<Found>, LoadError>>;
 
+type TokenChecker = oneshot::Sender<Result<TokenVerdict, SaveError>>;
+
 /// The reads of a run that are in progress, by their numbers.
 #[derive(Default)]
 struct Reads {
@@ -95,6 +97,7 @@ struct Reads {
 struct Inner {
     reads: Option<Box<Reads>>,
     pending: Option<oneshot::Sender<Completed>>,
+    token_check: Option<TokenChecker>,
     /// The type as which the last load deserialized the state.
     loaded_as: Option<&'static StateType>,
     /// The task that reads the inbox, if it waits for a change of the mailbox.
@@ -324,14 +327,31 @@ impl StoreUse {
         reader
     }
 
+    /// Registers a check of the run's token. Returns `false` if the run has ended.
+    pub(super) fn begin_token_check(&self, checker: TokenChecker) -> bool {
+        let mut inner = lock(&self.inner);
+        if self.turn.is_closed() {
+            return false;
+        }
+        debug_assert!(inner.token_check.is_none(), "a run has one check of its token at a time");
+        inner.token_check = Some(checker);
+        true
+    }
+
+    pub(in crate::runtime::child) fn take_token_check(&self) -> Option<TokenChecker> {
+        lock(&self.inner).token_check.take()
+    }
+
     /// Ends the authority and the requests of a run that has ended, for the tasks that outlive it.
     pub(crate) fn end(&self) {
         self.revoke();
         self.turn.close();
         let pending = lock(&self.inner).pending.take();
         let reads = lock(&self.inner).reads.take();
+        let token_check = self.take_token_check();
         drop(pending);
         drop(reads);
+        drop(token_check);
         self.wake_reader();
     }
 }

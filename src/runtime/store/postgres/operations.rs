@@ -62,6 +62,7 @@ async fn dispatch(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> 
         Operation::Save(saves) => states::save(caller, saves).await,
         Operation::Forget(slots) => states::forget(caller, slots).await,
         Operation::ReadSlots(keys) => states::read_slots(caller, keys).await,
+        Operation::ReadHolders(keys) => states::read_holders(caller, keys).await,
         Operation::Probe => states::probe(caller).await,
         Operation::Erase { floor, slots, with_keys } => states::erase(caller, *floor, slots, *with_keys).await,
         Operation::Get(key) => states::get(caller, key).await,

@@ -248,8 +248,9 @@ impl Database {
 
 /// Whether the operation needs no write lock.
 pub(super) fn is_read(operation: &Operation) -> bool {
-    use Operation::{Identify, Inspect, Read, ReadRows, ReadSlots};
-    operation.is_listing() || matches!(operation, Identify | Read(_) | Inspect(_) | ReadRows(_) | ReadSlots(_))
+    use Operation::{Identify, Inspect, Read, ReadHolders, ReadRows, ReadSlots};
+    operation.is_listing()
+        || matches!(operation, Identify | Read(_) | Inspect(_) | ReadRows(_) | ReadSlots(_) | ReadHolders(_))
 }
 
 /// Returns the number of the addition that an operator's operation needs, and the text of the error if that is missing.

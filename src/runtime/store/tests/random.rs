@@ -162,7 +162,8 @@ impl Generator {
             21 => Operation::Forget(self.each(|it, key| (key.clone(), it.token(scope, &key)))),
             22 => Operation::Get(key(IDS[self.below(7) as usize])),
             23..26 => Operation::Inspect(self.held(scope)),
-            26 if self.serial.is_multiple_of(2) => Operation::Probe,
+            26 if self.serial.is_multiple_of(3) => Operation::Probe,
+            26 if self.serial % 3 == 1 => Operation::ReadHolders(IDS.map(key).into()),
             26 => Operation::ReadSlots(IDS.map(key).into()),
             27 => Operation::Erase {
                 floor,

@@ -319,6 +319,7 @@ pub(crate) fn one_of_each_operation() -> [Operation; 15] {
         Operation::Forget(vec![(key("a"), 1)]),
         Operation::Inspect(vec![(key("a"), None)]),
         Operation::ReadSlots(vec![key("a")]),
+        Operation::ReadHolders(vec![key("a")]),
         Operation::Probe,
         Operation::Erase { floor: 0, slots: vec![(key("a"), 1)], with_keys: false },
         Operation::Get(key("a")),

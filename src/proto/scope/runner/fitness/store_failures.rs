@@ -157,6 +157,13 @@ impl Kinds<'_> {
         }
     }
 
+    /// Whether a run should end if it can't have its token checked. On a node that is cut off from the store, it would otherwise fail its
+    /// calls for as long as that lasts, although another member could serve them (V6).
+    pub(in super::super) fn is_better_off_elsewhere(&self, run: RunId) -> bool {
+        let Some(store) = &self.store else { return false };
+        store.saves.is_cut_off() && !store.saves.outlasts_outages(run) && self.can_restart_elsewhere(run)
+    }
+
     /// Whether the child of a run would go to a member whose loads and saves work, if the run failed.
     fn can_restart_elsewhere(&self, run: RunId) -> bool {
         let Some(key) = self.table.child_of(run) else { return false };

@@ -4,6 +4,8 @@
 //! ever from a state that the store lacks. So when the database has changed, the node reads the slot of each run and compares it with the
 //! run's last confirmed commit. A slot's token and number only rise, so lower ones prove a loss. A refusal does not say why, so a run that
 //! has met one is compared too (V1 to V3).
+//!
+//! The same comparison finds the runs whose tokens another node has taken during a split of the cluster (V4).
 
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -36,7 +38,7 @@ pub(super) struct Confirmed {
 /// The runs whose slots one request reads.
 pub(super) type Batch = Vec<(ChildKey, Confirmed)>;
 
-/// The runs that a change of the database has left to be queued. A million of them would block the node, so they are queued in steps, as
+/// The runs that a change of the database or a split has left to be queued. A million of them would block the node, so they are queued in steps, as
 /// the store answers. A run that something happens to goes ahead.
 #[derive(Clone, Copy, Debug)]
 struct Pass {
@@ -70,7 +72,7 @@ pub(super) struct Verification {
     sent: Batch,
     /// The [generation](crate::proto::store::Renewed::generation) in the last renewal.
     generation: Option<u64>,
-    /// When this node last learned that the database has changed.
+    /// When the last pass began, because the database or the tokens in it may have changed.
     changed_at: Option<Time>,
     /// When this node last learned of a change of the database that may have lost commits. An expired session alone is no sign of that.
     loss_suspected_at: Option<Time>,
@@ -184,6 +186,22 @@ impl Saves {
         self.continue_pass(table);
     }
 
+    /// Verifies all runs that have loaded, because another node may have taken their tokens (V4). That puts no commit at risk, so a
+    /// missing slot is not reported as a loss.
+    pub(crate) fn verify_tokens(&mut self, cx: &Context, table: &Table) {
+        self.verify_all(cx, table, Time::from_nanos(u64::MAX));
+    }
+
+    /// Whether a pass has runs left to queue.
+    pub(crate) fn has_pass(&self) -> bool {
+        self.verification.pass.is_some()
+    }
+
+    /// Whether any run waits for its verification.
+    pub(crate) fn is_verifying(&self) -> bool {
+        self.has_pass() || !self.verification.unverified.is_empty()
+    }
+
     /// Queues the next runs of the pass.
     fn continue_pass(&mut self, table: &Table) {
         let Some(Pass { after, .. }) = self.verification.pass else { return };
@@ -288,9 +306,7 @@ impl Saves {
                 continue;
             }
             self.verification.unverified.remove(&key);
-            let is_intact =
-                slot.is_some_and(|slot| slot.token == confirmed.position.token && slot >= confirmed.position);
-            if is_intact {
+            if slot.is_some_and(|slot| slot.upholds(confirmed.position)) {
                 continue;
             }
 

@@ -217,14 +217,9 @@ pub(super) async fn forget(caller: &Caller<'_>, slots: &[(ChildKey, u64)]) -> Re
 ///
 /// It needs no function of its own, so that it works with the schema of any release, and after the restore of an old backup.
 pub(super) async fn read_slots(caller: &Caller<'_>, keys: &[ChildKey]) -> Result<Answer> {
-    let schema = &caller.schema.name;
-    let of_slots = |column: &str| {
-        format!(
-            "ARRAY(SELECT (SELECT {column} FROM \"{schema}\".slots s WHERE s.scope = enter AND s.id = u.id) \
-             FROM unnest($5) WITH ORDINALITY u (id, n) ORDER BY u.n)"
-        )
-    };
-    let selected = format!("{} AS tokens, {} AS numbers, {}", of_slots("token"), of_slots("number"), server_start());
+    let tokens = of_slots(caller, "token");
+    let numbers = of_slots(caller, "number");
+    let selected = format!("{tokens} AS tokens, {numbers} AS numbers, {}", server_start());
     let rows = caller.select(&selected, "enter", &[], &[&ids(keys.iter())]).await?;
 
     let row = first(&rows)?;
@@ -241,6 +236,25 @@ pub(super) async fn read_slots(caller: &Caller<'_>, keys: &[ChildKey]) -> Result
         slots.push(Some(SlotPosition { token, number }));
     }
     Ok(Answer::Slots { generation: caller.generation(row)?, slots })
+}
+
+pub(super) async fn read_holders(caller: &Caller<'_>, keys: &[ChildKey]) -> Result<Answer> {
+    let selected = format!("{} AS holders", of_slots(caller, "CASE WHEN number = 0 THEN session END"));
+    let rows = caller.select(&selected, "enter", &[], &[&ids(keys.iter())]).await?;
+    let mut holders = Vec::new();
+    for holder in array::<Option<i64>>(first(&rows)?, "holders", keys.len())? {
+        holders.push(holder.map(columns::token).transpose()?);
+    }
+    Ok(Answer::Holders(holders))
+}
+
+/// Returns the SQL for an array with this value of the slot of each id in the argument `$5`, and with NULL for an id without a slot.
+fn of_slots(caller: &Caller<'_>, value: &str) -> String {
+    let schema = &caller.schema.name;
+    format!(
+        "ARRAY(SELECT (SELECT {value} FROM \"{schema}\".slots s WHERE s.scope = enter AND s.id = u.id) \
+         FROM unnest($5) WITH ORDINALITY u (id, n) ORDER BY u.n)"
+    )
 }
 
 pub(super) async fn probe(caller: &Caller<'_>) -> Result<Answer> {

@@ -1,0 +1,133 @@
+//! Holds back the reply to a delete while a run that has not heard of the delete may still have the child's lock.
+//!
+//! Users rely on an exclusive child to answer nothing from an outdated state. But a node that is cut off from the others keeps its locks for
+//! as long as it renews its lease, and learns of a delete only when it next compares its children with the store. So the reply waits until
+//! that node has released the lock, or its session has expired (S9).
+//!
+//! A node that has acknowledged the terminate has told its run to stop, so its lock is not awaited. That run may take long to end, or may
+//! itself be the one that waits for the reply.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::Durability;
+use super::commands::Deletion;
+use crate::error::{DurabilityError, StoreError};
+use crate::proto::context::Context;
+use crate::proto::scope::store_client::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::proto::store::{Answer, Operation, Session};
+use crate::proto::{Reply, RequestId, Rule, ScopeId, Time};
+
+/// The most children in one request.
+const BATCH_MAX: usize = 1_024;
+/// How long a delete waits for a lock. A client waits 20 s for the reply, and should learn the reason.
+const WAIT_MAX: Duration = Duration::from_secs(15);
+/// The longest lease whose locks are awaited. A longer one would not expire in time after a crash, and ordinary deletes would fail.
+const LEASE_MAX: Duration = Duration::from_secs(12);
+/// The pause before a lock that was held is read again.
+const READ_PAUSE: Duration = Duration::from_millis(250);
+
+/// A delete that has nothing left to do but wait.
+#[derive(Debug)]
+struct LockWait {
+    request: RequestId,
+    deletion: Deletion,
+    since: Time,
+    /// When the lock is to be read again.
+    next_read: Time,
+}
+
+/// The deletes that wait for a lock, and the request in flight.
+#[derive(Debug, Default)]
+pub(super) struct LockWaits {
+    pub(super) channel: Channel,
+    /// The deletes that have not been read yet, so that those of other children do not wait behind a lock that is held.
+    unread: VecDeque<LockWait>,
+    /// The deletes whose lock was held, in the order of their next reads.
+    held: VecDeque<LockWait>,
+    sent: Vec<LockWait>,
+}
+
+impl LockWaits {
+    fn next_read(&self) -> Option<Time> {
+        if self.unread.is_empty() { self.held.front().map(|first| first.next_read) } else { Some(Time::ZERO) }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Time> {
+        self.channel.deadline(self.next_read())
+    }
+
+    pub(super) fn send(&mut self, cx: &mut Context, scope: ScopeId) {
+        if self.next_read().is_none_or(|due| due > cx.now()) || !self.channel.is_ready(cx.now()) {
+            return;
+        }
+        for queue in [&mut self.unread, &mut self.held] {
+            let count = queue.len().min(BATCH_MAX / 2);
+            self.sent.extend(queue.drain(..count));
+        }
+        let keys = self.sent.iter().map(|wait| wait.deletion.key.clone()).collect();
+        self.channel.send(cx, scope, self.channel.stretched(REQUEST_TIMEOUT), Operation::ReadHolders(keys));
+    }
+}
+
+impl Durability<'_> {
+    /// Adds the sessions whose nodes may have missed the terminate that has just ended.
+    pub(super) fn note_unreached(&mut self, cx: &Context, deletion: &mut Deletion) {
+        let silence = &*self.delivery.silence();
+        let is_reached = |session: &Session| {
+            cx.has_been_active_since(session.instance, deletion.began) && !cx.is_silent(silence, session.instance)
+        };
+        for session in self.store.lease.sessions() {
+            if session.lease <= LEASE_MAX && !is_reached(session) {
+                deletion.unreached.push(session.id);
+            }
+        }
+    }
+
+    /// Answers a delete that has taken all its steps, or lets it wait for the child's lock.
+    pub(super) fn end_delete(&mut self, cx: &mut Context, request: RequestId, deletion: Deletion) {
+        if deletion.unreached.is_empty() || cx.lacks(Rule::DeletesAwaitUnreachedHolders) {
+            self.state.commands.answer(cx, request, Reply::Terminated(Ok(())));
+        } else {
+            let wait = LockWait { request, deletion, since: cx.now(), next_read: cx.now() };
+            self.state.lock_waits.unread.push_back(wait);
+        }
+    }
+
+    pub(super) fn handle_holders(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let waits = &mut self.state.lock_waits;
+        let sent = std::mem::take(&mut waits.sent);
+        let result = result.and_then(|answer| match answer {
+            Answer::Holders(holders) if holders.len() == sent.len() => Ok(holders),
+            _ => Err(unexpected()),
+        });
+        let Some((_, holders)) = waits.channel.finish(cx, result) else {
+            let error = waits.channel.error(cx.now());
+            for wait in sent {
+                self.wait_longer(cx, wait, error.clone());
+            }
+            return;
+        };
+
+        for (wait, holder) in sent.into_iter().zip(holders) {
+            let unreached = holder.filter(|holder| wait.deletion.unreached.contains(holder));
+            // A session that has expired is no longer among those of the last renewal.
+            match unreached.and_then(|holder| self.store.lease.peer(holder)) {
+                Some(session) => {
+                    let error = StoreError::LockHeld(session.name.clone());
+                    self.wait_longer(cx, wait, error);
+                }
+                None => self.state.commands.answer(cx, wait.request, Reply::Terminated(Ok(()))),
+            }
+        }
+    }
+
+    /// Queues a delete for another read, or fails it with this error if its time is up.
+    fn wait_longer(&mut self, cx: &mut Context, wait: LockWait, error: StoreError) {
+        if cx.now().since(wait.since) >= WAIT_MAX {
+            self.state.commands.fail(cx, wait.request, DurabilityError::NotDurable(error));
+        } else {
+            self.state.lock_waits.held.push_back(LockWait { next_read: cx.now() + READ_PAUSE, ..wait });
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Tracks whether another node may have taken the tokens of this node's runs, and decides when to verify those tokens.
+//!
+//! In a *split*, two live nodes do not count each other as members, so each may run and load the same child. The run that has loaded first
+//! is then outdated. If that run only reads, the store never refuses it, and it may survive the healing, because duplicates are resolved by
+//! their epochs. So a node verifies the tokens of all its runs one lease after the last sign of a split (V4).
+//!
+//! A *stranger* is a settled node that has a session in the store and is not a member here. The pass also waits until there is no stranger,
+//! because only the expiry of its session shows that such a node is dead. So no pass is made while a partition lasts, where it would only
+//! make the two sides take the tokens from each other.
+
+use std::time::Duration;
+
+use super::{Saves, Strangers};
+use crate::proto::context::Context;
+use crate::proto::scope::table::Table;
+use crate::proto::{Rule, Time};
+
+/// The signs of a split that no pass of the verification has answered yet.
+#[derive(Debug, Default)]
+pub(crate) struct Splits {
+    lease: Duration,
+    /// Whether this node has rejoined since the last pass began.
+    has_rejoined: bool,
+    /// When the last sign will be a lease old. Until then, members that have not caught up and loads on their way may still take tokens.
+    over_at: Option<Time>,
+    /// Whether the last renewal has shown a stranger, or a member was lost since.
+    has_stranger: bool,
+    /// Whether a pass that was begun here may still be under way.
+    is_passing: bool,
+    /// After a pause, this node may not know until this time that it was declared down.
+    unsure_until: Time,
+}
+
+impl Splits {
+    pub(super) fn new(lease: Duration) -> Self {
+        Splits { lease, ..Splits::default() }
+    }
+
+    /// Notes that a member went down without having left. It may be alive, and take over the children of this node.
+    pub(crate) fn note_lost_member(&mut self, now: Time) {
+        self.has_stranger = true;
+        self.over_at = Some(now + self.lease);
+    }
+
+    /// Notes what a renewal has shown of the other sessions. A stranger is a sign of a split only if it renews its session. Otherwise it
+    /// may have left while the database was down.
+    pub(crate) fn note_strangers(&mut self, now: Time, strangers: Strangers) {
+        self.has_stranger = strangers != Strangers::None;
+        if strangers == Strangers::Alive {
+            self.over_at = Some(now + self.lease);
+        }
+    }
+
+    /// Notes that other members had declared this node down. They have probably taken its children over, so a pass is due at once.
+    pub(crate) fn note_rejoin(&mut self, now: Time) {
+        self.has_rejoined = true;
+        self.over_at = Some(now + self.lease);
+    }
+
+    /// Notes that this process was paused. That calls for no pass, because the node rejoins if the pause has had it declared down.
+    pub(crate) fn note_pause(&mut self, now: Time) {
+        self.unsure_until = now + self.lease;
+    }
+
+    /// Whether this node has a reason to doubt that its runs still have their tokens (V6).
+    pub(crate) fn has_doubt(&self, cx: &Context, saves: &Saves) -> bool {
+        let is_pass_pending = self.over_at.is_some() || (self.is_passing && saves.is_verifying());
+        let was_paused = cx.now() < self.unsure_until && !cx.lacks(Rule::PausesRaiseDoubt);
+        // The other members may declare this node down before it declares any of them down.
+        let may_be_cut_off = || cx.membership().has_silent_member(cx.now()) && !cx.lacks(Rule::SilenceRaisesDoubt);
+        is_pass_pending || was_paused || may_be_cut_off()
+    }
+
+    /// Returns when the doubt about the last pause ends, if that is still to come.
+    pub(crate) fn end_of_pause_doubt(&self, now: Time) -> Option<Time> {
+        (now < self.unsure_until).then_some(self.unsure_until)
+    }
+
+    /// Returns when the next pass begins. It waits for the end of the last one, which it would otherwise restart at the first run.
+    pub(crate) fn deadline(&self, saves: &Saves) -> Option<Time> {
+        if saves.has_pass() {
+            return None;
+        }
+        if self.has_rejoined {
+            return Some(Time::ZERO);
+        }
+        if self.has_stranger { None } else { self.over_at }
+    }
+
+    /// Begins a pass if one is due.
+    pub(crate) fn advance(&mut self, cx: &Context, table: &Table, saves: &mut Saves) {
+        if self.is_passing && !saves.is_verifying() {
+            self.is_passing = false;
+        }
+        if self.deadline(saves).is_none_or(|due| due > cx.now()) {
+            return;
+        }
+
+        self.has_rejoined = false;
+        // The pass after a rejoin may come before the split is over, and another has to follow it then.
+        if !self.has_stranger && self.over_at.is_some_and(|over_at| over_at <= cx.now()) {
+            self.over_at = None;
+        }
+        if !cx.lacks(Rule::SplitsAreVerified) {
+            saves.verify_tokens(cx, table);
+            self.is_passing = saves.is_verifying();
+        }
+    }
+}
