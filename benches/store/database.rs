@@ -143,6 +143,11 @@ impl Database {
         self.time(&format!("UPDATE {}.updated SET state = $1 WHERE id = 1", self.schema), STATE_BYTES, count).await
     }
 
+    /// The same for statements that read that row.
+    pub(crate) async fn selects(&self, count: usize) -> Result<Vec<Duration>, BoxError> {
+        self.time(&format!("SELECT state = $1 FROM {}.updated WHERE id = 1", self.schema), 0, count).await
+    }
+
     /// The same for statements that insert one row of the size of a spec.
     pub(crate) async fn inserts(&self, count: usize) -> Result<Vec<Duration>, BoxError> {
         self.time(&format!("INSERT INTO {}.inserted (spec) VALUES ($1)", self.schema), 100, count).await

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use haulout::actor::{Actor, ActorContext, ActorOptions, Handle};
+use haulout::actor::{Actor, ActorContext, ActorOptions, Handle, HandleRead, ReadContext, ReadOnly};
 use haulout::{BoxError, ChildContext, Request, Store, Supervisor};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -60,11 +60,11 @@ impl Account {
 
 impl Actor for Account {
     const KIND: &'static str = "account";
-    type Requests = (Read, Write, Deposit, Transfer, Credit);
+    type Requests = (ReadOnly<Read>, Write, Deposit, Transfer, Credit);
 }
 
-impl Handle<Read> for Account {
-    async fn handle(&mut self, _: Read, _: &mut ActorContext<Self>) -> Result<i64, BoxError> {
+impl HandleRead<Read> for Account {
+    async fn handle(&self, _: Read, _: &ReadContext<Self>) -> Result<i64, BoxError> {
         Ok(self.cents)
     }
 }
