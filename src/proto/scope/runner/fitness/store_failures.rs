@@ -173,7 +173,7 @@ impl Kinds<'_> {
 
     /// Lets the saves of runs with work fail once this node has been unfit for a lease (F5). After a failover, it may only be the last
     /// to find the new server.
-    fn review_work(&mut self, cx: &Context) {
+    pub(crate) fn review_work(&mut self, cx: &Context) {
         let Some(store) = &mut self.store else { return };
         let fitness = &mut self.state.fitness.store;
         let gives_up = match fitness.standing {
