@@ -65,7 +65,7 @@ pub(in crate::invariants) fn no_run_stays_outdated(evidence: &Evidence<'_>) -> C
 }
 
 /// Whether the node of a run could know by this time that the node of a newer run is alive. That takes a session of the other node that
-/// has not expired, and some seconds in which both nodes have reached the store. A node that is new, or whose session has expired, may load
+/// has not expired, and some seconds in which both nodes were settled and have reached the store. A node that is new, or whose session has expired, may load
 /// at any time, and a node without its store has no sign of that.
 fn could_know_of(view: &View<'_>, run: &Run, newer: &Holding, at: Time) -> bool {
     let log = view.cluster.store_log();
@@ -77,8 +77,10 @@ fn could_know_of(view: &View<'_>, run: &Run, newer: &Holding, at: Time) -> bool 
         log.faults_of(node, from, to).next().is_none() && !is_process_disturbed(view, node, from, to)
     };
     let renewals = log.sessions.values().filter(is_current).flat_map(|session| &session.renewals);
-    let mut early_enough = renewals.filter(|renewed| **renewed + NOTICED_WITHIN <= at);
-    early_enough.any(|renewed| is_undisturbed(run.node, *renewed) && is_undisturbed(other.node, *renewed))
+    let own_sessions = log.sessions.values().filter(|session| session.instance == run.instance);
+    let settled = own_sessions.flat_map(|session| session.renewals.first()).fold(NEVER, |one, other| one.min(*other));
+    let mut in_time = renewals.filter(|renewed| **renewed >= settled && **renewed + NOTICED_WITHIN <= at);
+    in_time.any(|renewed| is_undisturbed(run.node, *renewed) && is_undisturbed(other.node, *renewed))
 }
 
 /// Checks that a run passes no check that it has asked for when it was outdated.
