@@ -27,6 +27,8 @@ pub struct Subscriber<R: Request> {
     /// Makes `send` wait while the queue is full. Its reference count also measures the queue.
     room: Arc<Semaphore>,
     stays_open: bool,
+    /// Whether its handler has sent an item, which opens the stream.
+    has_sent: bool,
     /// While too many items wait: when that was last checked, and how many they were.
     behind: Option<(SystemTime, usize)>,
 }
@@ -52,7 +54,13 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
     pub(in crate::actor) fn new(reply: ReplyTo<R>, earlier: Confirmation) -> Self {
         let (events, receiver) = mpsc::unbounded_channel();
         tokio::spawn(forward(reply, earlier, receiver));
-        Subscriber { events, room: Arc::new(Semaphore::new(QUEUED_MAX)), stays_open: false, behind: None }
+        Subscriber {
+            events,
+            room: Arc::new(Semaphore::new(QUEUED_MAX)),
+            stays_open: false,
+            has_sent: false,
+            behind: None,
+        }
     }
 
     /// Sends an item as soon as the earlier handlers are committed. It is not undone if this handler fails, so
@@ -64,6 +72,7 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
     /// [`SendItemError::Closed`] if the subscriber is gone, or the actor is told to stop while this waits.
     pub async fn send(&mut self, item: R::Reply) -> Result<(), SendItemError> {
         let room = self.room.clone().acquire_owned().await.map_err(|_| SendItemError::Closed)?;
+        self.has_sent = true;
         self.events.send(Event::Item(Arc::new(item), Place::Sent(room))).map_err(|_| SendItemError::Closed)
     }
 
@@ -95,6 +104,9 @@ impl<R: Request<Reply: Sync>> Subscriber<R> {
 
 /// A [`Subscriber`] without its type.
 pub(in crate::actor) trait AnySubscriber: Any + Send {
+    /// Whether the handler has sent an item and keeps the stream open. Its success then shows in no further event.
+    fn is_open_for_good(&self) -> bool;
+
     /// Holds back the result of the handler and all later items, until the store has confirmed that the actor is current (H10).
     fn hold(&self, until: Confirmation);
 
@@ -103,6 +115,10 @@ pub(in crate::actor) trait AnySubscriber: Any + Send {
 }
 
 impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
+    fn is_open_for_good(&self) -> bool {
+        self.has_sent && self.stays_open
+    }
+
     fn hold(&self, until: Confirmation) {
         _ = self.events.send(Event::Hold(until));
     }

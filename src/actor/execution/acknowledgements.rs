@@ -10,15 +10,18 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use super::effects::Act;
 use crate::actor::api::streams::Subscribers;
-use crate::for_actors::{Time, TokenCheck, TokenVerdict};
+use crate::for_actors::{Sleep, Time, TokenCheck, TokenVerdict};
 use crate::{ChildContext, SaveError};
 
 /// With this many waiting replies, the actor takes no requests, so that a slow store can't fill the memory. They are as many as two commits
 /// have (H7).
 const WAITING_MAX: usize = 2_048;
+/// For how long a check may keep the actor from taking requests. `ReadOnly` requests would otherwise time out behind it.
+const BLOCKING_MAX: Duration = Duration::from_millis(500);
 /// The most replies that wait while checks are inconclusive. A client may have 1,024 open calls to one actor, and needs room among those
 /// for its `ReadOnly` requests.
 const STALLED_MAX: usize = 256;
@@ -38,13 +41,28 @@ pub(super) struct Acknowledgements {
     check: Option<TokenCheck>,
     /// How many of the first replies were waiting when that check began.
     covered: usize,
-    /// Whether the last check was inconclusive.
+    /// Whether replies wait whose last check was inconclusive.
     is_stalled: bool,
+    backlog: Backlog,
+}
+
+/// Whether more replies come than the check that is under way can keep up with.
+#[derive(Default)]
+enum Backlog {
+    #[default]
+    None,
+    /// The actor takes no requests until the check ends or this timer fires.
+    Blocking(Sleep),
+    /// The actor takes requests again, and drops the replies for which there is no room.
+    Dropping,
 }
 
 impl Acknowledgements {
     /// Holds a reply whose earlier handlers are all committed.
     pub(super) fn push(&mut self, send: Act, until: Time) {
+        if matches!(self.backlog, Backlog::Dropping) {
+            return;
+        }
         self.waiting.push_back(Waiting { send, until });
         // An outage may last, and the actor must go on taking its `ReadOnly` requests.
         if self.is_stalled {
@@ -65,7 +83,7 @@ impl Acknowledgements {
 
     /// Whether the actor has to wait for a check before it takes another request.
     pub(super) fn is_full(&self) -> bool {
-        self.waiting.len() >= WAITING_MAX
+        self.waiting.len() >= WAITING_MAX && !matches!(self.backlog, Backlog::Dropping)
     }
 
     /// Whether a stopping actor should stay for its replies. It does not wait for the end of an outage.
@@ -81,6 +99,7 @@ impl Acknowledgements {
     fn send_first(&mut self, count: usize, subscribers: &mut Subscribers) {
         self.covered = 0;
         self.is_stalled = false;
+        self.backlog = Backlog::None;
         for waiting in self.waiting.drain(..count) {
             (waiting.send)(subscribers, None);
         }
@@ -105,9 +124,11 @@ impl Acknowledgements {
             TokenVerdict::Inconclusive => {
                 let now = child.monotonic_now();
                 self.covered = 0;
-                self.is_stalled = true;
+                self.backlog = Backlog::None;
                 self.waiting.retain(|waiting| waiting.until > now);
                 self.drop_oldest();
+                // Without a reply no further check follows, and nothing would show the end of the outage.
+                self.is_stalled = !self.waiting.is_empty();
             }
         }
         Ok(())
@@ -126,6 +147,20 @@ impl Acknowledgements {
             self.check = Some(child.check_token());
             self.poll_check(cx, child, subscribers)?;
         }
+        if self.is_full() {
+            self.limit_blocking(cx, child);
+        }
         Ok(())
+    }
+
+    fn limit_blocking(&mut self, cx: &mut Context<'_>, child: &ChildContext) {
+        if matches!(self.backlog, Backlog::None) {
+            self.backlog = Backlog::Blocking(child.sleep(BLOCKING_MAX));
+        }
+        if let Backlog::Blocking(timer) = &mut self.backlog
+            && Pin::new(timer).poll(cx).is_ready()
+        {
+            self.backlog = Backlog::Dropping;
+        }
     }
 }

@@ -96,7 +96,8 @@ async fn serve(
                 if let Some(tasks) = &run.commits.tasks {
                     tasks.note_request(&received);
                 }
-                if let Some(request) = TaskRequest::read(&mut received) {
+                let acknowledges_until = run.acknowledges_until(&received);
+                if let Some(request) = TaskRequest::read(&mut received, acknowledges_until) {
                     run.handle_task_request(request);
                 } else if received.read::<StartActor>().is_none() {
                     // Any request but `StartActor`, which has served its purpose by starting the actor.

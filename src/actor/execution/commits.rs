@@ -413,12 +413,8 @@ impl Commits {
     fn advance(&mut self, cx: &mut Context<'_>) -> Result<(), SaveError> {
         store_only!();
         self.advance_commits(cx)?;
-        if self.batches.is_empty() {
-            self.acknowledgements.advance(cx, &self.child, &mut self.subscribers)
-        } else {
-            // The commit that is under way will confirm the token, so another check would only cost a statement.
-            self.acknowledgements.poll_check(cx, &self.child, &mut self.subscribers)
-        }
+        // A commit that is under way would confirm the token too, but only a check can be waived in an outage.
+        self.acknowledgements.advance(cx, &self.child, &mut self.subscribers)
     }
 
     /// Releases what waits for committed batches, and begins the next commit.

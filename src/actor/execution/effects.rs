@@ -105,7 +105,7 @@ impl Effects {
     }
 
     /// Like [`on_commit`](Self::on_commit), for a reply that may have to wait for a check: see [`AfterCommit::acknowledges_until`].
-    pub(super) fn reply(&mut self, acknowledges_until: Option<Time>, act: Act) {
+    pub(in crate::actor) fn reply(&mut self, acknowledges_until: Option<Time>, act: Act) {
         self.after_commit.push(AfterCommit { act, acknowledges_until });
     }
 

@@ -163,25 +163,27 @@ impl Run {
             call = Some(new_call);
         }
 
+        let acknowledges_until = if route.may_change_state() { self.acknowledges_until(&received) } else { None };
         if if_exists && !self.exists()? {
             // Boxed, so that this rare case does not enlarge the future of every request.
-            return Box::pin(self.turn_away(route, received)).await;
+            return Box::pin(self.turn_away(received, acknowledges_until)).await;
         }
         match route.handler {
-            Handler::Request(decode, _) | Handler::Read(decode, _) => self.serve(route, decode, received, call).await,
-            Handler::Stream(decode, subscribe) => self.serve_stream(route, decode, subscribe, received).await,
+            Handler::Request(decode, _) | Handler::Read(decode, _) => {
+                self.serve(route, decode, received, call, acknowledges_until).await
+            }
+            Handler::Stream(decode, subscribe) => {
+                self.serve_stream(route, decode, subscribe, received, acknowledges_until).await
+            }
             // The name of a task is not a request that anyone may send.
             Handler::Task(..) => Ok(()),
         }
     }
 
-    /// Returns until when the caller of a request waits, if its reply must not come from an outdated copy of the actor (H10). The lock of
-    /// an exclusive actor already rules such a copy out.
-    fn acknowledges_until(&self, route: &Route, received: &Received) -> Option<Time> {
-        if !route.may_change_state() || self.actor.is_exclusive {
-            return None;
-        }
-        received.awaited_until()
+    /// Returns until when the caller of a request waits, if this actor can have an outdated copy, from which the reply must not come
+    /// (H10). The lock of an exclusive actor rules such a copy out.
+    pub(super) fn acknowledges_until(&self, received: &Received) -> Option<Time> {
+        if self.actor.is_exclusive { None } else { received.awaited_until() }
     }
 
     /// Whether the actor has a saved state, or will have one when the earlier handlers are committed.
@@ -191,10 +193,9 @@ impl Run {
     }
 
     /// Refuses a call that is only for an existing actor. Drops such a message, unless an earlier one could still create the actor.
-    async fn turn_away(&mut self, route: &Route, mut received: Received) -> Result<(), BoxError> {
+    async fn turn_away(&mut self, mut received: Received, acknowledges_until: Option<Time>) -> Result<(), BoxError> {
         store_only!();
         let Some(delivery) = received.take_delivery() else {
-            let acknowledges_until = self.acknowledges_until(route, &received);
             let refusal = answer_without_handler(received, acknowledges_until, Err(NO_SUCH_ACTOR.into()));
             self.commits.push(Write::Keep, refusal);
             return Ok(());
@@ -234,8 +235,8 @@ impl Run {
         decode: Decode,
         mut received: Received,
         call: Option<NewCall>,
+        acknowledges_until: Option<Time>,
     ) -> Result<(), BoxError> {
-        let acknowledges_until = self.acknowledges_until(route, &received);
         let Some((request, origin)) = read_request(&mut received, route.name, decode) else { return Ok(()) };
         let (reply, delivery) = match origin {
             Origin::Call(reply) => (Some(reply), None),
@@ -289,8 +290,8 @@ impl Run {
         decode: Decode,
         subscribe: Subscribe,
         mut received: Received,
+        acknowledges_until: Option<Time>,
     ) -> Result<(), BoxError> {
-        let acknowledges_until = self.acknowledges_until(route, &received);
         let Some((request, reply)) = received.read_with(route.name, |body| decode(body, false)) else { return Ok(()) };
         self.ctx.run().received = Some(received);
         self.prepare()?;
@@ -300,7 +301,10 @@ impl Run {
         // Only the delivery waits for a check. If the subscriber were added after it, it would miss what is published meanwhile.
         if acknowledges_until.is_some() {
             let mut confirmer = Confirmer::new();
-            to.hold(confirmer.confirmation());
+            // A stream that has sent an item is open already. The check still ends the stream of an outdated copy, with its run.
+            if result.is_err() || !to.is_open_for_good() {
+                to.hold(confirmer.confirmation());
+            }
             effects.reply(acknowledges_until, Box::new(move |_, _| confirmer.confirm()));
         }
         // The subscriber is added before the handler's other actions, so that it gets what its own handler has published.

@@ -428,7 +428,7 @@ impl TaskTable {
             Note::Listed(stored, more) => to_commit = self.resume_listed(stored, more.is_none()),
             Note::Changed => {}
             Note::TimerFired => self.schedule.note_timer(),
-            Note::SliceCommitted => self.sweeps.get_or_insert_default().end_slice(),
+            Note::SliceCommitted => self.sweeps.get_or_insert_default().end_slice(&mut to_commit),
             Note::HoldsDue => self.sweep_holds(),
             Note::Waits(task) => {
                 if let Some(entry) = self.entry_of(&task) {

@@ -44,7 +44,6 @@ impl Pauses {
         }
 
         for scope in scopes.values_mut() {
-            scope.note_pause(cx.now());
             // A new node heard nothing during the pause, so it could otherwise settle alone beside a settled cluster.
             if !cx.lacks(Rule::PauseRestartsWait) {
                 scope.syncer().restart_settling(cx.now());

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use haulout::actor::{
-    Actor, ActorContext, ActorOptions, ActorRef, Handle, HandleRead, HandleStream, ReadContext, ReadOnly, Streamed,
-    Subscriber, Table,
+    Actor, ActorContext, ActorOptions, ActorRef, Background, Finish, Handle, HandleRead, HandleStream, ReadContext,
+    ReadOnly, Streamed, Subscriber, Table, Task, TaskContext, TaskError,
 };
 use haulout::testing::{Cluster, Host, TestNode};
 use haulout::{BoxError, CallError, DurabilityError, InDoubt, Stats, StoreError, Supervisor, TerminateError};
@@ -33,15 +33,35 @@ enum Change {
     DeleteComment(u64),
     /// Publishes a number, and changes nothing.
     Announce(u64),
+    /// Starts a task that is due in an hour.
+    PlanReview,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Readers {}
 
-/// Revokes a user's access, and then streams the announcements.
+/// Revokes a user's access, and then streams the remaining readers and the announcements.
 #[derive(Serialize, Deserialize)]
 struct Follow {
     revoke: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Review {}
+
+impl<const EXCLUSIVE: bool> Task<Document<EXCLUSIVE>> for Review {
+    const NAME: &'static str = "review";
+    type Output = ();
+
+    async fn run(self, _: &TaskContext<Document<EXCLUSIVE>>) -> Result<(), BoxError> {
+        Ok(())
+    }
+}
+
+impl<const EXCLUSIVE: bool> Finish<Review> for Document<EXCLUSIVE> {
+    async fn finish(&mut self, _: Result<(), TaskError>, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        Ok(())
+    }
 }
 
 haulout::impl_request! {
@@ -53,7 +73,7 @@ haulout::impl_request! {
 impl<const EXCLUSIVE: bool> Actor for Document<EXCLUSIVE> {
     const KIND: &'static str = "document";
     const EXCLUSIVE: bool = EXCLUSIVE;
-    type Requests = (Change, ReadOnly<Readers>, Streamed<Follow>);
+    type Requests = (Change, ReadOnly<Readers>, Streamed<Follow>, Background<Review>);
 }
 
 impl<const EXCLUSIVE: bool> Handle<Change> for Document<EXCLUSIVE> {
@@ -65,6 +85,7 @@ impl<const EXCLUSIVE: bool> Handle<Change> for Document<EXCLUSIVE> {
             Change::Open(_) => {}
             Change::Comment(number) => ctx.table(COMMENTS).put(&number, &"fine".to_owned()),
             Change::DeleteComment(number) => ctx.table(COMMENTS).delete(&number),
+            Change::PlanReview => ctx.start_task_at("review", ctx.now() + secs(3_600), Review {}),
             Change::Announce(number) => ctx.publish::<Follow>(number),
         }
         Ok(())
@@ -85,6 +106,9 @@ impl<const EXCLUSIVE: bool> HandleStream<Follow> for Document<EXCLUSIVE> {
         _: &mut ActorContext<Self>,
     ) -> Result<(), BoxError> {
         self.readers.remove(&follow.revoke);
+        for reader in &self.readers {
+            to.send(*reader).await?;
+        }
         to.keep_open();
         Ok(())
     }
@@ -162,6 +186,26 @@ fn an_outdated_copy_opens_no_stream() {
         assert_eq!(plan(&nodes.host).subscribe(Follow { revoke: 7 }).await.err(), Some(DROPPED));
         Ok(())
     });
+}
+
+/// Goal: an outdated copy does not say that a task has ended or is missing. Method: only the current copy has the task.
+#[test]
+fn an_outdated_copy_answers_no_request_about_tasks() {
+    seeds(1, async |cluster| {
+        let nodes = outdate(&cluster).await?;
+        plan(&nodes.other).call(Change::PlanReview).await?;
+        assert!(plan(&nodes.host).wait_for_task("review", secs(5)).await.is_err());
+        Ok(())
+    });
+    for name in [Some("review"), None] {
+        seeds(1, async |cluster| {
+            let nodes = outdate(&cluster).await?;
+            plan(&nodes.other).call(Change::PlanReview).await?;
+            let cancelled = nodes.host.supervisor().cancel_tasks(ID, name).await;
+            assert!(!matches!(cancelled, Ok(0)), "{name:?}");
+            Ok(())
+        });
+    }
 }
 
 #[test]
@@ -331,6 +375,82 @@ fn reads_go_on_while_checks_are_inconclusive() {
     });
 }
 
+/// Goal: the same with a store that is only slow, so that no check is inconclusive. Some of the other calls succeed too.
+#[test]
+#[ignore = "slow"]
+fn reads_go_on_while_checks_are_slow() {
+    seeds(1, async |cluster| {
+        let nodes = start::<false>(&cluster).await?;
+        cluster.store().slow(millis(1_500));
+        nodes.third.crash();
+        cluster.advance(secs(1)).await;
+        let mut calls = Vec::new();
+        let mut reads = Vec::new();
+        for _ in 0..60 {
+            calls.extend((0..300).map(|_| begin(plan(&nodes.host).call(Change::Revoke(7)))));
+            reads.push(begin(plan(&nodes.other).call(Readers {}).within(secs(1))));
+            cluster.advance(millis(100)).await;
+        }
+        for read in reads {
+            read.await??;
+        }
+        let mut acknowledged = 0;
+        for call in calls {
+            acknowledged += usize::from(call.await?.is_ok());
+        }
+        assert!(acknowledged >= 4_000, "{acknowledged}");
+        Ok(())
+    });
+}
+
+/// Goal: inconclusive checks leave no trace. Method: a subscriber keeps the actor from being parked through an outage in which a call times
+/// out. Its stream has begun with an item, so it needs no check either. A burst of calls follows the outage.
+#[test]
+fn an_actor_with_a_subscriber_recovers_from_inconclusive_checks() {
+    seeds(1, async |cluster| {
+        let nodes = start::<false>(&cluster).await?;
+        plan(&nodes.other).call(Change::Grant(7)).await?;
+        cluster.store().down();
+        nodes.third.crash();
+        cluster.advance(secs(1)).await;
+        let mut stream = plan(&nodes.other).subscribe(Follow { revoke: 0 }).await?;
+        assert!(plan(&nodes.other).call(Change::Announce(1)).await.is_err());
+        cluster.advance(secs(5)).await;
+        cluster.store().up();
+        cluster.advance(secs(30)).await;
+
+        let calls = Vec::from_iter((0..1_000).map(|_| begin(plan(&nodes.host).call(Change::Open(7)))));
+        for call in calls {
+            call.await??;
+        }
+        plan(&nodes.other).call(Change::Announce(2)).await?;
+        for item in [7, 1, 2] {
+            assert_eq!(stream.next().await, Some(Ok(item)));
+        }
+        Ok(())
+    });
+}
+
+/// Goal: in an outage, a call does not fail for a write that comes after it. Method: the call waits behind the check of an earlier one.
+#[test]
+fn a_later_write_does_not_hold_up_a_check() {
+    seeds(1, async |cluster| {
+        let Nodes { host, .. } = start::<false>(&cluster).await?;
+        cluster.store().down();
+        let mut calls = Vec::new();
+        for change in [Change::Revoke(7), Change::Revoke(8), Change::Grant(7)] {
+            calls.push(begin(plan(&host).call(change)));
+            cluster.advance(millis(20)).await;
+        }
+        let mut succeeded = Vec::new();
+        for call in calls {
+            succeeded.push(call.await?.is_ok());
+        }
+        assert_eq!(succeeded, [true, true, false]);
+        Ok(())
+    });
+}
+
 /// Goal: an actor without callers costs nothing in an outage. Method: its only call times out while its checks are inconclusive.
 #[test]
 fn checks_end_when_their_callers_have_given_up() {
@@ -413,8 +533,8 @@ fn the_delete_of_an_exclusive_actor_waits_for_a_node_that_is_cut_off() {
             cluster.partition([&nodes.host]);
             cluster.advance(cut_off_for).await;
             let mut result = timed_delete(&cluster, &nodes.other).await;
-            // A node that hears nothing waits long before it acts alone, and only then compares its children with the store.
-            if cut_off_for < secs(1) {
+            // A node that hears nothing waits long before it acts alone, and may compare its children with the store only then.
+            if cut_off_for < secs(1) && result.is_err() {
                 let is_held = StoreError::LockHeld(nodes.host.name().into());
                 assert_eq!(result, Err(DurabilityError::NotDurable(is_held).into()));
                 result = timed_delete(&cluster, &nodes.other).await;

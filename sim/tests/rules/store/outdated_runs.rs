@@ -4,10 +4,11 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use haulout::proto::store::Operation;
-use haulout::proto::{Rule, Rules};
+use haulout::proto::{Command, Reply, Rule, Rules};
+use haulout::{ChildId, Profile};
 use haulout_sim::{CHECKS, Cluster, NodeIdx, ONLY_LOADS, Passage, SAVES, StorePath, Treatment};
 
-use super::support::{cluster, holds};
+use super::support::{cluster, cluster_with_profile, holds};
 use crate::support::{A, B, C, RECOVERY, id_owned, needs, run_child, runs, scenario_needs, secs, spec};
 
 /// Returns a cluster in which a runs a child that has loaded and then does what these words say, and the id of that child.
@@ -174,5 +175,33 @@ fn a_pause_is_a_reason_for_doubt() {
         cluster.resume(A);
         cluster.run_for(secs(30));
         holds(&cluster, "outdated-runs-pass-no-check")
+    });
+}
+
+/// Goal: a deleted run passes no check. Method: its node loses its store, and later its members. The child is deleted at once, at several
+/// times between two heartbeats.
+#[test]
+fn no_check_passes_after_a_delete_at_the_start_of_a_partition() {
+    needs(Rule::DeletesOutlastYoungSilence, |rules| {
+        let names = ["a", "b", "c"];
+        let id = id_owned(&names, &[(3, "a")]);
+        for offset in 0..10 {
+            let mut cluster = cluster_with_profile(rules, Profile::Lan, &names);
+            run_child(&mut cluster, A, spec(&id, format!("{SAVES} {ONLY_LOADS} {CHECKS}").leak()));
+            cluster.run_for(secs(15));
+            cut_off_from_store(&mut cluster, A, Passage::Cut);
+            cluster.run_for(secs(4) + secs(offset) / 10);
+            cluster.split(&[A]);
+
+            let delete =
+                Command::Delete { scope: cluster.scope(), id: ChildId::new(id.clone()).unwrap(), with_keys: false };
+            assert!(matches!(cluster.call(B, delete), Reply::Terminated(Ok(()))));
+            let waived = cluster.stats(A).token_checks_waived;
+            cluster.run_for(secs(30));
+            if cluster.stats(A).token_checks_waived > waived {
+                return Err("a check has passed after the delete".into());
+            }
+        }
+        Ok(())
     });
 }

@@ -2,7 +2,7 @@
 //!
 //! Every actor has to understand them, so they reach no handler. They wait until the stored tasks are listed, because the table can't tell
 //! before whether a task exists. Replies wait for the actor's commits, so that no caller learns of an end or a change that a crash then
-//! undoes.
+//! undoes. Without a commit they wait for a check of the run's token, because an outdated copy of the actor may lack the task (H10).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,37 +12,51 @@ use crate::actor::execution::effects::Effects;
 use crate::actor::tasks::live_task::{LiveTask, Progress};
 use crate::actor::tasks::{Asker, TaskError, worker};
 use crate::for_actors::task_rows::{Part, REPORTED_CRASHES_MIN};
-use crate::for_actors::{ChangeTasks, GetChangeProgress, TaskChange, WaitForTask, store_only};
-use crate::{Received, ReplyTo};
+use crate::for_actors::{ChangeTasks, GetChangeProgress, TaskChange, Time, WaitForTask, store_only};
+use crate::{Received, ReplyTo, Request};
 
 /// A request that the table answers. `Progress` asks how far a change of all tasks has come.
 pub(in crate::actor) enum TaskRequest {
-    Wait { name: Arc<str>, asker: Option<Asker>, reply: ReplyTo<WaitForTask> },
-    Change(ChangeTasks, ReplyTo<ChangeTasks>),
+    Wait { name: Arc<str>, asker: Option<Asker>, reply: CheckedReply<WaitForTask> },
+    Change(ChangeTasks, CheckedReply<ChangeTasks>),
     Progress(GetChangeProgress, ReplyTo<GetChangeProgress>),
 }
 
+/// The handle for a reply that must not come from an outdated copy of the actor.
+pub(in crate::actor) struct CheckedReply<R> {
+    to: ReplyTo<R>,
+    acknowledges_until: Option<Time>,
+}
+
+impl<R: Request> CheckedReply<R> {
+    /// Sends the reply when these effects are committed, or else when the run's token is checked.
+    pub(super) fn send_after(self, effects: &mut Effects, reply: R::Reply) {
+        effects.reply(self.acknowledges_until, Box::new(move |_, _| self.to.send(reply)));
+    }
+}
+
 impl TaskRequest {
-    /// Takes the request if it is one of these.
-    pub(in crate::actor) fn read(received: &mut Received) -> Option<Self> {
+    /// Takes the request if it is one of these. `acknowledges_until` is that of [`Effects::reply`].
+    pub(in crate::actor) fn read(received: &mut Received, acknowledges_until: Option<Time>) -> Option<Self> {
         store_only!();
-        if let Some((WaitForTask { name }, reply)) = received.read() {
+        if let Some((WaitForTask { name }, to)) = received.read() {
+            let reply = CheckedReply { to, acknowledges_until };
             return Some(TaskRequest::Wait { name, asker: Asker::of(received), reply });
         }
         if let Some((request, reply)) = received.read() {
             return Some(TaskRequest::Progress(request, reply));
         }
-        let (changes, reply) = received.read()?;
-        Some(TaskRequest::Change(changes, reply))
+        let (changes, to) = received.read()?;
+        Some(TaskRequest::Change(changes, CheckedReply { to, acknowledges_until }))
     }
 
     /// Answers for an actor without tasks, when these effects are committed.
     pub(super) fn answer_without_tasks(self, effects: &mut Effects) {
-        effects.on_commit(Box::new(|_, _| match self {
-            TaskRequest::Wait { reply, .. } => reply.send(()),
-            TaskRequest::Change(_, reply) => reply.send(0),
-            TaskRequest::Progress(_, reply) => reply.send(None),
-        }));
+        match self {
+            TaskRequest::Wait { reply, .. } => reply.send_after(effects, ()),
+            TaskRequest::Change(_, reply) => reply.send_after(effects, 0),
+            TaskRequest::Progress(_, reply) => effects.on_commit(Box::new(|_, _| reply.send(None))),
+        }
     }
 }
 
@@ -94,7 +108,8 @@ impl TaskTable {
                 if let Some(asker) = asker {
                     self.set_asker(&name, asker);
                 }
-                self.waiters.add(name, reply);
+                // The end of the task is a commit, so this reply needs no check.
+                self.waiters.add(name, reply.to);
                 Vec::new()
             }
             request @ TaskRequest::Wait { .. } => {
@@ -107,7 +122,7 @@ impl TaskTable {
                 let changed = self.change(&name, change, true);
                 let count = usize::from(changed.is_some());
                 let mut effects = changed.unwrap_or_default();
-                effects.on_commit(Box::new(move |_, _| reply.send(count)));
+                reply.send_after(&mut effects, count);
                 // The change may have put another task in front, which may still be held in the store.
                 let mut to_commit = self.release_first_tasks();
                 to_commit.push(effects);

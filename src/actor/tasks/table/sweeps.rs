@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::holds::HoldPlan;
+use super::requests::CheckedReply;
 use super::{Spawned, TaskTable};
-use crate::ReplyTo;
 use crate::actor::execution::effects::Effects;
 use crate::actor::tasks::live_task::{Hold, LiveTask, Note};
 use crate::actor::tasks::queue::NoTurn;
@@ -53,7 +53,7 @@ struct Change {
     change: TaskChange,
     /// The number by which the operator asks for its progress.
     number: u64,
-    reply: ReplyTo<ChangeTasks>,
+    reply: CheckedReply<ChangeTasks>,
     /// How many tasks this run had started when the request arrived. It does not cover later ones.
     started: u64,
     /// The tasks that are left, or `None` until the stored ones are listed.
@@ -79,7 +79,7 @@ impl Sweeps {
     }
 
     /// Notes that a slice is committed, and answers the operator after the last.
-    pub(super) fn end_slice(&mut self) {
+    pub(super) fn end_slice(&mut self, to_commit: &mut Vec<Effects>) {
         let Some(progress) = self.slice.take() else { return };
         let Some(mut sweep) = self.queue.pop_front() else { return };
         if !progress.is_done {
@@ -89,7 +89,9 @@ impl Sweeps {
             // The result is kept too, because the request may have timed out.
             self.ended.push_front((change.number, progress));
             self.ended.truncate(ENDED_MAX);
-            change.reply.send(progress.changed);
+            let mut effects = Effects::default();
+            change.reply.send_after(&mut effects, progress.changed);
+            to_commit.push(effects);
         }
     }
 }
@@ -102,7 +104,7 @@ impl TaskTable {
     }
 
     /// Begins an operator's change of all tasks.
-    pub(super) fn change_all(&mut self, request: &ChangeTasks, reply: ReplyTo<ChangeTasks>) -> Vec<Effects> {
+    pub(super) fn change_all(&mut self, request: &ChangeTasks, reply: CheckedReply<ChangeTasks>) -> Vec<Effects> {
         let ChangeTasks { change, number, .. } = *request;
         let _working = self.shared.child.begin_work(Urgency::Awaited);
         self.add_sweep(Work::Change(Change { change, number, reply, started: self.started, names: None, _working }));

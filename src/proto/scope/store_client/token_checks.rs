@@ -28,7 +28,7 @@ const FAILING_MIN: Duration = Duration::from_millis(100);
 const SUPERSEDED: Result<TokenVerdict, SaveError> = Err(SaveError::Superseded { may_be_saved: false });
 
 /// A check that has no result yet.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Pending {
     run: RunId,
     key: ChildKey,
@@ -43,6 +43,18 @@ impl Pending {
     fn answer(&self, cx: &mut Context, result: Result<TokenVerdict, SaveError>) {
         cx.output(Output::TokenChecked { run: self.run, result });
     }
+
+    fn is_upheld_by(&self, slot: Option<SlotPosition>) -> bool {
+        slot.is_some_and(|slot| slot.upholds(self.position))
+    }
+
+    /// Has the run stopped, unless it has ended. Its child may have a next run by now, about which the check says nothing.
+    fn supersede(&self, saves: &mut Saves, findings: &mut Findings) {
+        if saves.fence_of(self.run).is_some() {
+            saves.verify_refused(&self.key, self.run);
+            findings.superseded.push(self.key.clone());
+        }
+    }
 }
 
 /// The checks that wait for the store. A run has at most one.
@@ -53,8 +65,8 @@ pub(crate) struct TokenChecks {
     waiting: VecDeque<Pending>,
     /// How many of the first waiting checks the request in flight is for.
     sent: usize,
-    /// How many checks that request names before those. They have got their results without the store.
-    answered_early: usize,
+    /// The checks that this request names before those. They have got their results without the store.
+    answered_early: Vec<Pending>,
 }
 
 impl TokenChecks {
@@ -106,7 +118,7 @@ impl TokenChecks {
         let sent = std::mem::take(&mut self.sent);
         let answered_early = std::mem::take(&mut self.answered_early);
         let result = result.and_then(|answer| match answer {
-            Answer::Slots { slots, .. } if slots.len() == answered_early + sent => Ok(slots),
+            Answer::Slots { slots, .. } if slots.len() == answered_early.len() + sent => Ok(slots),
             _ => Err(unexpected()),
         });
         let mut findings = Findings::default();
@@ -116,18 +128,21 @@ impl TokenChecks {
             return findings;
         };
 
-        for (pending, slot) in self.waiting.drain(..sent).zip(&slots[answered_early..]) {
-            if slot.is_some_and(|slot| slot.upholds(pending.position)) {
+        let (early_slots, slots) = slots.split_at(answered_early.len());
+        // With a slow store every check may be waived. An outdated run would go on for ever if those answers were ignored.
+        for (pending, slot) in answered_early.iter().zip(early_slots) {
+            if !pending.is_upheld_by(*slot) {
+                pending.supersede(saves, &mut findings);
+            }
+        }
+        for (pending, slot) in self.waiting.drain(..sent).zip(slots) {
+            if pending.is_upheld_by(*slot) {
                 cx.count().token_checks_confirmed += 1;
                 pending.answer(cx, Ok(TokenVerdict::Confirmed));
-                continue;
+            } else {
+                pending.supersede(saves, &mut findings);
+                pending.answer(cx, SUPERSEDED);
             }
-            // The refusal of a run that has ended says nothing about the next one.
-            if saves.fence_of(pending.run).is_some() {
-                saves.verify_refused(&pending.key, pending.run);
-                findings.superseded.push(pending.key.clone());
-            }
-            pending.answer(cx, SUPERSEDED);
         }
         findings
     }
@@ -186,10 +201,11 @@ impl TokenChecks {
 
     /// Takes the oldest check before the store has answered it.
     fn pop_unanswered(&mut self) -> Option<Pending> {
+        let pending = self.waiting.pop_front()?;
         if self.sent > 0 {
             self.sent -= 1;
-            self.answered_early += 1;
+            self.answered_early.push(pending.clone());
         }
-        self.waiting.pop_front()
+        Some(pending)
     }
 }

@@ -387,12 +387,23 @@ subject! {
     /// Without it: An exclusive child on a node that is cut off answers from its state after the delete has returned.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/durability/lock_waits.rs` `end_delete`
+    /// - Code: `src/proto/scope/durability/lock_waits.rs` `note_unreached`
     /// - Scenario: `sim/regressions/store-exclusive-child-is-deleted-beyond-a-partition.toml`
     /// - Invariant: `deletes-stop-exclusive-runs`
     /// - Profile: `on-demand`
     /// - Part of: S9 in `docs/internals/store.md`
     DeletesAwaitUnreachedHolders,
+
+    /// A delete that a member has not acknowledged is answered only when that member has had the time to notice that it is cut off.
+    ///
+    /// Without it: A node that has just lost its members and its store acknowledges a write to the deleted state.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/durability/lock_waits.rs` `note_unreached`
+    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `no_check_passes_after_a_delete_at_the_start_of_a_partition`
+    /// - Profile: `on-demand`
+    /// - Part of: S10 in `docs/internals/store.md`
+    DeletesOutlastYoungSilence,
 
     /// When the database has restarted, failed over or been restored, a node compares the last commit of each run with the store.
     ///
@@ -501,7 +512,7 @@ subject! {
     /// - Part of: V6 in `docs/internals/store.md`
     SilenceRaisesDoubt,
 
-    /// A pause of the process is a reason for doubt for one lease.
+    /// A pause in which the node may have been declared down is a reason for doubt for one lease.
     ///
     /// Without it: A node that was replaced during a pause waives checks until it learns that it was declared down.
     ///
