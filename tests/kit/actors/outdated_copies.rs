@@ -247,6 +247,32 @@ fn an_outdated_copy_ends_after_its_partition() {
     });
 }
 
+/// Goal: the same for a node that has lost no member. Method: it starts inside a partition, takes actors over that the other side then
+/// changes, and the partition ends at once. The newer copies die with their node.
+#[test]
+fn an_outdated_copy_on_a_new_node_ends_after_its_partition() {
+    seeds(3, async |cluster| {
+        let nodes = cluster.start(2, service::<Document>).await?;
+        let beyond = &nodes[1];
+        cluster.partition([beyond]);
+        cluster.advance(secs(15)).await;
+        let new = cluster.start(1, service::<Document>).await?.remove(0);
+        for (node, change) in [(&new, Change::Grant(1)), (beyond, Change::Grant(7))] {
+            let document = |key| node.supervisor().actor::<Document>(key);
+            for call in Vec::from_iter((0..20).map(|key| begin(document(key).call(change)))) {
+                call.await??;
+            }
+        }
+        beyond.crash();
+        cluster.heal();
+        cluster.advance(secs(35)).await;
+        for key in 0..20 {
+            assert_eq!(new.supervisor().actor::<Document>(key).call(Readers {}).await?, [1, 7]);
+        }
+        Ok(())
+    });
+}
+
 /// Goal: only replies that could acknowledge a write ask the store, they share their checks, and they write nothing.
 #[test]
 fn checks_are_shared_and_only_for_replies_that_need_one() {

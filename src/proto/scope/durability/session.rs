@@ -267,10 +267,11 @@ impl Durability<'_> {
         }
         let has_other_ended = self.store.lease.extend(cx, sent, number, sessions);
         // A node that has not settled has no runs, and does not know all members yet.
-        let has_use_for_strangers = self.sync.is_settled() && !cx.lacks(Rule::StrangersProlongSplits);
-        let strangers =
-            if has_use_for_strangers { self.store.lease.settled_strangers(cx.now()) } else { Strangers::None };
-        self.store.splits.note_strangers(cx.now(), strangers);
+        if self.sync.is_settled() {
+            let ignores_them = cx.lacks(Rule::StrangersProlongSplits);
+            let strangers = if ignores_them { Strangers::None } else { self.store.lease.settled_strangers(cx.now()) };
+            self.store.splits.note_strangers(cx.now(), strangers);
+        }
         // The locks of a session that has ended are free now.
         if has_other_ended {
             self.store.locks.hurry(cx.now());

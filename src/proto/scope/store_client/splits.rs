@@ -25,6 +25,8 @@ pub(crate) struct Splits {
     over_at: Option<Time>,
     /// Whether the last renewal has shown a stranger, or a member was lost since.
     has_stranger: bool,
+    /// Whether a renewal has been answered since this node has settled.
+    has_seen_sessions: bool,
     /// Whether a pass that was begun here may still be under way.
     is_passing: bool,
     /// After a pause, this node may not know until this time that it was declared down.
@@ -42,11 +44,14 @@ impl Splits {
         self.over_at = Some(now + self.lease);
     }
 
-    /// Notes what a renewal has shown of the other sessions. A stranger is a sign of a split only if it renews its session. Otherwise it
-    /// may have left while the database was down.
+    /// Notes what a renewal has shown of the other sessions, once this node has settled. A stranger is a sign of a split if it renews its
+    /// session. Otherwise it may have left while the database was down.
     pub(crate) fn note_strangers(&mut self, now: Time, strangers: Strangers) {
+        // A node that settles inside a partition has lost no member, and the partition may end before it sees a stranger's renewal.
+        let is_new = !self.has_seen_sessions;
+        self.has_seen_sessions = true;
         self.has_stranger = strangers != Strangers::None;
-        if strangers == Strangers::Alive {
+        if strangers == Strangers::Alive || (is_new && self.has_stranger) {
             self.over_at = Some(now + self.lease);
         }
     }
