@@ -9,6 +9,7 @@ step_format() {
   cargo fmt --check --manifest-path examples/feeds/Cargo.toml
   cargo fmt --check --manifest-path examples/shop/Cargo.toml
   cargo fmt --check --manifest-path fuzz/Cargo.toml
+  cargo fmt --check --manifest-path tests/histories/Cargo.toml
   cargo fmt --check --manifest-path tests/service/Cargo.toml
   cargo fmt --check --manifest-path tests/telemetry/Cargo.toml
 }
@@ -79,14 +80,15 @@ from_readme() {
   (ulimit -Sn 256 && timeout 1200 "$@")
 }
 
-# The peer comparison, two examples, the fuzz targets and two packages of tests are separate workspaces. Their lock files go stale when this
-# workspace's dependencies change.
+# The peer comparison, two examples, the fuzz targets and three packages of tests are separate workspaces. Their lock files go stale when
+# this workspace's dependencies change.
 lock_files() {
   cargo fetch --locked
   cargo fetch --locked --manifest-path benches/peers/Cargo.toml
   cargo fetch --locked --manifest-path examples/feeds/Cargo.toml
   cargo fetch --locked --manifest-path examples/shop/Cargo.toml
   cargo fetch --locked --manifest-path fuzz/Cargo.toml
+  cargo fetch --locked --manifest-path tests/histories/Cargo.toml
   cargo fetch --locked --manifest-path tests/service/Cargo.toml
   cargo fetch --locked --manifest-path tests/telemetry/Cargo.toml
 }

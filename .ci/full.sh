@@ -381,15 +381,9 @@ step_mutants() {
 
 # All batches run even if one fails. The scenarios of failing seeds are kept in target/failed-seeds.
 step_seeds() {
-  local commit profile scenario unused first=1000000 status=0
+  local first profile scenario unused status=0
   build_simulator
-  if [[ ${FIRST_SEED-} ]]; then
-    first=$FIRST_SEED
-  elif commit=$(git rev-parse HEAD 2>/dev/null); then
-    first=$((16#${commit:0:7}))
-  else
-    echo "no commit to derive new seeds from; using the default seeds"
-  fi
+  first=$(first_seed)
   rm -rf target/failed-seeds
   mkdir -p target/failed-seeds
   batch swarm "$first" 600 || status=$?
@@ -422,6 +416,42 @@ step_seeds() {
   simulate run --seed "$first" --check-determinism
   simulate run --seed "$first" --profile store --check-determinism
   return "$status"
+}
+
+# All parts run even if one fails. A failed run on real processes leaves its history and logs in target/failed-seeds.
+step_histories() {
+  local first seeds output status=0 program=target/debug/histories
+  local -a package=(--locked --manifest-path tests/histories/Cargo.toml)
+  local -x PATH=$PATH:/usr/sbin
+  { need ip iproute2 && need nft nftables; } || echo "ip and nft are missing and could not be installed"
+  cargo clippy "${package[@]}" --all-targets -- -D warnings
+  cargo build "${package[@]}"
+  timeout 600 cargo test "${package[@]}"
+  first=$(first_seed)
+
+  # The kit uses one core, so its seeds run beside the other parts.
+  output=$(mktemp)
+  timeout 1800 "$program" kit --from "$first" --seeds 16 >"$output" 2>&1 &
+  seeds=$!
+  timeout 1200 "$program" planted || status=$?
+  may_skip part .ci/postgres timeout 900 "$program" processes --seed "$first" --out target/failed-seeds --if-possible || status=$?
+  wait "$seeds" || status=$?
+  cat "$output"
+  rm "$output"
+  return "$status"
+}
+
+# Prints the first of the new seeds: FIRST_SEED, or a number that is derived from the commit.
+first_seed() {
+  local commit
+  if [[ ${FIRST_SEED-} ]]; then
+    echo "$FIRST_SEED"
+  elif commit=$(git rev-parse HEAD 2>/dev/null); then
+    echo $((16#${commit:0:7}))
+  else
+    echo "no commit to derive new seeds from; using the default seeds" >&2
+    echo 1000000
+  fi
 }
 
 # Builds the simulator binary along with the tests.

@@ -59,14 +59,14 @@ jobs:
         run: cargo install --locked cargo-deny
       - if: matrix.name == 'released-api'
         run: cargo install --locked cargo-semver-checks
-      - if: matrix.name == 'seeds'
+      - if: matrix.name == 'seeds' || matrix.name == 'histories'
         run: echo "FIRST_SEED=$((GITHUB_RUN_NUMBER * 1000000))" >>"$GITHUB_ENV"
       - id: root
         # These make network namespaces, open raw sockets or install packages.
         if: >-
           contains(
-            fromJSON('["aarch64", "consumers", "containers", "faults", "installed", "instructions", "kubernetes", "musl", "operator",
-              "slowest-tests", "store", "store-faults", "units", "windows"]'),
+            fromJSON('["aarch64", "consumers", "containers", "faults", "histories", "installed", "instructions", "kubernetes", "musl",
+              "operator", "slowest-tests", "store", "store-faults", "units", "windows"]'),
             matrix.name
           )
         run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" "CARGO_HOME=$HOME/.cargo" .ci/run "$STEP"
