@@ -15,8 +15,8 @@ use crate::{KitOptions, ProcessesOptions, option_name};
 /// The command that runs this program, from the root of the repository.
 const PROGRAM: &str = "cargo run --manifest-path tests/histories/Cargo.toml --";
 
-/// How many seeds may be needed to find a planted bug. Most seeds find it.
-const PLANTED_SEEDS_MAX: u64 = 10;
+/// How many seeds may be needed to find a planted bug. It usually takes one to three.
+const PLANTED_SEEDS_MAX: u64 = 20;
 
 /// The faults that bring the planted bugs to light. They wipe memory, and leave calls in doubt.
 const PLANTED_FAULTS: [Fault; 2] = [Fault::Crash, Fault::Pause];

@@ -17,6 +17,9 @@ use crate::workload::{self, Bug, CALM, CATCH_UP, Endpoint, Journal, Recorder, SC
 /// The resolution of the times that counterexamples show.
 const TICK: Duration = Duration::from_millis(50);
 
+/// The time before the first fault. Without it, a seed whose faults never let the store work would fail as nearly empty.
+const WARM_UP: Duration = Duration::from_secs(4);
+
 /// The real time for which a node may be busy. It is generous, because the build is unoptimised and the machine may be busy.
 const WATCHDOG: Duration = Duration::from_secs(120);
 
@@ -74,6 +77,7 @@ async fn run_phases(cluster: &Cluster, plan: &Plan, recorder: &Arc<Recorder>) ->
     }
     let operator = cluster.client(SCOPE).await?;
 
+    cluster.advance(WARM_UP).await;
     faults::inject_and_repair(cluster, &operator, recorder, &plan.faults).await?;
     cluster.advance(CATCH_UP).await;
     recorder.set_phase(Phase::Calm);

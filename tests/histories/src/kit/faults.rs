@@ -15,6 +15,9 @@ use crate::workload::{self, Recorder};
 /// For how long faults are injected.
 const DURATION: Duration = Duration::from_secs(70);
 
+/// The length of the partition that ends the faults. The next write stops an outdated copy, so only the last partition can leave one.
+const LAST_PARTITION: Duration = Duration::from_secs(8);
+
 /// The upper bounds of a fault's length: unnoticed, around failure detection, around the lease, and far beyond it.
 const LENGTHS_MS: [u64; 4] = [800, 4_000, 12_000, 30_000];
 
@@ -137,7 +140,12 @@ impl Injector<'_> {
     /// Ends the writes and the faults together, so that no later commit hides an outdated copy. A group can't do that, because it may be
     /// waiting for a node that another group's fault holds up.
     async fn end_on_time(&self) {
-        self.wait(DURATION).await;
+        self.wait(DURATION - LAST_PARTITION).await;
+        if self.chosen.contains(&Fault::Partition) {
+            let mut rng = Rng::new(self.recorder.seed, "last partition");
+            self.partition(LAST_PARTITION, &mut rng);
+        }
+        self.wait(LAST_PARTITION).await;
         self.recorder.set_phase(Phase::CatchingUp);
         self.cluster.heal();
         self.cluster.store().up();
