@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::day::{Change, Day, Rush, Shape};
+use crate::day::{Change, Day, Fault, Rush, Shape, Style};
 use crate::outcome::Measure;
 use crate::secs;
 use crate::subject::Subject;
@@ -27,6 +27,11 @@ pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) 
         (Subject::Release, Measure::AnsweredDashboard) if VERSION == "0.1.8" && answers_more => {
             day.rush.writers.timeout.div_duration_f64(Rush::DASHBOARD_INTERVAL)
         }
+        // upgrading.md: a read through `Handle` waits for a check of the token, and for the check before it. No day has an outage of the
+        // database or a partition, in which such a read can also fail.
+        (Subject::Release, Measure::P99Millis) if VERSION == "0.1.9" && day.service.style == Style::Actors => {
+            2.0 * slowest_round_trip(day).as_millis() as f64
+        }
         // calls.md: refused callers use up their attempts at once. Others wait a timeout for each, and may outlast the overload.
         (Subject::Shedding, Measure::AnsweredWrites) if day.rush.percent > 150 && day.rush.writers.retries > 0 => {
             let patience = day.rush.writers.timeout * (day.rush.writers.retries + 1);
@@ -39,6 +44,17 @@ pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) 
         (Subject::Balancing, Measure::Moves) => day.loaded_children() as f64 * balancing_moves(day, pair),
         _ => 0.0,
     }
+}
+
+/// Returns the longest delay that a fault adds to a request to the store.
+fn slowest_round_trip(day: &Day) -> Duration {
+    let mut slowest = Duration::ZERO;
+    for fault in &day.faults {
+        if let Fault::SlowStore { delay, .. } = fault.what {
+            slowest = slowest.max(delay);
+        }
+    }
+    slowest
 }
 
 /// Returns the moves for each child with a load that placement.md allows the balancer.
