@@ -65,8 +65,8 @@ pub(in crate::invariants) fn no_run_stays_outdated(evidence: &Evidence<'_>) -> C
 }
 
 /// Whether the node of a run could know by this time that the node of a newer run is alive. That takes a session of the other node that
-/// has not expired, and some seconds in which both nodes were settled and have reached the store. A node that is new, or whose session has expired, may load
-/// at any time, and a node without its store has no sign of that.
+/// has not expired, and some seconds in which both nodes were settled and have reached the store. A node that is new, or whose session has
+/// expired, may load at any time, and a node without its store has no sign of that.
 fn could_know_of(view: &View<'_>, run: &Run, newer: &Holding, at: Time) -> bool {
     let log = view.cluster.store_log();
     let other = &view.cluster.journal().runs()[newer.run];

@@ -1,8 +1,8 @@
 //! Holds back the reply to a delete while a run that has not heard of the delete may still rely on the child's lock or token.
 //!
-//! Users rely on an exclusive child to answer nothing from an outdated state. But a node that is cut off from the others keeps its locks for
-//! as long as it renews its lease, and learns of a delete only when it next compares its children with the store. So the reply waits until
-//! that node has released the lock, or its session has expired (S9).
+//! Users rely on an exclusive child to answer nothing from an outdated state. But a node that is cut off from the others keeps its locks
+//! for as long as it renews its lease, and learns of a delete only when it next compares its children with the store. So the reply waits
+//! until that node has released the lock, or its session has expired (S9).
 //!
 //! A node that has acknowledged the terminate has told its run to stop, so its lock is not awaited. That run may take long to end, or may
 //! itself be the one that waits for the reply.

@@ -38,8 +38,8 @@ pub(super) struct Confirmed {
 /// The runs whose slots one request reads.
 pub(super) type Batch = Vec<(ChildKey, Confirmed)>;
 
-/// The runs that a change of the database or a split has left to be queued. A million of them would block the node, so they are queued in steps, as
-/// the store answers. A run that something happens to goes ahead.
+/// The runs that a change of the database or a split has left to be queued. A million of them would block the node, so they are queued in
+/// steps, as the store answers. A run that something happens to goes ahead.
 #[derive(Clone, Copy, Debug)]
 struct Pass {
     number: u32,
