@@ -206,6 +206,7 @@ step_seeds() {
   batch faulty "$first" 200 || status=$?
   batch overrides "$first" 300 || status=$?
   batch balance "$first" 60 || status=$?
+  batch singletons "$first" 200 || status=$?
   # Random runs seldom have commands about one durable child that race this closely.
   timeout 600 target/simulation/haulout-sim batch --scenario sim/regressions/store-terminate-overtakes-an-update.toml \
     --from "$first" --seeds 500 --out target/failed-seeds/racing-commands || status=$?
@@ -219,7 +220,7 @@ step_seeds() {
       --out "target/failed-seeds/$scenario" | tee "target/failed-seeds/$scenario.log" || status=$?
   done
   unused=$(unused_invariants swarm)
-  for profile in gentle store on-demand messages plans faulty overrides balance "${rare[@]}"; do
+  for profile in gentle store on-demand messages plans faulty overrides balance singletons "${rare[@]}"; do
     unused=$(comm -12 - <(unused_invariants "$profile") <<<"$unused")
   done
   .ci/judged-shares check target/failed-seeds/*.log || status=$?

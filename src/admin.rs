@@ -13,6 +13,7 @@ mod children;
 mod explanation;
 mod handlers;
 mod history;
+mod periodic;
 mod plan;
 mod problems;
 mod rates;
@@ -26,12 +27,13 @@ pub use explanation::{Candidate, Explanation, Preference, Verdict};
 pub(crate) use handlers::HUNG_AFTER;
 pub use handlers::{HandlerError, HandlerStats, Handlers, RunningHandler};
 pub use history::{HistoryEntry, HistoryEvent};
+pub use periodic::PeriodicStatus;
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
 pub use rates::RateStatus;
 pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 #[cfg(feature = "runtime")]
-pub(crate) use status::{HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost};
+pub(crate) use status::{HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost, SingletonProblem};
 pub use tasks::{TaskInfo, TaskState, TaskWait};
 
 #[cfg(feature = "runtime")]

@@ -8,10 +8,10 @@ mod client;
 #[cfg(feature = "runtime")]
 mod rates;
 mod rollout;
+mod serve;
 mod store;
 mod streams;
 
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -23,6 +23,7 @@ use thiserror::Error;
 use crate::config::ConfigError;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
+use crate::debug_with_message::debug_with_message;
 use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use admin::AdminError;
 #[cfg(feature = "runtime")]
@@ -36,6 +37,7 @@ pub use client::{ClientError, ConnectError, WatchError};
 #[cfg(feature = "runtime")]
 pub use rates::RateError;
 pub use rollout::RolloutError;
+pub use serve::ServeError;
 pub use store::{DurabilityError, LoadError, MessageError, SaveError, SendError, StoreError};
 pub use streams::{SendItemError, StreamError};
 
@@ -44,7 +46,7 @@ pub use streams::{SendItemError, StreamError};
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The error returned when a node cannot be started. No socket or thread is left behind.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum StartNodeError {
     /// The configuration is invalid. The error lists every problem.
@@ -127,6 +129,11 @@ pub enum StartNodeError {
     Crashed,
 }
 
+debug_with_message!(
+    StartNodeError: NoRuntime, AddressInUse, Bind, KeyFile, KeyVariable, Key, KeyText, KeyCount, System, Crashed; wraps
+    Config
+);
+
 /// The error returned when a keyring cannot be replaced. The previous keyring stays in use.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
@@ -147,7 +154,7 @@ pub enum SetKeyringError {
 }
 
 /// The error returned for an invalid child spec. Nothing was changed.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SpecError {
     /// The id is empty or too long. Use 1 to 255 bytes.
@@ -254,6 +261,11 @@ pub enum SpecError {
     ExclusiveWithoutStore,
 }
 
+debug_with_message!(
+    SpecError: IdLength, KindLength, ArgsLength, NodeSelector, GroupLength, GroupFull, GroupDiffers, LeaveStage,
+    NodeWait, NodeWaitInGroup, Serialize, Deserialize, NotReadBack, ExclusiveInitFirst, ExclusiveWithoutStore
+);
+
 /// The error returned when a child cannot hand over or read its state. The child keeps running, and any state that it handed over earlier
 /// is kept.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -292,6 +304,9 @@ pub enum StateError {
         /// What went wrong.
         reason: String,
     },
+    /// The child is a periodic job, whose state haulout keeps. Nothing was changed. Keep your own state in your database.
+    #[error("the state of a periodic job belongs to haulout: keep your own state in your database")]
+    Reserved,
 }
 
 impl From<std::convert::Infallible> for SpecError {
@@ -317,7 +332,10 @@ pub enum Unavailable {
     /// reason.
     ///
     /// [`Event::Standing`]: crate::Event::Standing
-    #[error("the cluster refuses this node, so it runs no children: see its log for the reason")]
+    #[error(
+        "the cluster refuses this node, so it runs no children: usually its key or its cluster name differs, so give all nodes the \
+         same HAULOUT_SECURITY_KEYS and HAULOUT_CLUSTER; the log has the reason"
+    )]
     Refused,
     /// The seeds answer over TCP, but no UDP datagram has got through for 30 s. Open the port for UDP in both directions.
     #[error("UDP to or from this node is blocked, so it runs no children: open its port for UDP in both directions")]
@@ -327,7 +345,9 @@ pub enum Unavailable {
     OtherIpVersion,
     /// For 30 s, the store has kept this node from settling in the scope. `Supervisor::store_status` and the log give the reason.
     #[error(
-        "the store keeps this node from settling, so it runs no children: see store_status or the log for the reason"
+        "the store keeps this node from settling, so it runs no children: usually the store shows another node that this one can't \
+         reach, so open the port of each node for TCP and UDP and check its advertised address, or else check the database; \
+         store_status and the log have the reason"
     )]
     Store,
     /// The store shows a live node on another host or in another container, and that node or this one listens only on loopback. Set
@@ -342,24 +362,10 @@ pub enum Unavailable {
     Loopback,
 }
 
-impl fmt::Debug for Unavailable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Unavailable::NodeGone => "NodeGone",
-            Unavailable::Leaving => "Leaving",
-            Unavailable::Busy => "Busy",
-            Unavailable::Refused => "Refused",
-            Unavailable::Unheard => "Unheard",
-            Unavailable::OtherIpVersion => "OtherIpVersion",
-            Unavailable::Store => "Store",
-            // An error that `main` returns is printed with `Debug`, and a first program often has no log to show the remedy.
-            Unavailable::Loopback => return write!(f, "Loopback ({self})"),
-        })
-    }
-}
+debug_with_message!(Unavailable: NodeGone, Leaving, Busy, Refused, Unheard, OtherIpVersion, Store, Loopback);
 
 /// The error returned by `Supervisor::start_child`.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartError {
     /// A child with this id already exists with a different spec. Nothing was changed. Replace it with `or_update` or `update_child`, or
@@ -395,6 +401,8 @@ pub enum StartError {
     #[error(transparent)]
     Store(#[from] DurabilityError),
 }
+
+debug_with_message!(StartError: AlreadyStarted, NotRunning, TooManyChildren; wraps Spec, Unavailable, Store);
 
 /// The error returned by `Supervisor::update_child`.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -437,7 +445,7 @@ pub enum TerminateError {
 }
 
 /// The error returned when `Supervisor::apply` was refused or did not complete.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ApplyError {
     /// A higher revision of the set was applied before or during this call. It takes precedence over any changes that this call had begun.
@@ -512,8 +520,13 @@ pub enum ApplyError {
     },
 }
 
+debug_with_message!(
+    ApplyError: Outdated, SameRevision, SetName, OutsideOfSet, DuplicateChild, Group, TooManyChildren, Unavailable,
+    Spec; wraps Store
+);
+
 /// The error returned when waiting for a child fails. The child is not affected.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WaitError {
     /// The child was not running before the timeout. `Supervisor::why_not_running` and the log of this node give the reason.
@@ -530,6 +543,8 @@ pub enum WaitError {
     Unavailable(#[from] Unavailable),
 }
 
+debug_with_message!(WaitError: Timeout, NotFound; wraps Spec, Unavailable);
+
 /// The error returned by `Supervisor::whereis`.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
@@ -543,7 +558,7 @@ pub enum WhereisError {
 }
 
 /// The error returned when a scope cannot be joined. Nothing was changed.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JoinScopeError {
     /// This node has already joined the scope. Clone the existing supervisor instead.
@@ -627,8 +642,13 @@ pub enum JoinScopeError {
     },
 }
 
+debug_with_message!(
+    JoinScopeError: AlreadyJoined, TooManyScopes, NameLength, RecordTooLarge, DuplicateKind, DuplicateChild,
+    UnknownKind, InvalidRate, UnknownTask, MissingResource, InvalidName; wraps Spec, Unavailable, Store
+);
+
 /// The error returned when `Node::leave` does not complete cleanly.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LeaveError {
     /// These children were still running one second after they were aborted, because they block their threads. The node remains in the
@@ -669,6 +689,8 @@ pub enum LeaveError {
         children: Vec<ChildId>,
     },
 }
+
+debug_with_message!(LeaveError: StillRunning, StatesLost, SavesUnfinished; wraps Unavailable);
 
 impl LeaveError {
     /// Whether the leave has ended with this error, and the node is gone.

@@ -13,9 +13,10 @@
 | to | use |
 |---|---|
 | build a first service | the tutorial for [plain children](manual::consumers_tutorial), or that for [actors](manual::tutorial) |
-| start and stop a node | [`Config`], [`Node`], [`NodeBuilder`], [`shutdown_signal`] |
+| start and stop a node | [`Config`], [`Node`], [`NodeBuilder`], [`ScopeBuilder::serve`], [`shutdown_signal`] |
 | join a scope, and start and terminate children | [`ScopeBuilder`], [`Supervisor`], [`ChildSpec`] |
 | run a job on one replica, or one for each row of a table | [`ScopeBuilder::singleton`], [`ScopeBuilder::child_per_row`], and [their guide](manual::singletons) |
+| run a job each minute or each night | [`ScopeBuilder::periodic`], and [its guide](manual::schedules) |
 | write a child | [`Child`], [`ChildContext`], [`BoxError`] |
 | call a child, and answer calls | [`Request`], [`impl_request!`], [`ChildRef`], [`Inbox`] |
 | write a durable actor, with alarms and transfers | [`actor`], [`messages`] |
@@ -137,6 +138,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 pub mod actor;
 pub mod admin;
 mod config;
+mod debug_with_message;
 mod error;
 mod logging;
 #[cfg(any(doc, doctest))]
@@ -254,7 +256,7 @@ pub mod nodes {
     pub use crate::config::host_port::{HostPort, HostPortError};
     pub use crate::config::key::{Key, KeyError};
     pub use crate::config::{ConfigError, Limits, Profile, Security};
-    pub use crate::error::{JoinScopeError, LeaveError, RolloutError, SetKeyringError, StartNodeError};
+    pub use crate::error::{JoinScopeError, LeaveError, RolloutError, ServeError, SetKeyringError, StartNodeError};
     pub use crate::proto::InstanceId;
     pub use crate::status::{Blocked, MemberInfo, RefusalReason, Standing};
 }
@@ -268,12 +270,13 @@ pub mod rates {
     pub use crate::runtime::{RateLimit, SharedRate};
 }
 
-/// The options of a [singleton](ScopeBuilder::singleton), and of [one child for each row](ScopeBuilder::child_per_row).
+/// The options of a [singleton](ScopeBuilder::singleton) and of [one child for each row](ScopeBuilder::child_per_row), and the schedule of
+/// a [periodic job](ScopeBuilder::periodic).
 ///
-/// See [`manual::singletons`].
+/// See [`manual::singletons`] and [`manual::schedules`].
 #[cfg(feature = "runtime")]
 pub mod singletons {
-    pub use crate::runtime::ChildOptions;
+    pub use crate::runtime::{ChildOptions, Schedule};
 }
 
 /// What an actor uses to control its own [tasks](actor::Task). Their other types are in [`actor`].

@@ -54,7 +54,7 @@ pages! {
     reports "reports",
     schedules "schedules",
     several_databases "several-databases" tested,
-    singletons "singletons",
+    singletons "singletons" tested,
     sql "sql",
     status "status",
     store "store" tested,

@@ -201,3 +201,53 @@ async fn a_node_ends_without_a_panic_whatever_is_in_use() -> Result<(), BoxError
     assert_eq!((panics, runtime.num_alive_tasks()), (Vec::new(), 0));
     Ok(())
 }
+
+/// Goal: `serve` ends on a signal, whether its node runs children or still waits for its cluster, and also after an error or another
+/// task's leave. The node has left in each case. The cases share one test, because a signal reaches the whole process.
+#[cfg(unix)]
+#[tokio::test]
+async fn serve_leaves_on_a_signal_and_after_an_error() -> Result<(), BoxError> {
+    use haulout::{JoinScopeError, ServeError, Unavailable};
+    use rustix::process::{Signal, getpid, kill_process};
+
+    let has_begun = std::sync::Arc::new(tokio::sync::Notify::new());
+    let serve = |node: &Node, name: &str, members: usize| {
+        let has_begun = has_begun.clone();
+        let work = move |ctx: ChildContext| {
+            has_begun.notify_one();
+            async move {
+                ctx.stopping().await;
+                Ok(())
+            }
+        };
+        tokio::time::timeout(
+            Duration::from_secs(30),
+            node.scope("s").members_min(members).singleton(name, work).serve(),
+        )
+    };
+
+    let node = Node::builder(Config::default()).start().await?;
+    let terminate = async {
+        has_begun.notified().await;
+        kill_process(getpid(), Signal::TERM)
+    };
+    tokio::join!(serve(&node, "cleaner", 1), terminate).0??;
+    assert_eq!(node.lateness(), Err(Unavailable::NodeGone));
+
+    let node = Node::builder(Config::default()).start().await?;
+    let interrupt = async { kill_process(getpid(), Signal::INT) };
+    tokio::join!(serve(&node, "cleaner", 2), interrupt).0??;
+    assert_eq!(node.lateness(), Err(Unavailable::NodeGone));
+
+    let node = Node::builder(Config::default()).start().await?;
+    let leave = async {
+        has_begun.notified().await;
+        node.leave().await
+    };
+    tokio::join!(serve(&node, "cleaner", 1), leave).0??;
+
+    let node = Node::builder(Config::default()).start().await?;
+    assert!(matches!(serve(&node, "a/b", 1).await?, Err(ServeError::Join(JoinScopeError::InvalidName { .. }))));
+    assert_eq!(node.lateness(), Err(Unavailable::NodeGone));
+    Ok(())
+}

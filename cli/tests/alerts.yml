@@ -69,6 +69,7 @@ tests:
     input_series:
       - { series: 'haulout_scope_members_lost{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
       - { series: 'haulout_scope_children_crash_looping{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
+      - { series: 'haulout_scope_periodic_jobs_failing{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
       - { series: 'haulout_scope_lists_failing{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
       - { series: 'haulout_scope_inboxes_behind{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
       - { series: 'haulout_hosts_refused{job="j",node="a"}', values: 0x4 1x1 0x4 1x20 }
@@ -83,6 +84,7 @@ tests:
           - { labels: '{alertname="HauloutNodeRejoining"}', value: 1 }
           - { labels: '{alertname="HauloutChildrenRestarting"}', value: 1 }
           - { labels: '{alertname="HauloutListFailing"}', value: 1 }
+          - { labels: '{alertname="HauloutPeriodicJobFailing"}', value: 1 }
           - { labels: '{alertname="HauloutInboxesBehind"}', value: 1 }
   # In the job "shop", handlers refuse 30 % of the calls. In "down", as many fail otherwise, and "old" is of 0.1.3 and can't tell.
   - interval: 1m

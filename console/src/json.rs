@@ -9,7 +9,8 @@ use std::time::{Duration, SystemTime};
 
 use haulout::admin::{
     Activity, BusyChildren, ChildDescription, ChildLoad, ChildSummary, Condition, Counts, Explanation, Failures,
-    FoundChildren, HistoryEntry, LostMember, MemberStatus, Minute, Problem, RateStatus, Report, ScopeStatus,
+    FoundChildren, HistoryEntry, LostMember, MemberStatus, Minute, PeriodicStatus, Problem, RateStatus, Report,
+    ScopeStatus,
 };
 use haulout::messages::PendingMessage;
 use haulout::proto::wire::json_forms::{NUMBER, PlainNumber, RAW_VALUE};
@@ -252,6 +253,18 @@ pub fn spec(spec: &Spec) -> Value {
     json!({"kind": spec.kind, "restart": spec.restart, "shutdown": shutdown, "options": options(spec), "argument_bytes": spec.args.len()})
 }
 
+fn periodic(job: &PeriodicStatus) -> Value {
+    json!({
+        "next_tick": job.next_tick.map(time),
+        "is_running": job.is_running,
+        "finished_tick": job.finished_tick.map(time),
+        "failed_tick": job.failed_tick.map(time),
+        "failed_attempts": job.failed_attempts,
+        "last_error": job.last_error,
+        "is_failing": job.is_failing(),
+    })
+}
+
 pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
     let mut arguments = None;
     let mut error = None;
@@ -275,6 +288,7 @@ pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
         "messages_pending": description.messages_pending,
         "handlers": description.handlers.iter().map(running_handler).collect::<Value>(),
         "handler_error": description.handler_error.as_ref().map(handler_error),
+        "periodic": description.periodic.as_ref().map(periodic),
         "tasks": description.tasks.iter().map(task).collect::<Value>(),
         "history": description.history.iter().map(entry).collect::<Value>(),
         "missing": description.missing,

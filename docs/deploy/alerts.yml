@@ -99,6 +99,13 @@ groups:
         annotations:
           summary: "Children of {{ $labels.scope }} do not follow all of their rows. See `haulout status`."
 
+      - alert: HauloutPeriodicJobFailing
+        expr: sum by (job, scope) (haulout_scope_periodic_jobs_failing) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The ticks of a periodic job in {{ $labels.scope }} fail. See `haulout status`."
+
       - alert: HauloutChildrenRestarting
         expr: sum by (job, scope) (haulout_scope_children_crash_looping) > 0
         for: 5m

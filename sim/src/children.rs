@@ -242,13 +242,18 @@ impl Children {
     }
 
     /// Sets whether a host lacks something that children need. While it does, every start on it fails, or the run just after it
-    /// if the child has the word `connects:run`.
+    /// if the child has the word `connects:run`. With `connects:attempts`, the run stays up and reports that its attempts fail.
     pub fn lack(&mut self, node: NodeIdx, lacks: bool) {
         if lacks {
             self.lacking.insert(node);
         } else {
             self.lacking.remove(&node);
         }
+    }
+
+    /// Whether a run that begins now stays up while its attempts fail.
+    pub(crate) fn stalls(&self, node: NodeIdx, spec: &Spec) -> bool {
+        self.lacking.contains(&node) && word(spec, "connects:") == Some("attempts")
     }
 
     /// Repairs the children that end their process, from their next run on.
@@ -281,7 +286,7 @@ impl Children {
 
     /// Returns the plan of a run that an injected fault or a word in its arguments makes fail.
     fn forced_failure(&self, node: NodeIdx, start: &StartChild) -> Option<Plan> {
-        if self.lacking.contains(&node) {
+        if self.lacking.contains(&node) && !self.stalls(node, &start.spec) {
             let error = "the host lacks something";
             return Some(match word(&start.spec, "connects:") {
                 Some("run") => Plan::ending(Range::millis(20, 100), Outcome::Error(error.into())),

@@ -10,6 +10,7 @@ mod options;
 mod process;
 mod pulls;
 mod releases;
+pub(crate) mod roles;
 mod scopes;
 mod store;
 #[cfg(test)]
@@ -132,6 +133,8 @@ pub struct Cluster {
     subscriptions: BTreeMap<usize, Subscription>,
     watches: Vec<Watch>,
     init_calls: Vec<InitCall>,
+    /// The node and the start of each run whose attempts fail.
+    stalls: BTreeSet<(NodeIdx, Time)>,
     pub(crate) operator: workload::operator::Operator,
     pub(crate) loads: workload::loads::Loads,
     /// The processes that one of their children has ended.
@@ -276,6 +279,7 @@ impl Cluster {
             subscriptions: BTreeMap::new(),
             watches: Vec::new(),
             init_calls: Vec::new(),
+            stalls: BTreeSet::new(),
             operator: workload::operator::Operator::default(),
             loads: workload::loads::Loads::default(),
             ended_by_children: Vec::new(),

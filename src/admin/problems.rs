@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::status::{HaltedRollout, ListFailure, RefusedHost};
+use super::status::{HaltedRollout, ListFailure, RefusedHost, SingletonProblem};
 use super::{
     ChildLoad, ChildSummary, Condition, LostMember, NodeReport, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict,
 };
@@ -52,7 +52,8 @@ pub enum ProblemKind {
     Member,
     /// A node or a client keeps being refused, for example because its key differs.
     Refused,
-    /// Children are doubled, unplaced, failing or waiting, an actor can't load its saved state, or a listing of rows fails.
+    /// Children are doubled, unplaced, failing or waiting, an actor can't load its saved state, or a list of rows, a periodic job or a
+    /// singleton does not work as it is declared.
     Child,
     /// At least 10 requests wait for a child, the first for a second or longer. Or the child is overloaded, and requests are refused.
     Inbox,
@@ -133,6 +134,7 @@ impl ScopeStatus {
         problems.extend(self.first_call_problems());
         problems.extend(self.hold_problems());
         problems.extend(self.list_problems());
+        problems.extend(self.singleton_problems());
         for condition in [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting] {
             problems.extend(self.child_problems(condition));
         }
@@ -221,6 +223,18 @@ impl ScopeStatus {
         }
         let count = problems.len();
         summarised(problems, count, ["list", "lists"], "failing")
+    }
+
+    /// Names each problem once, although every member that declares a singleton may report it.
+    fn singleton_problems(&self) -> Vec<Problem> {
+        let mut reported = Vec::from_iter(self.observations().flat_map(|seen| &seen.singleton_problems));
+        sort_by(&mut reported, |a, b| (&a.id, &a.text).cmp(&(&b.id, &b.text)));
+        reported.dedup_by_key(|problem| (&problem.id, &problem.text));
+        let problem = |SingletonProblem { id, text, since }: &SingletonProblem| {
+            let problem = Problem::new(ProblemKind::Child, format!("{id} {text}"));
+            Problem { child: Some(id.clone()), since: *since, ..problem }
+        };
+        summarised(reported.iter().copied().map(problem), reported.len(), ["singleton", "singletons"], "in trouble")
     }
 
     fn capacity_problem(&self) -> Option<Problem> {

@@ -152,6 +152,18 @@ pub(crate) struct Observations {
     /// 0.1.7 sends none.
     #[serde(default)]
     pub(crate) list_failures: Vec<ListFailure>,
+    /// 0.1.8 sends none.
+    #[serde(default)]
+    pub(crate) singleton_problems: Vec<SingletonProblem>,
+}
+
+/// What is wrong with a singleton, a periodic job or a lister, although its run has not failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SingletonProblem {
+    pub(crate) id: ChildId,
+    /// The rest of a sentence that begins with the id.
+    pub(crate) text: Arc<str>,
+    pub(crate) since: Option<SystemTime>,
 }
 
 /// What was wrong with the last listing of rows.

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
 use crate::config::redact::hide;
+use crate::debug_with_message::debug_with_message;
 
 /// The maximum length of a DNS name.
 const HOST_BYTES_MAX: usize = 253;
@@ -35,9 +36,11 @@ pub struct HostPort {
 }
 
 /// The error returned when a string is not a valid [`HostPort`]. The message says what is wrong and how to correct it.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct HostPortError(String);
+
+debug_with_message!(struct HostPortError);
 
 impl HostPort {
     /// Returns the host name or IP address, without brackets.

@@ -9,6 +9,7 @@ use thiserror::Error;
 use zeroize::Zeroize;
 
 use crate::config::redact::hide;
+use crate::debug_with_message::debug_with_message;
 
 /// The length of a key in bytes.
 const BYTES: usize = 32;
@@ -109,7 +110,7 @@ impl fmt::Debug for Key {
 }
 
 /// The error returned when a string is not a valid key. It does not include the string, which may be a key with a typo.
-#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Copy, Error, PartialEq, Eq)]
 #[error(
     "a key is 32 bytes written as 44 characters of base64, but this value of {len} characters is not: generate one \
      with `{HOW_TO_MAKE}`"
@@ -118,6 +119,8 @@ pub struct KeyError {
     /// The length of the string in characters.
     pub len: usize,
 }
+
+debug_with_message!(struct KeyError);
 
 impl FromStr for Key {
     type Err = KeyError;

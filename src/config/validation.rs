@@ -10,17 +10,20 @@ use super::{Config, Security};
 use crate::config::host_port::HostPort;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX};
 use crate::config::redact::{is_key, is_secret};
+use crate::debug_with_message::debug_with_message;
 
 /// The advice for a key that was written where others may have read it.
 const REPLACE_KEY: &str = "replace the key if others may have read it";
 
 /// The error returned for an invalid [`Config`]. It lists every problem, so that all can be fixed at once.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[error("invalid configuration: {}", .reasons.join("; "))]
 pub struct ConfigError {
     /// One message per problem, with the field and the correction.
     pub reasons: Vec<String>,
 }
+
+debug_with_message!(struct ConfigError);
 
 impl Config {
     /// Validates everything that can be checked without network access.

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::{CallError, InDoubt, SpecError, StartNodeError, Unavailable, Undelivered};
+use crate::debug_with_message::debug_with_message;
 use crate::spec::Spec;
 
 /// The error returned when a client cannot connect. No resources are left behind.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum ConnectError {
     /// The configuration or its keys are invalid, for the same reasons as for a node.
@@ -19,8 +20,10 @@ pub enum ConnectError {
     NoNode(Arc<str>),
 }
 
+debug_with_message!(ConnectError: NoNode; wraps Setup);
+
 /// The error returned when a client fails to start, update, terminate or list children.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClientError {
     /// A child with this id already exists with a different spec. Nothing was changed. Update the child, or terminate it first.
@@ -52,6 +55,8 @@ pub enum ClientError {
     #[error("the change is in effect but not yet durable, because the store failed: {0}")]
     NotDurable(Arc<str>),
 }
+
+debug_with_message!(ClientError: AlreadyStarted, NotFound, Refused, NoNode, Unanswered, NotDurable; wraps Spec);
 
 /// Marks the reason of an unsent reply as [`ClientError::NotDurable`]. Clients of 0.1.1 report that as `Unanswered`.
 pub(crate) const NOT_DURABLE: &str = "not durable: ";

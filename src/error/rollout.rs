@@ -5,10 +5,11 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::Unavailable;
+use crate::debug_with_message::debug_with_message;
 use crate::spec::Kind;
 
 /// The error returned by `Supervisor::ready_for_rollout`. The check changes no child, and may succeed later.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RolloutError {
     /// This node's version of the service can't start a kind that an older version runs. The children stay on the older nodes. Roll
@@ -30,3 +31,5 @@ pub enum RolloutError {
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
 }
+
+debug_with_message!(RolloutError: CannotStart; wraps Unavailable);

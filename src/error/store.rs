@@ -5,9 +5,10 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use super::{SpecError, StateError};
+use crate::debug_with_message::debug_with_message;
 
 /// The reason why the store did not carry out a request. No message contains the password.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StoreError {
     /// The URL, an environment variable or a setting is invalid. The message names the part and the remedy.
@@ -93,6 +94,12 @@ pub enum StoreError {
     LockHeld(Arc<str>),
 }
 
+debug_with_message!(
+    StoreError: Config, Unreachable, Timeout, Tls, Authentication, NoDatabase, Permission, DiskFull, ReadOnly,
+    NewerSchema, Replaced, OtherStore, Corrupt, Database, TooManyConnections, Password, NotReplicated, NoStore,
+    NoStandby, Incomplete, LockHeld
+);
+
 /// The error of a start, update, terminate or apply whose store has failed. The variant tells whether the command took effect.
 ///
 /// Both are safe to retry, and a retry that succeeds makes the change durable.
@@ -159,6 +166,9 @@ pub enum LoadError {
     /// The store has failed for as long as the lease lasts. It is safe to load again.
     #[error("cannot load the saved state: {0}")]
     Store(#[from] StoreError),
+    /// The child is a periodic job, whose state haulout keeps. Keep your own state in your database.
+    #[error("the state of a periodic job belongs to haulout: keep your own state in your database")]
+    Reserved,
 }
 
 /// The error returned when a child cannot save or delete its state.

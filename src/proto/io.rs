@@ -127,6 +127,19 @@ pub enum ChildEvent {
     WorkEnded,
     /// Whether `init` waits for a permit of a shared rate from now on. The end of `init` ends the wait too.
     AwaitsPermit(bool),
+    /// How the work of a run is going that outlives the failures of that work, such as a lister or a periodic job.
+    Progress(Progress),
+}
+
+/// What a run reports about its attempts at its work.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// An attempt has succeeded.
+    Made,
+    /// The run has had neither a success nor a failure, and its being up must not be taken for a success.
+    Unproven,
+    /// An attempt has failed with this error, and the run will make another.
+    Failed(Arc<str>),
 }
 
 /// The result of a check whether a run still has its token, if the run may go on.

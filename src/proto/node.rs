@@ -615,6 +615,30 @@ impl Node {
         Some(record.revision()?.number)
     }
 
+    /// Whether this node is to run a child, and is the first one after a stop of all nodes that could.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn starts_after_full_stop(&self, scope: ScopeId, id: &ChildId) -> bool {
+        self.settled_scope(scope).is_some_and(|scope| scope.starts_after_full_stop(&ChildKey::new(id.clone())))
+    }
+
+    /// Returns this node's singletons and listers that do not run as it declares them, each with the reason.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn unmet_singletons(&self, now: Time, scope: ScopeId) -> Vec<(ChildId, String)> {
+        self.settled_scope(scope).map(|scope| scope.unmet_singletons(now)).unwrap_or_default()
+    }
+
+    /// Whether a child has a run on this node that is up, and has not been told to stop.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn keeps_running(&self, scope: ScopeId, id: &ChildId) -> bool {
+        self.scopes.get(&scope).is_some_and(|scope| scope.keeps_running(&ChildKey::new(id.clone())))
+    }
+
+    /// Returns how many children a scope may have.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn children_max(&self) -> usize {
+        self.cx.config().limits.children_max
+    }
+
     /// Returns why a child is not running, as far as this node knows, or `None` if it is running.
     pub fn why_not_running(&self, scope: ScopeId, id: &ChildId) -> Result<Option<NotRunning>, Unknown> {
         if self.cx.membership().has_left() {

@@ -135,6 +135,8 @@ pub(crate) struct Scope {
     store: Option<Box<StoreState>>,
     durability: Option<Box<DurabilityState>>,
     has_backlog_timer: bool,
+    /// Whether no other member had the state of the scope when this node settled.
+    has_settled_alone: bool,
     /// The position in the table at which the audit continues.
     audited: usize,
 }
@@ -273,6 +275,27 @@ impl Scope {
         }
     }
 
+    /// Whether this node is to run a child, and has come after all members that could: it has settled alone, or no other has the kind.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn starts_after_full_stop(&self, key: &ChildKey) -> bool {
+        let Some(record) = self.table.live(key) else { return false };
+        let is_only_able =
+            !self.roster.others().any(|(_, member)| member.record.settled && member.knows_kind(&record.value.spec));
+        (self.has_settled_alone || is_only_able) && self.table.is_owner(key) && !self.table.is_suspended(key)
+    }
+
+    /// Returns this node's singletons and listers that do not run as it declares them, each with the reason.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn unmet_singletons(&self, now: Time) -> Vec<(crate::spec::ChildId, String)> {
+        self.declarations.startup().unmet_singletons(now, &self.table)
+    }
+
+    /// Whether a child has a run here that is up, and has not been told to stop.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn keeps_running(&self, key: &ChildKey) -> bool {
+        self.table.run(key).is_some_and(|run| run.phase() == table::Phase::Running)
+    }
+
     pub(crate) fn store_status(&self) -> Option<&StoreStatus> {
         self.durability.as_ref().map(|durability| durability.status())
     }
@@ -344,6 +367,7 @@ impl Scope {
             store: store.map(|store| Box::new(StoreState::new(store))),
             durability: store.map(|store| Box::new(DurabilityState::new(store))),
             has_backlog_timer: false,
+            has_settled_alone: false,
             audited: 0,
         };
         scope.waiters.first_calls_mut().refuses_none = !setup.has_shedding;
@@ -375,6 +399,7 @@ impl Scope {
             return;
         }
         cx.count().settled_alone += 1;
+        self.has_settled_alone = true;
         self.settle(cx);
     }
 

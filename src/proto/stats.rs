@@ -566,8 +566,10 @@ metrics_table! {
     children_backing_off,
     /// Children on this node that have failed at least three times in a row and have not recovered yet, up to 10,000. They may be running.
     children_crash_looping,
-    /// Listers of `child_per_row` on this node whose last listing has failed, or had a bad or repeated row.
+    /// Listers of `child_per_row` on this node whose last listing has failed or had a bad row, or that keep restarting the same children.
     lists_failing,
+    /// Periodic jobs on this node whose last attempt at a tick has failed.
+    periodic_jobs_failing,
     /// Children on this node for which at least 10 requests wait, the first for a second or longer.
     inboxes_behind,
     /// Requests in the largest inbox on this node, or 0 if all have fewer than 10.

@@ -12,6 +12,7 @@ pub(crate) mod or_update;
 mod rollout;
 pub(crate) mod scope_builder;
 pub(crate) mod send_to_actor;
+mod serve;
 mod shared_rates;
 pub(crate) mod singletons;
 mod task_scan;

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::admin::Admin;
+use super::api::singletons;
 use super::api::supervisor::Started;
 use super::rpc::{
     Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, DeleteWithKeys, Gateway, List,
@@ -16,7 +17,7 @@ use super::rpc::{
 };
 use crate::config::Config;
 use crate::config::key::Key;
-use crate::error::{AdminError, ClientError, ConnectError, SetKeyringError, SpecError};
+use crate::error::{AdminError, CallError, ClientError, ConnectError, SetKeyringError, SpecError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Command, Reply, ScopeId};
 use crate::spec::{ChildId, ChildSpec};
@@ -156,6 +157,22 @@ impl Client {
         SpecError: From<I::Error>,
     {
         self.access().child(id)
+    }
+
+    /// Has the rows of a list listed now, like [`Supervisor::refresh_rows`](crate::Supervisor::refresh_rows). So a web server that edits
+    /// the table need not join the scope.
+    ///
+    /// # Errors
+    /// Those of `Supervisor::refresh_rows`, and [`NoNode`](crate::Undelivered::NoNode) if no node is up. It is safe to repeat.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(client: haulout::Client) -> Result<(), haulout::CallError> {
+    /// client.refresh_rows("feeds").await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn refresh_rows(&self, name: &str) -> Result<(), CallError> {
+        singletons::refresh(&self.child(name)).await
     }
 
     /// Returns a handle whose calls start the child if there is none. See [`Supervisor::on_demand`](crate::Supervisor::on_demand). Each

@@ -4,4 +4,5 @@ mod blocked_runtime;
 mod config;
 mod one_node;
 mod own_trouble;
+mod printed_errors;
 mod specs;

@@ -375,10 +375,10 @@ fn the_readme_is_short() {
 }
 
 #[test]
-fn the_guide_to_singletons_begins_with_short_programs() {
-    let guide = read("docs/singletons.md");
-    let blocks = Vec::from_iter(guide.split("```rust,ignore\n").skip(1).filter_map(|rest| rest.split("```").next()));
-    assert!(blocks[0].lines().count() <= 12 && blocks[1].lines().count() <= 18);
+fn the_first_program_has_at_most_30_lines() {
+    let readme = read("README.md");
+    let (_, rest) = readme.split_once("```rust,no_run\n").expect("a program");
+    assert!(rest.lines().take_while(|line| *line != "```").count() <= 30);
 }
 
 #[test]

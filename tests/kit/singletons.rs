@@ -1,11 +1,12 @@
-//! Singletons, and one child for each row.
+//! Singletons, periodic jobs, and one child for each row.
 
 mod app;
+mod broken_replicas;
 mod faults;
 mod guide;
-#[cfg(feature = "tokio-util")]
-mod guide_programs;
+mod periodic;
 mod releases;
+mod roles;
 mod rows;
 mod single;
 #[cfg(feature = "tokio-util")]

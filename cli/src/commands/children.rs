@@ -5,7 +5,8 @@ use std::time::SystemTime;
 
 use haulout::ChildId;
 use haulout::admin::{
-    ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures, HistoryEvent, Preference,
+    ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures, HistoryEvent,
+    PeriodicStatus, Preference,
 };
 use haulout_console::json::{self, id_text};
 
@@ -98,6 +99,23 @@ fn failure_times(failures: Option<Failures>) -> Vec<Vec<String>> {
     let mut rows = vec![row!["first failure", moment(first)], row!["last failure", moment(last)]];
     if let Some(at) = next_retry {
         rows.push(row!["next retry", format!("{} UTC, {}", clock(at), countdown(at))]);
+    }
+    rows
+}
+
+fn tick_rows(job: &PeriodicStatus) -> Vec<Vec<String>> {
+    let next = match job.next_tick {
+        Some(tick) if job.is_running => row!["running tick", moment(tick)],
+        Some(tick) if job.failed_tick == Some(tick) => {
+            row!["next tick", format!("{}, waits for a retry", moment(tick))]
+        }
+        Some(tick) => row!["next tick", format!("{} UTC, {}", clock(tick), countdown(tick))],
+        None => row!["next tick", "none"],
+    };
+    let mut rows = vec![next, row!["last finished tick", job.finished_tick.map_or("none".into(), moment)]];
+    if let (Some(tick), Some(error)) = (job.failed_tick, &job.last_error) {
+        let attempt = job.failed_attempts;
+        rows.push(row!["last tick error", format!("{error} (attempt {attempt} of the tick of {})", moment(tick))]);
     }
     rows
 }
@@ -231,6 +249,9 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
     ];
 
     let mut rows = failure_times(failures);
+    if let Some(job) = &description.periodic {
+        rows.extend(tick_rows(job));
+    }
     for handler in &description.handlers {
         let name = if handler.is_hung() { "hangs in" } else { "handling" };
         rows.push(row![name, handler]);

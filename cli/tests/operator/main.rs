@@ -18,6 +18,7 @@ mod keys;
 mod lines;
 mod messages;
 mod monitoring;
+mod periodic;
 mod rates;
 mod record;
 mod replicas;

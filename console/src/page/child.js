@@ -1,6 +1,7 @@
 // The page of one child.
 
 function argumentsOf({ arguments: value, arguments_text: text, arguments_error: error, spec }) {
+  if (error && spec.argument_bytes === 0) return el("p.soft", "None.");
   if (error) return el("p.soft", `${plural(spec.argument_bytes, "byte", "bytes")}: ${error}`);
   return code(text ?? JSON.stringify(value, null, 2));
 }
@@ -51,6 +52,12 @@ function handlerFacts({ handlers = [], handler_error: error }) {
   return [...handlers.map(running), ["Last handler error", error && [error.text, el("span.soft", ` (in ${error.request}, ${moment(error.at)})`)]]];
 }
 
+function tickFacts(job) {
+  if (!job) return [];
+  const failed = job.last_error != null && [job.last_error, el("span.soft", ` (attempt ${job.failed_attempts} of the tick of ${moment(job.failed_tick)})`)];
+  return [[job.is_running ? "Running tick" : "Next tick", moment(job.next_tick) ?? "none"], ["Last finished tick", moment(job.finished_tick)], ["Last tick error", failed || null]];
+}
+
 function taskTable(tasks = []) {
   const row = (task) =>
     el("tr", el("td", el("b", task.name), " ", el("span.soft", task.type)), el("td", task.state), el("td", number(task.attempt)),
@@ -73,7 +80,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
   const summary = explanation?.summary ?? (load_error ? "it is not running, and can't load its saved state" : "it does not exist, or is an idle actor or on-demand child");
   const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
   const hangs = rest.handlers?.some((it) => it.is_hung);
-  const isWell = !hangs && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "suspended", "moving", "starting", "stopping"].includes(child.condition));
+  const isWell = !hangs && !rest.periodic?.is_failing && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "suspended", "moving", "starting", "stopping"].includes(child.condition));
   const moveButton = (node, verdict) =>
     canMove && ["eligible", "group_share_taken"].includes(verdict) && changeButton("Move here", "move", id, () => `Move ${id} to ${node}?`, { to: node });
   const hasLoads = busiest?.members?.length > 0;
@@ -90,6 +97,7 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
     ...failureFacts(child ?? {}),
     ["Last error", child?.last_error],
     ...handlerFacts(rest),
+    ...tickFacts(rest.periodic),
     ["Epoch", child?.node && child.epoch],
     ["Inbox", inbox == null ? null : plural(inbox, "request", "requests")],
     ["Saved state", saved_bytes == null ? null : saved_bytes ? plural(saved_bytes, "byte", "bytes") : "none"],

@@ -48,6 +48,7 @@ impl Cluster {
         let mut options = self.slots[node.0].options.clone();
         let max = options.labels.remove(ON_DEMAND_MAX_LABEL).and_then(|max| max.parse().ok());
         options.labels.remove(RELEASE_LABEL);
+        super::roles::declare(&mut options, &self.version);
         let load_min = options.labels.remove(BALANCE_LABEL).and_then(|load| load.parse().ok());
         let kinds: Vec<Kind> = options.kinds.iter().map(|kind| Kind::new(kind).expect("a kind")).collect();
         options.labels.remove(ACTORS_LABEL);

@@ -5,4 +5,5 @@ pub(super) mod init_calls;
 pub(super) mod loads;
 pub(super) mod operator;
 pub(super) mod rpc;
+mod stalls;
 pub(super) mod watches;

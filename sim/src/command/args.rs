@@ -32,7 +32,7 @@ pub(crate) struct Given {
     /// The mix of faults: swarm (at least three kinds of fault), gentle (planned changes and mild loss), storm (most faults, often),
     /// rest (only those given with `--fault`), store (a cluster with a store, and its faults), on-demand (on-demand children and streams),
     /// plans (an operator plans, drains and restarts), faulty (one child or host is), messages (durable messages and alarms),
-    /// overrides (operators suspend and move children) or balance (children have loads)
+    /// overrides (operators suspend and move children), balance (children have loads) or singletons (also listers and rows)
     /// [default: swarm].
     #[arg(long, value_parser = profile_named, conflicts_with = "scenario")]
     profile: Option<Mix>,
@@ -61,6 +61,7 @@ pub(crate) enum Mix {
     Messages,
     Overrides,
     Balance,
+    Singletons,
 }
 
 impl Mix {
@@ -74,6 +75,7 @@ impl Mix {
             Mix::Messages => "messages".into(),
             Mix::Overrides => "overrides".into(),
             Mix::Balance => "balance".into(),
+            Mix::Singletons => "singletons".into(),
         }
     }
 }
@@ -122,6 +124,7 @@ impl Given {
                     Some(Mix::Messages) => draw.messages_scenario(),
                     Some(Mix::Overrides) => draw.overrides_scenario(),
                     Some(Mix::Balance) => draw.balance_scenario(),
+                    Some(Mix::Singletons) => draw.singletons_scenario(),
                     Some(Mix::Plain(_)) | None => draw.scenario(),
                 }
             }
@@ -159,6 +162,7 @@ impl Given {
             (None, Some(Mix::Messages)) => self.draw(seed).messages_options(),
             (None, Some(Mix::Overrides)) => self.draw(seed).overrides_options(),
             (None, Some(Mix::Balance)) => self.draw(seed).balance_options(),
+            (None, Some(Mix::Singletons)) => self.draw(seed).singletons_options(),
             (None, Some(Mix::Plain(_)) | None) => self.draw(seed).options(),
         }
     }
@@ -238,7 +242,16 @@ pub(crate) fn read(path: &Path) -> Result<Scenario, Wrong> {
 }
 
 pub(crate) fn profile_named(text: &str) -> Result<Mix, String> {
-    let others = [Mix::Store, Mix::OnDemand, Mix::Plans, Mix::Faulty, Mix::Messages, Mix::Overrides, Mix::Balance];
+    let others = [
+        Mix::Store,
+        Mix::OnDemand,
+        Mix::Plans,
+        Mix::Faulty,
+        Mix::Messages,
+        Mix::Overrides,
+        Mix::Balance,
+        Mix::Singletons,
+    ];
     let all = Profile::ALL.into_iter().map(Mix::Plain).chain(others);
     let named = all.clone().find(|mix| mix.name() == text);
     named.ok_or_else(|| format!("expected one of {}", all.map(Mix::name).collect::<Vec<_>>().join(", ")))

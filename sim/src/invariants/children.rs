@@ -9,6 +9,7 @@ pub(super) mod node_wait;
 pub(super) mod overlap;
 pub(super) mod placement;
 pub(super) mod rpc;
+pub(super) mod singletons;
 pub(super) mod start_reasons;
 pub(super) mod state_transfer;
 pub(super) mod supervision;

@@ -20,6 +20,9 @@ use crate::checker::verdict::Violation;
 /// How long a new process may take to have the state of the scope.
 const INFORMED_AFTER: Duration = Duration::from_secs(10);
 
+/// How long a suspended child outlasts its list.
+const KEPT_SUSPENDED: Duration = Duration::from_secs(600);
+
 /// What a command does with its child.
 #[derive(Clone, Copy, PartialEq)]
 enum Change<'a> {
@@ -194,8 +197,8 @@ pub(super) fn suspended_stays_down(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Returns from when a list may have removed a start-up child, which ends its suspension: when a process that lacks it was up after
-/// `since`.
+/// Returns from when a list may have removed a start-up child, which ends its suspension: 10 minutes after a process that lacks it has
+/// joined, if that was up after `since`.
 fn unlisted_from(view: &View<'_>, id: &ChildId, since: Time) -> Time {
     let mut lists = Vec::new();
     for call in &view.history.calls {
@@ -209,7 +212,7 @@ fn unlisted_from(view: &View<'_>, id: &ChildId, since: Time) -> Time {
     };
     let is_listed = lists.iter().any(|(_, has_it)| *has_it);
     let lacking = lists.iter().filter(|(call, has_it)| is_listed && !has_it && is_up_later(call));
-    lacking.map(|(call, _)| call.called).min().unwrap_or(END)
+    lacking.map(|(call, _)| call.called + KEPT_SUSPENDED).min().unwrap_or(END)
 }
 
 /// Checks `suspensions-end`: a child is listed as suspended at the end only if no resume or terminate has followed its last suspend.

@@ -4,8 +4,8 @@
 //! its excuses apply.
 
 use super::children::{
-    blame, failed_starts, groups, init_calls, leave_stages, node_wait, overlap, placement, rpc, start_reasons,
-    state_transfer, supervision, watches,
+    blame, failed_starts, groups, init_calls, leave_stages, node_wait, overlap, placement, rpc, singletons,
+    start_reasons, state_transfer, supervision, watches,
 };
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
@@ -144,6 +144,13 @@ pub(super) const ROWS: &[Row] = &[
         "failing-runs-move-on",
         blame::failing::failing_runs_move_on,
         "a child whose runs keep failing on one host is tried on another within 2 minutes, if its kind works there",
+    ),
+    row!(
+        Safety,
+        "supervision",
+        "singletons-move-on",
+        singletons::singletons_move_on,
+        "a singleton whose runs fail on one host, or a lister whose listings do, is tried on another within 40 s",
     ),
     row!(
         Safety,
@@ -348,6 +355,14 @@ pub(super) const ROWS: &[Row] = &[
         startup_lists::lists_are_followed,
         "every start-up child of a member runs; once all lists agree, the children run as listed and unlisted ones are gone; \
          children that users have sent commands about are exempt",
+    ),
+    row!(
+        Safety,
+        "desired state",
+        "singletons-are-followed",
+        singletons::singletons_are_followed,
+        "a singleton runs as all members with its kind declare it, also in place of a started child that no member can run; once all \
+         lists agree, the singletons and rows that they lack are gone, unless they are suspended or a member was lost",
     ),
     row!(
         Safety,

@@ -16,6 +16,7 @@ pub(crate) mod on_demand;
 mod overrides;
 mod plans;
 mod scopes;
+mod singletons;
 mod store;
 mod workload;
 

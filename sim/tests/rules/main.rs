@@ -40,6 +40,7 @@ mod moves {
     pub(crate) mod leave_stages;
     pub(crate) mod operators;
     pub(crate) mod overrides;
+    pub(crate) mod singletons;
     pub(crate) mod state_transfer;
     pub(crate) mod succession;
 }
@@ -51,6 +52,7 @@ mod replication {
     pub(crate) mod desired_state;
     pub(crate) mod scopes;
     pub(crate) mod sets;
+    pub(crate) mod singletons;
     pub(crate) mod startup_lists;
 }
 

@@ -10,6 +10,8 @@ use super::records::{Claim, ClaimState};
 const LOCK_HELD_BY: &str = "waiting for its lock, which is held by ";
 const WAITING_FOR_ROOM: &str = "waiting for room";
 const WAITING_FOR_SAVE: &str = "waiting for the store to commit its last save";
+const WAITING_FOR_ATTEMPT: &str = "waiting for its first attempt on this node to end";
+const NO_PROGRESS: &str = "making no progress: ";
 const ESCAPE: char = ' ';
 const TEXT_BYTES_MAX: usize = 256;
 
@@ -22,6 +24,10 @@ pub(crate) enum ClaimWait<'a> {
     Room,
     /// A run is stopping, and the store has not committed its save for a while.
     Save,
+    /// A run is up, and has yet to show whether its work succeeds on this node.
+    FirstAttempt,
+    /// A run is up, but its last attempt at its work has failed with this error.
+    Progress(&'a str),
 }
 
 impl<'a> ClaimWait<'a> {
@@ -29,7 +35,11 @@ impl<'a> ClaimWait<'a> {
         match text {
             WAITING_FOR_ROOM => Some(ClaimWait::Room),
             WAITING_FOR_SAVE => Some(ClaimWait::Save),
-            _ => text.strip_prefix(LOCK_HELD_BY).map(ClaimWait::Lock),
+            WAITING_FOR_ATTEMPT => Some(ClaimWait::FirstAttempt),
+            _ => match text.strip_prefix(NO_PROGRESS) {
+                Some(reason) => Some(ClaimWait::Progress(reason)),
+                None => text.strip_prefix(LOCK_HELD_BY).map(ClaimWait::Lock),
+            },
         }
     }
 
@@ -39,6 +49,8 @@ impl<'a> ClaimWait<'a> {
             ClaimWait::Lock(holder) => format!("{LOCK_HELD_BY}{holder}"),
             ClaimWait::Room => WAITING_FOR_ROOM.to_owned(),
             ClaimWait::Save => WAITING_FOR_SAVE.to_owned(),
+            ClaimWait::FirstAttempt => WAITING_FOR_ATTEMPT.to_owned(),
+            ClaimWait::Progress(reason) => format!("{NO_PROGRESS}{reason}"),
         })
     }
 }
@@ -75,6 +87,12 @@ impl Claim {
             return None;
         }
         ClaimWait::parse(self.last_error.as_ref()?)
+    }
+
+    /// Whether its run is up, but makes no progress.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.state == ClaimState::Running
+            && matches!(self.wait(), Some(ClaimWait::FirstAttempt | ClaimWait::Progress(_)))
     }
 
     /// Whether its member waits for the child's lock or for room, and so has no run.

@@ -155,6 +155,7 @@ impl Writer<'_> {
         };
         let is_removed = new.is_none();
         let lacks_lister = new.is_some_and(|new| self.declarations.startup.lacks_lister_of(new));
+        let blocks_singleton = new.is_some_and(|new| self.declarations.startup.is_blocked_by(key, new));
         if let Some(old) = old {
             self.note_replaced(cx, key, old);
             self.note_lost_placeholder(cx, key, old);
@@ -170,7 +171,7 @@ impl Writer<'_> {
             self.note_unlisted(key, old);
             self.declarations.sets.record_changed(cx, self.table, key, old);
         }
-        if is_declared || is_removed {
+        if is_declared || is_removed || blocks_singleton {
             self.check_startup_child(cx, key);
         } else if lacks_lister {
             self.check_rows_later(cx);

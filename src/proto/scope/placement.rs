@@ -110,6 +110,14 @@ impl Owners<'_> {
         self.roster.eligible_others(spec).any(|instance| !decliners.contains(instance))
     }
 
+    /// Returns the first other member in placement order that may own this version of a child.
+    pub(super) fn next_other(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
+        let decliners = self.table.decliners(key, version);
+        let eligible = self.roster.others().filter(|(_, member)| member.is_eligible(spec));
+        let candidates = eligible.map(|(instance, member)| (&member.candidate, instance));
+        rendezvous::owner_among(key.hash(), candidates, |instance| !decliners.contains(instance))
+    }
+
     /// Returns the first other member in placement order that may own this version of a child, and whose loads and saves work.
     pub(super) fn next_with_store(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
         let decliners = self.table.decliners(key, version);

@@ -28,7 +28,8 @@ use children::Counts;
 pub(crate) use children::{Activity, Child};
 pub(crate) use downtime::{Downtime, Downtimes};
 pub(crate) use local::{
-    Asker, Confirmation, Local, Permission, Phase, PreviousRun, Run, RunEnd, StartCondition, StartWait, WaitingFor,
+    Asker, Confirmation, Local, Permission, Phase, PreviousRun, Run, RunEnd, Stall, StartCondition, StartWait,
+    WaitingFor,
 };
 pub(crate) use replication::Replicas;
 pub(crate) use round::{Attempts, Round, Skip, Slot};

@@ -9,7 +9,7 @@ use super::handle::{Admin, BRIEF_TIMEOUT};
 use super::history::{folded, missing};
 use super::requests::{ChildHandlers, GetSavedBytes, GetSpec, GetStory, ShowArguments, StateCheck};
 use super::stored::checkers;
-use crate::admin::{Explanation, HandlerError, HistoryEntry, RunningHandler, TaskInfo};
+use crate::admin::{Explanation, HandlerError, HistoryEntry, PeriodicStatus, RunningHandler, TaskInfo};
 use crate::error::AdminError;
 use crate::runtime::codec::dynamic;
 use crate::runtime::store::PendingMessage;
@@ -40,6 +40,8 @@ pub struct ChildDescription {
     pub handlers: Vec<RunningHandler>,
     /// The latest error, panic or abort of its handlers. A node remembers those of the last 1,000 children that had one.
     pub handler_error: Option<HandlerError>,
+    /// The ticks of a [periodic job](crate::ScopeBuilder::periodic). `None` for other children, and while the job has no run.
+    pub periodic: Option<PeriodicStatus>,
     /// Up to 100 of an actor's tasks: the failing ones first, and then the oldest.
     pub tasks: Vec<TaskInfo>,
     /// What has happened to it, the oldest first. Entries that repeat are folded into one.
@@ -107,7 +109,8 @@ impl Admin {
         } else {
             StateCheck::default()
         };
-        let ChildHandlers { running: handlers, last_error: handler_error } = self.child_handlers(nodes, &id).await;
+        let ChildHandlers { running: handlers, last_error: handler_error, periodic } =
+            self.child_handlers(nodes, &id).await;
 
         let missing = missing(&members, &stories);
         let inbox_len = stories.values().filter_map(|(_, inbox)| *inbox).max();
@@ -130,6 +133,7 @@ impl Admin {
             messages_pending,
             handlers,
             handler_error,
+            periodic,
             tasks,
             history,
             missing,

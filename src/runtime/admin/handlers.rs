@@ -30,7 +30,9 @@ impl Answers<'_> {
         let reading = self.reading().await?;
         let log = &self.0.handlers;
         let running = log.running.of_child(&reading.node, scope, reading.now, &id);
-        Ok(ChildHandlers { running, last_error: log.last_error(&reading, scope, id) })
+        let last_error = log.last_error(&reading, scope, id.clone());
+        let periodic = self.0.in_loop(move |access| access.periodic(scope, &id)).await.ok().flatten();
+        Ok(ChildHandlers { running, last_error, periodic })
     }
 }
 
@@ -73,9 +75,10 @@ impl Admin {
         let request = GetChildHandlers { scope: self.access.scope, id: id.clone() };
         let answers = self.ask_each(nodes.into_iter().map(|node| (node, request.clone())).collect()).await;
         let mut all = ChildHandlers::default();
-        for ChildHandlers { running, last_error } in answers.into_values() {
+        for ChildHandlers { running, last_error, periodic } in answers.into_values() {
             all.running.extend(running);
             all.last_error = later(all.last_error, last_error);
+            all.periodic = all.periodic.or(periodic);
         }
         all
     }

@@ -11,7 +11,7 @@ use super::answers::Answers;
 use super::overrides::Overridden;
 use crate::admin::{
     BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HandlerError, Handlers,
-    HistoryEntry, Minute, NodeReport, Plan, PlannedMove, RunningHandler, ScopeStatus, TaskInfo,
+    HistoryEntry, Minute, NodeReport, PeriodicStatus, Plan, PlannedMove, RunningHandler, ScopeStatus, TaskInfo,
 };
 use crate::proto::rpc::{self, Ended};
 use crate::proto::{InstanceId, Override, ScopeId};
@@ -123,6 +123,9 @@ pub(super) struct Member {
 pub(super) struct ChildHandlers {
     pub(super) running: Vec<RunningHandler>,
     pub(super) last_error: Option<HandlerError>,
+    /// Its ticks, if it is a periodic job that runs on this node. 0.1.8 sends none.
+    #[serde(default)]
+    pub(super) periodic: Option<PeriodicStatus>,
 }
 
 /// The first page of the messages to one child.

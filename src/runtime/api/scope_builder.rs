@@ -223,6 +223,10 @@ impl ScopeBuilder {
         self
     }
 
+    pub(super) fn node(&self) -> &Node {
+        &self.node
+    }
+
     /// Keeps the first error for [`join`](Self::join), so that the builder methods can be chained.
     pub(crate) fn fail(&mut self, error: JoinScopeError) {
         self.error.get_or_insert(error);
@@ -233,7 +237,9 @@ impl ScopeBuilder {
     /// Start-up children follow a rolling update. While nodes have different lists, every child on any list runs, and running children keep
     /// their specs. Once all non-empty lists have been equal for 3 s, unlisted children are terminated, and those listed with different
     /// arguments or policies are updated. If no node lists any children, the remaining ones are terminated after the same delay. A rollback
-    /// works like any other update.
+    /// works like any other update. A suspended child that is no longer listed stays for 10 more minutes.
+    ///
+    /// If the lists keep differing, because several roles share the scope, a child is updated once the nodes that have its kind agree.
     ///
     /// Commands take precedence over the list. A child that a user terminated is not started again until its list entry changes, and a
     /// child that a user updated keeps that spec. Restarting nodes does not rerun a completed [`Transient`](crate::Restart::Transient)

@@ -1,25 +1,35 @@
-//! Singletons and one child for each row: closures on top of start-up children, exclusive children and sets.
+//! Singletons, periodic jobs and one child for each row: closures on top of start-up children, exclusive children and sets.
 
+mod churn;
 mod comparison;
+mod first_listing;
 mod lister;
 mod options;
+mod panics;
+mod periodic;
 mod row;
+mod schedule;
+mod ticks;
 
 use std::fmt::Display;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::first_listing::FirstListing;
 use self::lister::{List, Refresh, Rows};
 pub use self::options::ChildOptions;
-use self::row::{EncodedRow, Row};
+use self::periodic::Job;
+use self::row::{EncodedRow, Row, RowCode};
+pub use self::schedule::Schedule;
 use super::scope_builder::ScopeBuilder;
 use super::supervisor::Supervisor;
 use crate::error::{BoxError, CallError, JoinScopeError};
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::kinds;
+use crate::runtime::rpc::ChildRef;
 use crate::runtime::sync::BoxCall;
 use crate::spec::ChildSpec;
 use crate::spec::singleton_kinds::{LISTER_PREFIX, ROW_PREFIX, SINGLETON_PREFIX};
@@ -37,7 +47,8 @@ impl ScopeBuilder {
     /// [`manual::singletons`](crate::manual::singletons).
     ///
     /// It is [exclusive](ChildSpec::exclusive) if the scope has a [store](Self::store), in any order of the calls. Without one, each side
-    /// of a partition runs it. If it fails, panics or returns before its stop signal, it restarts, and the status says why.
+    /// of a partition runs it. If it fails, panics or returns before its stop signal, it restarts, and the status says why. After three
+    /// failures in a row, it is [tried on another node](crate::manual::failures#failed-runs).
     ///
     /// It is a [start-up child](Self::children) with the id `NAME` and the kind `haulout:singleton:NAME`, so it ends when no running
     /// release has it. After a terminate, [`restart_child`](Supervisor::restart_child) brings it back.
@@ -78,6 +89,57 @@ impl ScopeBuilder {
         self.declare(name, &kind, &options).kind_fn(kind, move |ctx, _| until_stopped(run(ctx.clone()), ctx))
     }
 
+    /// Calls a closure on one node for each tick of a schedule, with the time of that tick. See
+    /// [`manual::schedules`](crate::manual::schedules).
+    ///
+    /// The job is a [`singleton`](Self::singleton) with the id `NAME`. It waits for its first tick, and its ticks never overlap. If several
+    /// ticks are due, only the latest runs, unless the schedule [catches up](Schedule::catch_up). A tick that fails or panics is
+    /// [retried](Schedule::retries), and the status reports the error until a tick succeeds.
+    ///
+    /// With a [store](Self::store), a tick runs at least once unless a later one is due, and never again after its end is saved. That costs
+    /// one save for each attempt. Without a store, the job hands its next tick over when it moves. A crash then loses the tick that was
+    /// running and those during the failover.
+    ///
+    /// A tick is aborted 5 s after the job's stop signal, as in a deploy, and then runs again on the next node. To give it more time, use
+    /// [`periodic_with`](Self::periodic_with). A closure that ends early because of the stop signal must return an error, or its tick
+    /// counts as finished. The job's state belongs to haulout, so the closure can't [save](ChildContext::save) or hand over its own.
+    ///
+    /// # Errors
+    /// Those of [`singleton`](Self::singleton).
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use std::time::{Duration, SystemTime};
+    /// use haulout::singletons::Schedule;
+    ///
+    /// async fn report(tick: SystemTime) -> Result<(), haulout::BoxError> {
+    ///     println!("the report for {tick:?}");
+    ///     Ok(())
+    /// }
+    ///
+    /// # fn example(scope: haulout::ScopeBuilder) {
+    /// let scope = scope.periodic("report", Schedule::every(Duration::from_secs(60)), |tick, _ctx| report(tick));
+    /// # }
+    /// ```
+    #[doc(alias = "cron", alias = "interval", alias = "scheduler")]
+    pub fn periodic<F, Fut>(self, name: &str, schedule: Schedule, run: F) -> Self
+    where
+        F: Fn(SystemTime, ChildContext) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        self.periodic_with(name, schedule, ChildOptions::default(), run)
+    }
+
+    /// Like [`periodic`](Self::periodic), with options. [`ChildOptions`] has an example.
+    pub fn periodic_with<F, Fut>(self, name: &str, schedule: Schedule, options: ChildOptions, run: F) -> Self
+    where
+        F: Fn(SystemTime, ChildContext) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        let job = Arc::new(Job { schedule, work: Box::new(move |tick, ctx| Box::pin(run(tick, ctx))) });
+        self.singleton_with(name, options, move |ctx| periodic::run(ctx, job.clone()))
+    }
+
     /// Runs one child for each row that `list` returns, spread over the nodes. See [`manual::singletons`](crate::manual::singletons).
     ///
     /// A row is an id with its arguments, and `run` gets both. New rows start, those with other arguments restart, and missing ones stop.
@@ -92,13 +154,16 @@ impl ScopeBuilder {
     /// The kinds are `haulout:lister:NAME` and `haulout:row:NAME`. An unchanged list costs a pass over the rows and over the children of
     /// the scope, and writes nothing.
     ///
-    /// After a full stop, the children in the store start without waiting for the first listing. So `run` may briefly get a row that has
-    /// been changed or deleted meanwhile.
+    /// After a stop of all nodes, the children in the store wait up to 2 s for the first listing. If that takes longer, `run` may briefly
+    /// get a row that has been changed or deleted meanwhile.
     ///
     /// A listing that fails, panics or [times out](ChildOptions::list_timeout) changes no child. It is repeated after 1 s, doubling up to
-    /// the interval or a minute. A row is ignored, and keeps the child that it has, if it is repeated, if its id is empty or too long for
-    /// the 255 bytes of a child's id, or if its arguments can't be [encoded](ChildSpec::new). The status shows both. **An empty list stops
-    /// all children**, with a warning.
+    /// the interval or a minute. After three such listings in a row, the lister moves to a node that has not tried it. A list with more
+    /// rows than [`children_max`](crate::Limits::children_max) changes no child either.
+    ///
+    /// A row is ignored, and keeps the child that it has, if it is repeated, if its id is empty or too long for the 255 bytes of a child's
+    /// id, or if its arguments can't be [encoded](ChildSpec::new). The status shows all of these cases, and listings that keep restarting
+    /// the same children. **An empty list stops all children**, with a warning.
     ///
     /// # Errors
     /// Those of [`singleton`](Self::singleton). [`join`](Self::join) also fails if actors or start-up children have ids that begin with
@@ -155,16 +220,19 @@ impl ScopeBuilder {
             })
         };
         let row_kind = format!("{ROW_PREFIX}{name}");
-        let list = List {
+        let first_listing = Arc::new(FirstListing::new(name));
+        let list = Arc::new(List {
             name: name.into(),
             row_kind: row_kind.clone(),
             interval: interval.max(INTERVAL_MIN),
             timeout: options.list_timeout,
             read: Box::new(read),
-        };
-        let run = Arc::new(move |row, ctx: ChildContext| until_stopped(run(row, ctx.clone()), ctx));
-        let runner = kinds::equipped(move |row: &mut Row<I, A>| row.run = Some(run.clone()));
-        self.lister(Arc::new(list), &options).register::<F>(&row_kind, runner)
+            first_listing: first_listing.clone(),
+        });
+        let run = Box::new(move |row, ctx: ChildContext| until_stopped(run(row, ctx.clone()), ctx));
+        let code = Arc::new(RowCode { first_listing, run });
+        let runner = kinds::equipped(move |row: &mut Row<I, A>| row.code = Some(code.clone()));
+        self.lister(list, &options).register::<F>(&row_kind, runner)
     }
 
     fn lister(self, list: Arc<List>, options: &ChildOptions) -> Self {
@@ -183,6 +251,8 @@ impl ScopeBuilder {
                 return self;
             }
         };
+        let child =
+            if options.stays { child.staying().expect("a spec without labels has room for an option") } else { child };
         if options.is_exclusive { self.exclusive_with_store(child) } else { self.children([child]) }
     }
 }
@@ -222,6 +292,11 @@ impl Supervisor {
     /// # Ok(()) }
     /// ```
     pub async fn refresh_rows(&self, name: &str) -> Result<(), CallError> {
-        self.child(name).call(Refresh {}).within(REFRESH_TIMEOUT).await
+        refresh(&self.child(name)).await
     }
+}
+
+/// Asks a lister for a listing, and waits until that is applied.
+pub(in crate::runtime) async fn refresh(lister: &ChildRef) -> Result<(), CallError> {
+    lister.call(Refresh {}).within(REFRESH_TIMEOUT).await
 }

@@ -432,10 +432,11 @@ impl ChildContext {
     /// ```
     #[doc(alias = "handoff", alias = "save_state", alias = "state_transfer")]
     pub fn hand_over<S: Serialize + ?Sized>(&self, state: &S) -> Result<(), StateError> {
+        self.check_not_reserved()?;
         let read_as = self.inner.signal.use_state(|state| state.read_as);
         match state_codec::write(state, read_as, self.services().state_bytes_max) {
             Ok(written) => {
-                self.inner.signal.use_state(|state| state.hand_over(written));
+                self.inner.signal.use_state(|state| state.replace_handed_over(Some(written)));
                 Ok(())
             }
             Err(error) => {
@@ -457,9 +458,8 @@ impl ChildContext {
     /// same ways as [arguments](Child#how-arguments-may-change).
     #[doc(alias = "previous_state", alias = "restore_state")]
     pub fn inherited<S: DeserializeOwned>(&self) -> Result<Option<S>, StateError> {
-        let start_info = &self.inner.start_info;
-        let inherited = start_info.permitted().map_or(&start_info.inherited, |permission| &permission.inherited);
-        let state = inherited.as_deref().map(state_codec::read).transpose();
+        self.check_not_reserved()?;
+        let state = self.inherited_bytes().map(state_codec::read).transpose();
         let reading = match &state {
             Ok(None) => Reading::Absent,
             Ok(Some(_)) => Reading::Decoded,
@@ -566,6 +566,16 @@ impl ChildContext {
 
     pub(crate) fn signal(&self) -> &StopSignal {
         &self.inner.signal
+    }
+
+    pub(super) fn inherited_bytes(&self) -> Option<&[u8]> {
+        let start_info = &self.inner.start_info;
+        start_info.permitted().map_or(&start_info.inherited, |permission| &permission.inherited).as_deref()
+    }
+
+    fn check_not_reserved(&self) -> Result<(), StateError> {
+        let is_reserved = self.inner.signal.use_state(|state| state.is_reserved);
+        if is_reserved { Err(StateError::Reserved) } else { Ok(()) }
     }
 
     pub(super) fn services(&self) -> &NodeServices {

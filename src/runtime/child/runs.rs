@@ -424,6 +424,7 @@ impl Runs {
             | ChildEvent::UsesState
             | ChildEvent::MayIdle
             | ChildEvent::AwaitsPermit(_)
+            | ChildEvent::Progress(_)
             | ChildEvent::HasGrace(_)
             | ChildEvent::Work(_)
             | ChildEvent::WorkEnded

@@ -7,12 +7,12 @@ use std::time::Duration;
 use tokio::sync::{broadcast, oneshot};
 
 use super::Driver;
-use crate::admin::{Failures, ListFailure, Observations};
+use crate::admin::{Failures, Observations, PeriodicStatus};
 use crate::error::Unavailable;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::load::LoadReport;
 use crate::proto::store::outside_messages::AcceptedKind;
-use crate::proto::{Node, ScopeId, ScopeSetup, ScopeStats, Stats};
+use crate::proto::{ChildEvent, Node, Progress, RunId, ScopeId, ScopeSetup, ScopeStats, Stats};
 use crate::runtime::child::kinds::{CheckState, Conversions, Runner};
 use crate::runtime::child::state::store_use::SharedStore;
 use crate::runtime::observe::activity::ActivityLog;
@@ -198,12 +198,32 @@ impl<'a> LoopAccess<'a> {
     /// Sets or clears the failure that the status shows for a lister.
     pub(crate) fn note_listing(self, scope: ScopeId, lister: ChildId, error: Option<Arc<str>>) {
         let now = self.0.node.read().wall_time(self.0.clock.now());
-        let Some(health) = self.0.health.get_mut(&scope) else { return };
-        let earlier = health.list_failures.remove(&lister);
-        if let Some(error) = error {
-            let since = earlier.map_or(now, |earlier| earlier.since);
-            health.list_failures.insert(lister.clone(), ListFailure { lister, since, error });
+        if let Some(health) = self.0.health.get_mut(&scope) {
+            health.singletons.note_listing(now, lister, error);
         }
+    }
+
+    /// Sets or clears a child that the listings of a lister keep stopping.
+    pub(crate) fn note_churn(self, scope: ScopeId, lister: ChildId, example: Option<ChildId>) {
+        let now = self.0.node.read().wall_time(self.0.clock.now());
+        if let Some(health) = self.0.health.get_mut(&scope) {
+            health.singletons.note_churn(now, lister, example);
+        }
+    }
+
+    pub(crate) fn note_periodic(self, scope: ScopeId, job: ChildId, status: Option<PeriodicStatus>) {
+        if let Some(health) = self.0.health.get_mut(&scope) {
+            health.singletons.note_periodic(job, status);
+        }
+    }
+
+    pub(crate) fn periodic(self, scope: ScopeId, job: &ChildId) -> Option<PeriodicStatus> {
+        self.0.health.get(&scope)?.singletons.periodic(job).cloned()
+    }
+
+    pub(crate) fn note_progress(self, run: RunId, progress: Progress) {
+        let now = self.0.clock.now();
+        self.0.on_report(now, run, ChildEvent::Progress(progress));
     }
 
     pub(crate) fn note_state_check(self, scope: ScopeId, id: &ChildId, has_failed: bool) {

@@ -1,7 +1,7 @@
 //! Combines what the state machine, the dispatcher and the loop itself have measured.
 
 use super::Driver;
-use crate::admin::{Observations, RefusedHost, RunningHandler};
+use crate::admin::{Observations, RefusedHost, RunningHandler, SingletonProblem};
 use crate::proto::base::sort::sort_by;
 use crate::proto::rpc::InboxLoad;
 use crate::proto::store::messages::to_system_time;
@@ -178,6 +178,11 @@ impl Driver {
             (handler, began)
         };
 
+        let mut singleton_problems = health.singletons.problems();
+        for (id, text) in node.unmet_singletons(clocks.node, scope) {
+            singleton_problems.push(SingletonProblem { id, text: text.into(), since: None });
+        }
+
         let unready = lock(&self.dispatcher.unready_rollouts).get(&scope).cloned();
         let observations = Observations {
             lost: lost.collect(),
@@ -194,7 +199,8 @@ impl Driver {
             overloaded,
             overloaded_kinds: node.overloaded_kinds(clocks.node, scope),
             shortage: self.shortage.current(clocks.node),
-            list_failures: health.list_failures.values().cloned().collect(),
+            list_failures: health.singletons.list_failures(),
+            singleton_problems,
             hung_count,
             failing_tasks: self.dispatcher.tasks.failing(clocks, scope, NAMED_MAX),
             unknown_tasks: self.dispatcher.tasks.unknown(clocks, scope, STORED_MAX),

@@ -6,6 +6,7 @@
 mod failures;
 mod losses;
 mod lost_commits;
+mod singletons;
 mod suspects;
 
 use std::time::SystemTime;
@@ -14,11 +15,11 @@ use self::failures::FailureLog;
 pub(crate) use self::failures::RECOVERY_MAX;
 use self::losses::Losses;
 use self::lost_commits::LostCommitsLog;
+use self::singletons::Singletons;
 use self::suspects::Suspects;
-use crate::admin::ListFailure;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Node, ScopeId, ScopeStats, Time};
-use crate::spec::{ChildId, Kind};
+use crate::spec::Kind;
 use crate::status::{Event, StoreStatus};
 
 #[derive(Default)]
@@ -26,8 +27,7 @@ pub(crate) struct Health {
     pub(crate) failures: FailureLog,
     /// How many runs of each kind have failed on this node.
     pub(crate) failed_runs: OrdMap<Kind, u64>,
-    /// By the listers on this node, which report them.
-    pub(crate) list_failures: OrdMap<ChildId, ListFailure>,
+    pub(crate) singletons: Singletons,
     pub(crate) losses: Losses,
     pub(crate) lost_commits: LostCommitsLog,
     pub(crate) suspects: Suspects,
@@ -61,7 +61,8 @@ impl Health {
     pub(crate) fn measure(&mut self, now: Time, node: &Node, scope: ScopeId, stats: &mut ScopeStats) {
         let now = node.wall_time(now);
         stats.members_lost = self.losses.current(now).len() as u64;
-        stats.lists_failing = self.list_failures.len() as u64;
+        stats.lists_failing = self.singletons.count_failing_lists() as u64;
+        stats.periodic_jobs_failing = self.singletons.count_failing_jobs() as u64;
         stats.store_lost_commits = u64::from(self.lost_commits.current(now).is_some());
         stats.children_crash_looping = self.failures.count_crash_loops(now, |id| node.own_kind(scope, id).is_some());
     }

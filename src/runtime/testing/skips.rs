@@ -87,6 +87,13 @@ impl Cluster {
         self.due_work().is_empty()
     }
 
+    /// Sets the store's clock back, at most by what has been skipped. It is for haulout's own tests.
+    #[doc(hidden)]
+    pub fn undo_skip(&self, duration: Duration) {
+        let mut skipped = lock(&self.store().database.skipped);
+        *skipped = skipped.saturating_sub(micros(duration));
+    }
+
     fn store_time(&self) -> u64 {
         self.store().database.clock(self.world().schedule.now())
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use haulout::singletons::ChildOptions;
-use haulout::testing::{Cluster, Host};
+use haulout::testing::{Cluster, Host, Test};
 use haulout::{BoxError, ChildContext, Node, Supervisor, Which};
 
 use crate::{millis, secs};
@@ -26,6 +26,8 @@ pub(super) enum Listing {
 pub(super) struct State {
     pub(super) rows: Vec<Row>,
     pub(super) listing: Listing,
+    /// The nodes whose listings work whatever `listing` says.
+    pub(super) listing_works_on: Vec<String>,
     pub(super) listings: usize,
     /// The id and the arguments of every run so far.
     pub(super) starts: Vec<Row>,
@@ -42,11 +44,24 @@ pub(super) struct Release {
     pub(super) has_children: bool,
     pub(super) has_quarantine: bool,
     pub(super) options: ChildOptions,
+    pub(super) version: &'static str,
+    /// How the listings of this release go, unless they follow the state.
+    pub(super) listing: Option<Listing>,
+    /// Whether the singleton fails as soon as it has started.
+    pub(super) cleaner_fails: bool,
 }
 
 impl Release {
     pub(super) fn new(has_store: bool) -> Self {
-        Release { has_store, has_children: true, has_quarantine: false, options: ChildOptions::default() }
+        Release {
+            has_store,
+            has_children: true,
+            has_quarantine: false,
+            options: ChildOptions::default(),
+            version: "",
+            listing: None,
+            cleaner_fails: false,
+        }
     }
 }
 
@@ -102,12 +117,15 @@ impl App {
 
     async fn join(&self, host: Host, release: Release) -> Result<Supervisor, BoxError> {
         let mut scope = Node::builder(host.config()).start().await?.scope("s").quarantine(release.has_quarantine);
+        scope = scope.version(release.version);
         if release.has_children {
             let app = self.clone();
-            scope = scope
-                .singleton_with("cleaner", release.options.clone(), move |ctx| app.clone().work(String::new(), ctx));
+            let args = if release.cleaner_fails { "fails" } else { "" };
+            scope =
+                scope.singleton_with("cleaner", release.options.clone(), move |ctx| app.clone().work(args.into(), ctx));
             let app = self.clone();
-            let list = move || app.clone().list();
+            let name = host.name().to_owned();
+            let list = move || app.clone().list(name.clone(), release.listing);
             let app = self.clone();
             let follow = move |(_, args), ctx| app.clone().work(args, ctx);
             scope = scope.child_per_row_with("feeds", secs(10), release.options, list, follow);
@@ -118,10 +136,11 @@ impl App {
         Ok(scope.join().await?)
     }
 
-    async fn list(self) -> Result<Vec<Row>, BoxError> {
+    async fn list(self, node: String, listing: Option<Listing>) -> Result<Vec<Row>, BoxError> {
+        let works_here = self.state().listing_works_on.contains(&node);
         self.state().listings += 1;
         let rows = self.state().rows.clone();
-        let listing = self.state().listing;
+        let listing = if works_here { Listing::Works } else { listing.unwrap_or(self.state().listing) };
         match listing {
             Listing::Works => {}
             Listing::Fails => return Err("no such table".into()),
@@ -147,6 +166,8 @@ impl App {
         if args == "saves" {
             ctx.load::<u32>().await?;
             ctx.save(&7_u32).await?;
+        } else if args == "fails" {
+            return Err("wrong password".into());
         } else if args == "idle" {
             ctx.stopping().await;
         }
@@ -158,6 +179,12 @@ impl App {
         }
         Ok(())
     }
+}
+
+/// Like `seeds`, for a test that lasts longer than the kit's default of 15 minutes.
+pub(super) fn long_seeds(count: u64, body: impl AsyncFn(Cluster) -> Result<(), BoxError>) {
+    let count = if std::env::var_os("HAULOUT_TEST_ALL_SEEDS").is_some() { count } else { 1 };
+    Test::new().time_limit(secs(3_600)).run(0..count, body);
 }
 
 pub(super) fn any(cluster: &Cluster) -> Supervisor {

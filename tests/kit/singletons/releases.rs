@@ -15,7 +15,6 @@ fn a_dropped_list_ends_its_children_and_keeps_their_states() {
         let app = App::with_rows("1=saves 2=a");
         cluster.start(2, app.service(Release::new(true))).await?;
         any(&cluster).refresh_rows("feeds").await?;
-        any(&cluster).suspend_child("feeds/2").await?;
         cluster.deploy(app.service(Release { has_children: false, ..Release::new(true) })).await?;
         cluster.advance(secs(5)).await;
         assert_eq!((exclusivity(&cluster).await?.len(), &*problems(&cluster).await?), (0, ""));

@@ -1,7 +1,10 @@
 //! How children follow their rows.
 
-use haulout::testing::Cluster;
-use haulout::{ApplyError, BoxError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use haulout::testing::{Cluster, Host};
+use haulout::{ApplyError, BoxError, ChildContext, Node, Which};
 use tokio::task::JoinSet;
 
 use super::app::{App, Listing, Release, any, exclusivity, problems};
@@ -57,6 +60,8 @@ fn a_failed_listing_stops_no_child_and_shows_in_the_status() {
     let failures =
         [(Listing::Fails, "no such table"), (Listing::Panics, "a null column"), (hangs, "timed out after 30s")];
     with_rows("1=a", async |cluster, app| {
+        // With a second node, the lister would move there.
+        cluster.nodes()[1].leave().await?;
         for (listing, text) in failures {
             app.state().listing = listing;
             let error = change(cluster, app, "").await.unwrap_err();
@@ -172,6 +177,8 @@ fn a_long_list_is_applied_once_and_ends_with_its_release() {
 #[test]
 fn refreshes_do_not_flood_a_failing_database() {
     with_rows("1=a", async |cluster, app| {
+        cluster.nodes()[1].leave().await?;
+        cluster.advance(secs(1)).await;
         app.state().listing = Listing::Fails;
         let listings = app.state().listings;
         let flood = async {
@@ -181,6 +188,114 @@ fn refreshes_do_not_flood_a_failing_database() {
         };
         assert!(tokio::time::timeout(millis(2_500), flood).await.is_err());
         assert_eq!(app.state().listings, listings + 3);
+        Ok(())
+    });
+}
+
+/// Goal: a row that was deleted or changed during a stop of all nodes does not run again, and a listing that hangs keeps no row down.
+#[test]
+fn stored_rows_wait_briefly_for_the_first_listing() {
+    for (listing, starts) in [(Listing::Takes(millis(500)), 1), (Listing::Takes(secs(20)), 2)] {
+        seeds(5, async |cluster| {
+            let app = App::with_rows("1=a 2=a 3=a");
+            cluster.start(1, app.service(Release::new(true))).await?;
+            cluster.advance(secs(1)).await;
+            cluster.leave_all().await?;
+            app.set_rows("1=a 2=b");
+            app.state().listing = listing;
+            cluster.restart_stopped().await?;
+            cluster.advance(millis(2_200)).await;
+            let old_args = app.state().starts.iter().filter(|(id, args)| id == "feeds/2" && args == "a").count();
+            assert_eq!((app.starts_of("feeds/1"), old_args, app.starts_of("feeds/3")), (2, starts, starts));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn rows_do_not_wait_for_a_listing_in_a_deploy() {
+    seeds(5, async |cluster| {
+        let app = App::with_rows("1=a 2=a");
+        cluster.start(1, app.service(Release::new(true))).await?;
+        cluster.advance(secs(1)).await;
+        app.state().listing = Listing::Takes(secs(20));
+        cluster.deploy(app.service(Release::new(true))).await?;
+        cluster.advance(millis(100)).await;
+        assert_eq!(app.feeds(), "1=a 2=a");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_list_beyond_children_max_changes_no_child_and_does_not_move_the_lister() {
+    seeds(2, async |cluster| {
+        let count = Arc::new(AtomicU64::new(3));
+        let shared = count.clone();
+        let service = async move |host: Host| {
+            let mut config = host.config();
+            config.limits.children_max = 20;
+            let count = shared.clone();
+            let list =
+                move || std::future::ready(Ok(Vec::from_iter((0..count.load(Ordering::Relaxed)).map(|id| (id, ())))));
+            let follow = |_, ctx: ChildContext| async move {
+                ctx.stopping().await;
+                Ok(())
+            };
+            Ok(Node::builder(config)
+                .start()
+                .await?
+                .scope("s")
+                .child_per_row("feeds", secs(1), list, follow)
+                .join()
+                .await?)
+        };
+        cluster.start(2, service).await?;
+        cluster.advance(secs(2)).await;
+        let before = any(&cluster).which_children(Which::Global).await?;
+        count.store(21, Ordering::Relaxed);
+        cluster.advance(secs(20)).await;
+        assert!(problems(&cluster).await?.contains("the list has 21 rows"));
+        assert_eq!((before.len(), any(&cluster).which_children(Which::Global).await?), (4, before));
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn rows_that_keep_restarting_and_a_terminated_lister_show_in_the_status() {
+    with_rows("1=idle 2=idle", async |cluster, app| {
+        for other in ["1=idle 2=b", "1=idle"] {
+            for rows in [other, "1=idle 2=idle"].repeat(6) {
+                app.set_rows(rows);
+                cluster.advance(secs(10)).await;
+            }
+            assert!(problems(cluster).await?.starts_with("feeds keeps restarting the same children, such as feeds/2"));
+            assert_eq!(cluster.node_of("s", "feeds").supervisor().stats().await?.lists_failing, 1);
+            cluster.advance(secs(140)).await;
+            assert_eq!(problems(cluster).await?, "");
+        }
+
+        any(cluster).terminate_child("feeds").await?;
+        let text = problems(cluster).await?;
+        assert!(text.starts_with("feeds was terminated") && text.lines().count() == 1, "{text}");
+        Ok(())
+    });
+}
+
+#[test]
+fn stored_rows_wait_for_the_first_listing_beside_a_web_replica_too() {
+    seeds(5, async |cluster| {
+        let app = App::with_rows("1=a 2=a");
+        let worker = cluster.start(1, app.service(Release::new(true))).await?.remove(0);
+        cluster.start(1, app.service(Release { has_children: false, ..Release::new(true) })).await?;
+        cluster.advance(secs(1)).await;
+        worker.crash();
+        app.set_rows("1=a");
+        app.state().listing = Listing::Takes(millis(50));
+        cluster.advance(secs(1)).await;
+        worker.restart().await?;
+        cluster.advance(secs(15)).await;
+        assert_eq!((app.starts_of("feeds/1"), app.starts_of("feeds/2")), (2, 1));
         Ok(())
     });
 }

@@ -47,6 +47,9 @@ impl Cluster {
         if permit_wait(start).is_some() {
             self.queue.push(self.now, Scheduled::Report(node, boot, start.run, ChildEvent::AwaitsPermit(true)));
         }
+        if self.children.stalls(node, &start.spec) {
+            self.schedule_failing_attempts(node, boot, start);
+        }
         self.call_in_init(node, boot, start, &mut simulated);
         self.queue.push(simulated.due().unwrap_or(self.now), Scheduled::Child(node, boot, start.run));
         simulated

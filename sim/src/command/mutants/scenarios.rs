@@ -77,6 +77,7 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "on-demand-joiner-misses-a-start.toml",
     "on-demand-takeover-finds-a-new-child.toml",
     "only-faulty-children-are-left-for-a-test.toml",
+    "only-worker-restarts.toml",
     "operator-drains-a-node.toml",
     "operators-suspend-and-move.toml",
     "outside-backlog-of-one-kind.toml",
@@ -98,6 +99,7 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "runs-fail-on-one-host.toml",
     "second-crash-is-noticed-late.toml",
     "seeds-of-the-other-ip-version.toml",
+    "singletons-meet-a-faulty-host.toml",
     "stale-refusal.toml",
     "start-after-indirect-removal.toml",
     "start-up-child-outruns-its-range.toml",
@@ -142,4 +144,5 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "terminate-just-before-a-leave.toml",
     "terminate-on-a-node-with-another-list.toml",
     "two-of-three-hosts-are-lost.toml",
+    "two-roles-are-deployed.toml",
 ];

@@ -18,6 +18,7 @@ use crate::checker::history::{History, Life, scope_of};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::knowledge;
 use crate::checker::verdict::Violation;
+use crate::invariants::children::singletons::{may_be_dropped, may_be_replaced};
 use crate::invariants::command_index::{Entry, What, by_child, has_entry_changed, startup_specs, toggles};
 use crate::invariants::facts::{Facts, Report, began_to_end};
 use crate::invariants::{Cases, Checked, END, Evidence};
@@ -244,7 +245,9 @@ fn acknowledged_starts_stand(facts: &Facts<'_>, end: &AtEnd<'_>) -> Checked {
             let is_excused = losses.iter().any(|report| reports_loss(report, id, start))
                 || !knowledge.survives(start, core)
                 || knowledge.may_have_lost(start, &entries, done)
-                || may_have_ended_unstarted(facts, id, start, &entries);
+                || may_have_ended_unstarted(facts, id, start, &entries)
+                || may_be_replaced(facts.history, id)
+                || start.may_have_made().is_some_and(|spec| may_be_dropped(facts.history, &spec.kind));
             if cases.judges(is_excused) && !listed.contains(id) {
                 let detail = format!("{id} is gone, although its start was acknowledged and it was never terminated");
                 return Err(Violation::safety("no-start-lost", start.done(), detail).on(start.call.node).of(id));

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use haulout::proto::Command;
-use haulout::{ChildId, Restart, Spec};
+use haulout::{ChildId, ChildState, Restart, Spec};
 
 use crate::checker::verdict::Violation;
+use crate::invariants::children::singletons::is_singleton;
 use crate::invariants::command_index::{by_child, startup_specs};
 use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
@@ -103,8 +104,18 @@ pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Chec
     if lists.iter().any(|list| list != first) {
         return Ok(cases);
     }
+    // A suspended child outlasts its list, and `singletons-are-followed` knows when a singleton does.
+    let may_outlast = |id: &ChildId| {
+        let child = converged.iter().find(|child| child.id == *id);
+        child.is_some_and(|child| is_singleton(&child.kind) || matches!(child.state, ChildState::Suspended(_)))
+    };
     for id in ever.keys().filter(|id| listing.contains(**id) && !is_users(id)) {
-        let Some(listed) = first.get(*id) else { return broken(id, "runs, but no member lists it any more") };
+        let Some(listed) = first.get(*id) else {
+            if may_outlast(id) {
+                continue;
+            }
+            return broken(id, "runs, but no member lists it any more");
+        };
         let mut runs = view.journal.alive().filter(|run| evidence.core.contains(&run.node) && run.id == **id);
         if runs.any(|run| *run.spec != **listed) {
             return broken(id, "runs with a spec that differs from what every member lists");

@@ -24,6 +24,8 @@ const CLUSTER: &[Mutant] = &[
     ("restart-intensity", Rule::IntensityIsLimited, "children-fail-and-complete"),
     ("failing-moves-on", Rule::FailingIsDeclined, "host-can-start-no-child"),
     ("failing-runs-move-on", Rule::FailingRunsMove, "runs-fail-on-one-host"),
+    ("singletons-move-on", Rule::LoneChildrenAreTried, "singletons-meet-a-faulty-host"),
+    ("singletons-move-on", Rule::StalledChildrenMove, "singletons-meet-a-faulty-host"),
     ("faulty-children-stay", Rule::FaultyChildrenReturn, "child-fails-on-every-node"),
     ("killers-are-contained", Rule::KillersAreQuarantined, "child-ends-its-process"),
     ("flapping-nodes-rest", Rule::FlappingNodesAreReserves, "node-keeps-crashing"),
@@ -46,6 +48,8 @@ const COMMANDS: &[Mutant] = &[
     ("read-your-writes", Rule::SeenAsRanges, "commands-on-several-nodes"),
     ("newcomers-know", Rule::SettleByExchange, "child-stays-when-its-owner-joins"),
     ("no-start-lost", Rule::SeenAsRanges, "child-stays-when-its-owner-joins"),
+    ("singletons-are-followed", Rule::RolesFollowTheirLists, "two-roles-are-deployed"),
+    ("singletons-are-followed", Rule::SingletonsReplaceStartedChildren, "two-roles-are-deployed"),
     ("lists-are-followed", Rule::ListsAreFollowed, "lists-change-in-a-deploy"),
 ];
 

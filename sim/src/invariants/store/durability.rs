@@ -18,6 +18,7 @@ use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
 use crate::checker::store_log::{NEVER, RowChange};
 use crate::checker::verdict::Violation;
+use crate::invariants::children::singletons::may_be_dropped;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// What one command says about one child.
@@ -63,7 +64,7 @@ fn fate_of(call: &Call) -> Fate {
 struct Model<'a> {
     view: &'a View<'a>,
     effects: BTreeMap<&'a ChildId, Vec<Effect<'a>>>,
-    /// The start-up children that the lists of the nodes disagree about. They come and go without a command.
+    /// The start-up children that the lists of the nodes disagree about, and the rows of such listers. They come and go without a command.
     relisted: BTreeSet<&'a ChildId>,
     excused: usize,
 }
@@ -113,6 +114,9 @@ impl<'a> Model<'a> {
     }
 
     fn add(&mut self, call: &Call, id: &'a ChildId, spec: Option<&'a Spec>) {
+        if spec.is_some_and(|spec| may_be_dropped(&self.view.history, &spec.kind)) {
+            self.relisted.insert(id);
+        }
         let fate = fate_of(call);
         let called = call.called;
         let effects = self.effects.entry(id).or_default();

@@ -210,7 +210,8 @@ fn condition_of(cx: &Context, claim: &Claim, spec: &Spec, has_other_owner: bool)
         ClaimState::Backoff => Condition::Failing,
         _ if has_other_owner => Condition::Moving,
         ClaimState::Stopping => Condition::Stopping,
-        ClaimState::Running if claim.last_error.is_none() || !is_recent() => Condition::Running,
+        // A stalled run reports its own problem, which says more.
+        ClaimState::Running if claim.last_error.is_none() || claim.is_stalled() || !is_recent() => Condition::Running,
         _ if claim.last_error.is_some() => Condition::Failing,
         _ if is_first_after_move(claim.epoch, claim.restarts) => Condition::Moving,
         _ => Condition::Starting,

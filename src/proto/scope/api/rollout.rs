@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::proto::InstanceId;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
-use crate::proto::crdt::{Claim, ClaimState, HostBlame, MemberRecord};
+use crate::proto::crdt::{Claim, ClaimState, ClaimWait, HostBlame, MemberRecord};
 use crate::proto::scope::evidence::Losses;
 use crate::proto::scope::roster::{Roster, is_remaining};
 use crate::proto::scope::table::{Table, is_first_after_move};
@@ -254,17 +254,22 @@ impl KindProgress {
     fn note_older(&mut self, cx: &Context, claim: &Claim) {
         let is_working = works(cx, claim, Duration::ZERO);
         self.runs_on_older |= is_working;
-        self.fails_on_older |= !is_working && claim.last_error.is_some();
+        self.fails_on_older |= !is_working && error_of(claim).is_some();
     }
 
     fn note_newest(&mut self, cx: &Context, member: InstanceId, claim: &Claim) {
         self.is_tried = true;
         self.is_promising |= works(cx, claim, Duration::ZERO);
-        if let Some(error) = claim.shown_text() {
+        if let Some(error) = error_of(claim) {
             self.error = Some(error.into());
             self.failed_on = Some(member);
         }
     }
+}
+
+/// Returns the last error of a claim. A run whose first attempt is under way has neither failed nor worked.
+fn error_of(claim: &Claim) -> Option<&str> {
+    claim.shown_text().filter(|_| claim.wait() != Some(ClaimWait::FirstAttempt))
 }
 
 /// Returns how long a child must have been up to prove its kind. One that is meant to end may never get far.
@@ -279,5 +284,6 @@ fn proven_after(spec: &Spec) -> Duration {
 /// Whether a claim is of a run that has been up for this long, and has recovered from any earlier failure.
 fn works(cx: &Context, claim: &Claim, up_min: Duration) -> bool {
     let up = Duration::from_millis(cx.wall_ms().saturating_sub(claim.since_ms));
-    claim.state == ClaimState::Running && up >= if claim.last_error.is_some() { RECOVERED_AFTER } else { up_min }
+    let up_min = if claim.last_error.is_some() { RECOVERED_AFTER } else { up_min };
+    claim.state == ClaimState::Running && !claim.is_stalled() && up >= up_min
 }

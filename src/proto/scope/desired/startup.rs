@@ -9,7 +9,9 @@
 //!
 //! While a 0.1.0 node is in the scope, which publishes no list, all nodes behave as it does: a start-up child is started only once.
 
+mod kept_suspensions;
 mod lost_placeholders;
+mod roles;
 mod run_numbers;
 mod singletons;
 
@@ -17,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::lost_placeholders::LostPlaceholders;
+use self::roles::Lists;
 use self::run_numbers::first_run;
 use super::Writer;
 use crate::logging::line;
@@ -27,7 +30,7 @@ use crate::proto::crdt::{Capability, ChildKey, Desired, EntryName, Record};
 use crate::proto::scope::delivery::Notices;
 use crate::proto::scope::table::Table;
 use crate::proto::{Dot, InstanceId, Loss, Rule, ScopeId, Time, Wakeup};
-use crate::spec::{ChildId, ChildSpec, Kind, Spec};
+use crate::spec::{ChildId, ChildSpec, Kind, Spec, Suspension};
 use crate::status::Event;
 
 /// How long all members must have the same list before it is followed. The children that only a restarting node lists are removed only
@@ -36,6 +39,8 @@ const AGREED_FOR: Duration = Duration::from_secs(3);
 /// Members check their lists one after another at this interval, so that they don't all publish the same changes.
 const TURN: Duration = Duration::from_millis(200);
 const TURNS_MAX: usize = 20;
+/// How long children are kept whose list may only be missing for a while: the singletons and rows of a lost member, and suspended children.
+const KEPT_AFTER_LOSS: Duration = Duration::from_secs(600);
 /// How many removed start-up children are remembered by id.
 const REMOVED_MAX: usize = 32;
 
@@ -74,6 +79,11 @@ pub(crate) struct StartupList {
     hash: u64,
     /// The hash of the list that all members with a list have; 0 if none has one.
     agreed: Option<u64>,
+    /// When `agreed` last changed, or this node settled.
+    agreed_since: Time,
+    /// When the suspended children that the agreed list lacks are removed, if a timer is set for that.
+    suspensions_end: Option<Time>,
+    lists: Lists,
     /// Whether a 0.1.0 node was in the scope at the last change of members.
     was_mixed: bool,
     /// Whether a 0.1.0 node has been in the scope at any time since this node joined it.
@@ -137,6 +147,7 @@ impl Writer<'_> {
 
     /// Starts the listed children that have no record, when this node settles.
     pub(crate) fn start_listed(&mut self, cx: &mut Context) {
+        self.declarations.startup.agreed_since = cx.now();
         // The last 0.1.0 node may have gone while this one was settling, and could not write yet.
         let has_been_mixed = self.declarations.startup.has_been_mixed;
         if has_been_mixed && self.follows_lists(cx) && !cx.lacks(Rule::NewcomersWritePlaceholders) {
@@ -163,6 +174,7 @@ impl Writer<'_> {
         let Some(entry) = self.declarations.startup.entries.get(key) else { return };
         let spec = self.roster.desired_spec(entry.spec.clone());
         let suspension = self.table.live(key).and_then(|record| record.value.spec.suspension());
+        let suspension = suspension.map(|suspension| Suspension { is_listed: true, ..suspension });
         if suspension.is_some() && !cx.lacks(Rule::UpdatesKeepSuspensions) {
             // If there is no room for the suspension, the child gets its new spec when it is resumed.
             if let Ok(spec) = spec.with_suspension(suspension) {
@@ -201,9 +213,9 @@ impl Writer<'_> {
     /// Compares the lists of the members after they have changed.
     pub(crate) fn compare_lists(&mut self, cx: &mut Context) {
         let members = self.roster.iter().filter(|(_, member)| !member.record.left);
-        let mut hashes = members.map(|(_, member)| member.startup_hash).filter(|hash| *hash != 0);
-        let first = hashes.next().unwrap_or(0);
-        let agreed = hashes.all(|hash| hash == first).then_some(first);
+        let hashes = members.map(|(_, member)| member.startup_hash).filter(|hash| *hash != 0);
+        let has_other_lists = self.declarations.startup.lists.update(cx.now(), hashes.collect());
+        let agreed = self.declarations.startup.lists.agreed();
         self.check_reported_conflicts();
 
         let is_mixed = self.is_mixed();
@@ -214,7 +226,10 @@ impl Writer<'_> {
         list.has_been_mixed |= is_mixed;
         let was_mixed = std::mem::replace(&mut list.was_mixed, is_mixed);
         let agreed_before = std::mem::replace(&mut list.agreed, agreed);
-        if agreed_before == agreed && was_mixed == is_mixed {
+        if agreed_before != agreed {
+            list.agreed_since = cx.now();
+        }
+        if !has_other_lists && agreed_before == agreed && was_mixed == is_mixed {
             return;
         }
 
@@ -273,6 +288,7 @@ impl Writer<'_> {
         match (self.table.record(key), list.entries.get(key)) {
             (None, None) => return,
             (None, Some(_)) => list.disappeared = Some(cx.now()),
+            (Some(record), Some(entry)) if entry.is_blocked_by(record) => {}
             (Some(record), _) if !record.is_declared() || record.revision().is_some() => return,
             (Some(record), Some(entry)) if entry.is_satisfied_by(record) => return,
             (Some(_), _) => {}
@@ -306,6 +322,7 @@ impl Writer<'_> {
     /// publish that in its member record. `store_has_strangers` says whether a node that is no member here has a session.
     pub(crate) fn check_startup_list(&mut self, cx: &mut Context, store_has_strangers: bool) -> Option<ChildKey> {
         self.restore_placeholders(cx);
+        self.check_kept_suspensions(cx);
 
         let due = self.declarations.startup.next_check?;
         if due > cx.now() {
@@ -320,12 +337,15 @@ impl Writer<'_> {
 
         let is_agreed = self.declarations.startup.agreed == Some(self.declarations.startup.hash);
         let conflict = if is_agreed {
-            self.follow_list(cx);
-            self.remove_dropped_singletons(cx, store_has_strangers);
+            let keeps_suspended = self.keep_suspended(cx);
+            self.follow_list(cx, keeps_suspended);
+            self.remove_dropped_singletons(cx, store_has_strangers, keeps_suspended);
             None
         } else {
+            self.follow_own_role(cx);
             self.find_conflict()
         };
+        self.replace_blocking_children(cx, store_has_strangers);
 
         for (key, _) in self.declarations.startup.names() {
             match self.table.record(&key) {
@@ -338,10 +358,11 @@ impl Writer<'_> {
     }
 
     /// Removes the start-up children that the agreed list lacks, and replaces those that it has changed.
-    fn follow_list(&mut self, cx: &mut Context) {
+    fn follow_list(&mut self, cx: &mut Context, keeps_suspended: bool) {
         let is_ordinary =
             |record: &Record<Desired>| record.revision().is_none() && record.value.spec.kind.singleton_name().is_none();
-        let ended = self.remove_where(cx, |entry, record| entry.is_none() && is_ordinary(record));
+        let is_kept = |record: &Record<Desired>| keeps_suspended && record.value.spec.is_suspended();
+        let ended = self.remove_where(cx, |entry, record| entry.is_none() && is_ordinary(record) && !is_kept(record));
         let replaced = self.declared_where(|entry, record| entry.is_some_and(|entry| !entry.is_satisfied_by(record)));
         if ended + replaced.len() > 0 {
             line!(

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::Claims;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, ClaimWait, Owned, OwnedKey};
-use crate::proto::scope::table::WaitingFor;
+use crate::proto::scope::table::{Stall, WaitingFor};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Identity, Wakeup};
 
@@ -50,6 +50,11 @@ impl Claims<'_> {
             Some(WaitingFor::Lock(holder)) => Some(ClaimWait::Lock(holder)),
             Some(WaitingFor::Room) => Some(ClaimWait::Room),
             None if self.stops.is_waiting_for_save(run.id()) => Some(ClaimWait::Save),
+            None if state == ClaimState::Running => match run.stall() {
+                Some(Stall::Unproven) => Some(ClaimWait::FirstAttempt),
+                Some(Stall::Failed(error)) => Some(ClaimWait::Progress(error)),
+                None => None,
+            },
             None => None,
         };
         // A start that waits writes no first claim until it has a reason to give. Other members would take its removal for the end of a

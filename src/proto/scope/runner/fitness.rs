@@ -7,6 +7,7 @@
 //! | file | what it does with the record |
 //! |---|---|
 //! | `failures` | adds each failure, and passes the child on if its kind works elsewhere (`witnesses`) |
+//! | `stalls` | passes a child on whose run stays up while its work fails |
 //! | `recovery` | follows those children, and takes one back from time to time as a test, so that blame ends |
 //! | `takeovers` | decides whether this node takes a child that it owns |
 //! | `store_failures` | blames this node if only its loads and saves fail |
@@ -27,6 +28,7 @@ mod declines;
 mod failures;
 mod record;
 mod recovery;
+mod stalls;
 mod store_failures;
 mod takeovers;
 mod witnesses;

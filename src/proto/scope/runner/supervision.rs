@@ -276,6 +276,7 @@ impl Runner<'_> {
                 }
             }
             ChildEvent::Idle(timeout) => self.stops().handle_idle(cx, key, timeout),
+            ChildEvent::Progress(progress) => self.handle_progress(cx, key, progress),
             ChildEvent::Started => self.run_started(cx, key),
             ChildEvent::Declined(error) => {
                 self.table.remove_run_id(run);
@@ -334,6 +335,7 @@ impl Runner<'_> {
         let phase = run.phase();
         let epoch = run.epoch();
         let restart = run.spec().restart;
+        let is_given_up = run.past().is_some_and(|history| history.is_given_up);
         if let Some(error) = outcome.error() {
             run.history().last_error = Some(error.clone());
             self.state.failures += 1;
@@ -379,6 +381,7 @@ impl Runner<'_> {
         match phase {
             // The first arm that fits decides: a run that was told to stop does not restart in place, unless it was superseded.
             Phase::Stopping if run.is_stopped_as_idle() => self.end_idle(cx, key),
+            Phase::Stopping if is_given_up && !has_finished => self.pass_on_given_up(cx, key),
             Phase::Stopping if may_restart && restarts_after_superseded(cx, self.table, key) => self.back_off(cx, key),
             Phase::Stopping if !has_finished => self.end_run(cx, key),
             Phase::Starting if is_leaving && restart != Restart::Temporary => self.end_run(cx, key),

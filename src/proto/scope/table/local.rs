@@ -89,6 +89,15 @@ impl Phase {
     }
 }
 
+/// Why a run that is up does not count as working.
+#[derive(Debug)]
+pub(crate) enum Stall {
+    /// Its first attempt at its work has not ended.
+    Unproven,
+    /// Its last attempt has failed with this error.
+    Failed(Arc<str>),
+}
+
 /// A member that has asked for permission to start a child, with what is needed to answer it later.
 #[derive(Clone, Debug)]
 pub(crate) struct Asker {
@@ -206,6 +215,10 @@ pub(crate) struct History {
     pub(crate) start_wait: Option<Box<StartWait>>,
     /// Whether the current run was told to stop because a newer one has loaded its state.
     pub(crate) is_superseded: bool,
+    /// Why the current run makes no progress, although it is up.
+    pub(crate) stall: Option<Stall>,
+    /// Whether the current run was told to stop so that another member tries the child.
+    pub(crate) is_given_up: bool,
     /// The round in which other members that claim the child are asked to stop it.
     challenge: Option<Box<Round>>,
 }
@@ -340,6 +353,11 @@ impl Run {
         self.history.as_ref()?.last_error.as_ref()
     }
 
+    /// Returns why the run makes no progress, although it is up.
+    pub(crate) fn stall(&self) -> Option<&Stall> {
+        self.history.as_ref()?.stall.as_ref()
+    }
+
     /// Whether its last run failed and it waits for the next one.
     pub(crate) fn is_failing(&self) -> bool {
         self.phase.is_waiting() && self.failures() > 0
@@ -400,6 +418,8 @@ impl Run {
         if let Some(history) = &mut self.history {
             history.outlived_run = None;
             history.start_wait = None;
+            history.stall = None;
+            history.is_given_up = false;
         }
         // After concurrent starts with the same logical clock, the winning record may know nothing of this node's runs.
         let run = if self.epoch.birth == last.birth { last.run.max(self.epoch.run) } else { last.run };

@@ -57,6 +57,39 @@ subject! {
     /// - Profile: `faulty`
     FailingRunsMove,
 
+    /// A child that keeps failing is tried on a second node if no other member has a child of its kind, even if it has been up here.
+    ///
+    /// Without it: A singleton fails for ever on a replica with a wrong password, beside replicas that could run it.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/fitness/failures.rs` `decline_if_failing`
+    /// - Test: `sim/tests/rules/moves/singletons.rs` `the_only_child_of_a_kind_leaves_a_faulty_host`
+    /// - Scenario: `sim/regressions/singletons-meet-a-faulty-host.toml`
+    /// - Profile: `singletons`
+    LoneChildrenAreTried,
+
+    /// A run that stays up while three attempts at its work fail is stopped, if some member has not tried its child.
+    ///
+    /// Without it: A lister stays on the one replica where its query fails, and the children no longer follow the rows.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/fitness/stalls.rs` `give_up_if_failing`
+    /// - Test: `sim/tests/rules/moves/singletons.rs` `a_stalled_lister_finds_the_host_that_works`
+    /// - Scenario: `sim/regressions/singletons-meet-a-faulty-host.toml`
+    /// - Profile: `singletons`
+    StalledChildrenMove,
+
+    /// A node of a new version keeps declining the children that it can't test itself with, for as long as an older version runs them.
+    ///
+    /// Without it: A rolling update that an exclusive child has halted goes on after some minutes, until no node can run that child.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/fitness/recovery.rs` `halts_rollout`
+    /// - Test: `sim/tests/rules/moves/singletons.rs` `a_new_version_keeps_declining_what_it_cannot_test`
+    /// - Profile: `singletons`
+    /// - Unnoticed in random runs: their deploys have no readiness check
+    DeclinesOutlastRollouts,
+
     /// A node withdraws its decline of a child that has also failed on the next one.
     ///
     /// Without it: A child that has failed on two nodes never returns to the first, so its group stays uneven.

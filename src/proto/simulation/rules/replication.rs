@@ -212,8 +212,7 @@ subject! {
     /// - Protects: progress
     /// - Code: `src/proto/scope/desired/startup/singletons.rs` `remove_dropped_singletons`
     /// - Test: `sim/tests/rules/replication/startup_lists.rs` `the_children_of_rows_end_with_their_lister`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: listers are part of the runtime, so the test kit runs them under random faults instead
+    /// - Profile: `singletons`
     DroppedSingletonsEnd,
 
     /// Unlisted singletons and rows stay for 10 minutes after a member that had some was lost, and while the store shows a node that is no member.
@@ -223,8 +222,8 @@ subject! {
     /// - Protects: safety
     /// - Code: `src/proto/scope/desired/startup/singletons.rs` `remove_dropped_singletons`
     /// - Test: `sim/tests/rules/replication/startup_lists.rs` `the_singleton_of_a_lost_member_is_kept_for_a_while`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: they have no singletons
+    /// - Profile: `singletons`
+    /// - Unnoticed in random runs: a process without the lister that joins after a crash excuses the loss of the rows
     LostMembersKeepSingletons,
 
     /// A member that goes down after it has begun to leave does not count as lost, so its dropped singletons and rows end without the wait.
@@ -234,8 +233,8 @@ subject! {
     /// - Protects: progress
     /// - Code: `src/proto/scope/desired/startup/singletons.rs` `note_departed_singletons`
     /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_singleton_ends_after_an_unfinished_leave`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: they have no singletons
+    /// - Profile: `singletons`
+    /// - Unnoticed in random runs: any fault excuses a removal that waits
     LeavingMembersAreNotLost,
 
     /// A restart replaces the placeholder of a terminated singleton with its list entry.
@@ -245,9 +244,42 @@ subject! {
     /// - Protects: progress
     /// - Code: `src/proto/scope/desired/startup/singletons.rs` `relist_singleton`
     /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_restart_brings_a_terminated_singleton_back`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: they have no singletons
+    /// - Profile: `singletons`
+    /// - Unnoticed in random runs: they terminate no singleton
     RestartsRelistSingletons,
+
+    /// A suspended start-up child or row is removed only when the members have agreed for 10 minutes on a list without it.
+    ///
+    /// Without it: Beside a web replica, a restart of the only worker ends all suspensions.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/desired/startup/kept_suspensions.rs` `keep_suspended`
+    /// - Test: `sim/tests/rules/replication/singletons.rs` `a_suspension_outlasts_the_restart_of_the_only_worker`
+    /// - Scenario: `sim/regressions/only-worker-restarts.toml`
+    /// - Profile: `singletons`
+    SuspensionsOutlastLists,
+
+    /// While the lists differ, a start-up child follows the list of the members that have its kind, if those agree.
+    ///
+    /// Without it: If two roles share a scope, their singletons never get new options, and do not become exclusive when a store is added.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/desired/startup/roles.rs` `follow_own_role`
+    /// - Test: `sim/tests/rules/replication/singletons.rs` `each_role_follows_its_own_list`
+    /// - Scenario: `sim/regressions/two-roles-are-deployed.toml`
+    /// - Profile: `singletons`
+    RolesFollowTheirLists,
+
+    /// A singleton replaces a child that a user has started under its id, once no member has that child's kind.
+    ///
+    /// Without it: After a release has turned a started child into a singleton, the old child stays unplaced and the singleton never runs.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/desired/startup/singletons.rs` `replace_blocking_children`
+    /// - Test: `sim/tests/rules/replication/singletons.rs` `a_singleton_replaces_a_started_child_that_nobody_can_run`
+    /// - Scenario: `sim/regressions/two-roles-are-deployed.toml`
+    /// - Profile: `singletons`
+    SingletonsReplaceStartedChildren,
 
     /// A start-up child that a user has terminated leaves a placeholder.
     ///

@@ -24,6 +24,14 @@ struct Entry {
     listed: Listed,
 }
 
+/// How a listing differs from the set.
+pub(super) struct Change {
+    /// All children that the set should have.
+    pub(super) children: Vec<ChildSpec>,
+    /// The existing children that restart or end.
+    pub(super) stopped: Vec<ChildId>,
+}
+
 /// The rows of one listing beside the children of their set.
 pub(super) struct Comparison<'a> {
     /// The name of the list and a slash.
@@ -76,32 +84,38 @@ impl<'a> Comparison<'a> {
         Some(if self.bad_count == 1 { first.clone() } else { format!("{} rows are bad; {first}", self.bad_count) })
     }
 
-    /// Returns the children that the set should have, or `None` if it has them already.
-    pub(super) fn into_changed_list(self) -> Option<Vec<ChildSpec>> {
-        let mut is_changed = false;
+    /// Returns what has to change, or `None` if the set has the listed children already.
+    pub(super) fn into_change(self) -> Option<Change> {
+        let mut stopped = Vec::new();
         let mut children = Vec::new();
         let mut new = Vec::new();
         for (id, entry) in self.entries {
             match (entry.listed, entry.existing) {
                 (Listed::Valid(child), None) => new.push(child),
                 (Listed::Valid(child), Some(existing)) => {
-                    is_changed |= !child.is_equivalent_to(&existing);
+                    if !child.is_equivalent_to(&existing) {
+                        stopped.push(id);
+                    }
                     children.push(child);
                 }
                 (Listed::Bad, Some(existing)) => {
                     // It gets the current policies: without a store, one exclusive child would have the whole list refused.
                     let kept =
                         Spec { kind: existing.kind.clone(), args: existing.args.clone(), ..self.template.clone() };
-                    is_changed |= !kept.is_same(&existing);
+                    if !kept.is_same(&existing) {
+                        stopped.push(id.clone());
+                    }
                     children.push(ChildSpec::of_desired(id, &kept));
                 }
-                (Listed::Missing, Some(_)) => is_changed = true,
+                (Listed::Missing, Some(_)) => stopped.push(id),
                 (Listed::Missing | Listed::Bad, None) => {}
             }
         }
-        is_changed |= !new.is_empty();
+        if stopped.is_empty() && new.is_empty() {
+            return None;
+        }
         // An apply ends at the first start that exceeds `children_max`, so the updates go first.
         children.append(&mut new);
-        is_changed.then_some(children)
+        Some(Change { children, stopped })
     }
 }

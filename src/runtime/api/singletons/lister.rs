@@ -1,30 +1,31 @@
 //! The singleton that lists rows, and applies them as a set.
 //!
-//! It keeps nothing from one listing to the next, and compares each with the children of the scope. So any listing repairs what a
+//! It keeps no rows from one listing to the next, and compares each with the children of the scope. So any listing repairs what a
 //! partition, an operator or an interrupted apply has left.
 
-use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::task::coop::consume_budget;
 use tracing::{info, warn};
 
-use super::comparison::Comparison;
+use super::churn::Churn;
+use super::comparison::{Change, Comparison};
+use super::first_listing::FirstListing;
+use super::panics::caught;
 use super::row::EncodedRow;
 use crate::error::{ApplyError, BoxError, Unavailable};
 use crate::logging::{Escaped, target};
+use crate::proto::Progress;
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::inbox::Inbox;
 use crate::runtime::child::monitoring::handler_monitor::with_sources;
 use crate::runtime::child::reply_to::ReplyTo;
 use crate::runtime::child::runs::shortened;
 use crate::runtime::rpc::Request;
-use crate::runtime::sync::{BoxCall, panic_text};
+use crate::runtime::sync::BoxCall;
 use crate::spec::{ChildId, Kind, Spec};
 
 /// The wait after a failed listing, at first and at most. It doubles, and never exceeds the interval.
@@ -32,9 +33,11 @@ const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
 /// How often the rows are listed at once while the revision is refused. Another lister that keeps winning does the same work.
 const ATTEMPTS_MAX: usize = 3;
+/// When a first listing that has not returned is reported. A rollout takes a run that has been up for 15 s as proof that its kind works.
+const UNPROVEN_AFTER: Duration = Duration::from_secs(10);
 
 /// Rows that are encoded as they are read, so that the lister can yield in between.
-pub(super) type Rows = Box<dyn Iterator<Item = EncodedRow> + Send>;
+pub(super) type Rows = Box<dyn ExactSizeIterator<Item = EncodedRow> + Send>;
 
 /// A list of rows, as the service has declared it.
 pub(super) struct List {
@@ -43,6 +46,7 @@ pub(super) struct List {
     pub(super) interval: Duration,
     pub(super) timeout: Duration,
     pub(super) read: Box<dyn Fn() -> BoxCall<Result<Rows, BoxError>> + Send + Sync>,
+    pub(super) first_listing: Arc<FirstListing>,
 }
 
 /// Asks for a listing, and is answered when that is applied. It goes between versions of haulout, so its form must stay readable.
@@ -60,6 +64,11 @@ impl Request for Refresh {
 enum Failure {
     #[error("the listing failed, so no child was changed: {0}")]
     Listing(String),
+    #[error(
+        "the list has {count} rows, and limits.children_max allows {max} children, so no child was changed: check the query, or raise \
+         the limit on every node"
+    )]
+    TooLong { count: usize, max: usize },
     #[error("the list could not be applied: {0}")]
     Apply(#[from] ApplyError),
 }
@@ -70,8 +79,12 @@ struct Lister {
     /// The name and a slash, which is also the id of the set's revision.
     prefix: ChildId,
     template: Spec,
+    /// Whether the user's function has returned rows in this run.
+    has_listed: bool,
+    churn: Churn,
     /// What the status shows.
     reported: Option<Arc<str>>,
+    is_churn_reported: bool,
 }
 
 /// One run of a lister.
@@ -92,7 +105,9 @@ pub(super) async fn run(ctx: ChildContext, list: Arc<List>) -> Result<(), BoxErr
         let mut pause = list.interval;
         match result {
             Ok(bad_rows) => {
+                list.first_listing.end();
                 lister.report(bad_rows);
+                lister.report_churn();
                 for reply in served.drain(..) {
                     reply.send(());
                 }
@@ -102,6 +117,13 @@ pub(super) async fn run(ctx: ChildContext, list: Arc<List>) -> Result<(), BoxErr
             Err(Failure::Apply(ApplyError::Unavailable(Unavailable::Leaving))) => pause = pause.min(RETRY_MAX),
             Err(failure) => {
                 lister.report(Some(failure.to_string()));
+                if let Failure::Listing(error) = &failure
+                    && lister.moves_after(error).await
+                {
+                    // The callers get no answer, and repeat their requests to the next run.
+                    receive_until_stopped(&mut inbox, &mut waiting).await;
+                    return Ok(());
+                }
                 for reply in served.drain(..) {
                     reply.refuse(&failure);
                 }
@@ -154,11 +176,12 @@ impl Lister {
         let own = ctx.dispatcher().read(move |node| node.spec(scope, &id)).await?;
         let template = Spec { kind: Kind::new(&list.row_kind)?, ..own.ok_or("the lister was terminated")?.shown() };
         let prefix = ChildId::new(format!("{}/", list.name))?;
-        Ok(Lister { ctx, list, prefix, template, reported: None })
+        let churn = Churn::new(list.interval);
+        Ok(Lister { ctx, list, prefix, template, has_listed: false, churn, reported: None, is_churn_reported: false })
     }
 
     /// Makes the children follow the rows. Returns a description of the bad rows, if there are any.
-    async fn follow_rows(&self) -> Result<Option<String>, Failure> {
+    async fn follow_rows(&mut self) -> Result<Option<String>, Failure> {
         for _ in 1..ATTEMPTS_MAX {
             match self.list_and_apply().await {
                 Err(Failure::Apply(ApplyError::Outdated { .. } | ApplyError::SameRevision { .. })) => {}
@@ -168,22 +191,46 @@ impl Lister {
         self.list_and_apply().await
     }
 
-    async fn list_and_apply(&self) -> Result<Option<String>, Failure> {
+    async fn list_and_apply(&mut self) -> Result<Option<String>, Failure> {
         // The revision is read first. If another lister applies newer rows while this one is slow or paused, the older ones are refused.
         let revision = self.next_revision().await?;
+        let rows = caught(self.read_rows()).await.map_err(Failure::Listing)?;
+        // Each row takes ten times its size from here on, so a query that has lost its filter could use up the memory.
+        let max = self.ctx.dispatcher().read(|node| node.children_max()).await.map_err(ApplyError::from)?;
+        if rows.len() > max {
+            self.note_listed();
+            return Err(Failure::TooLong { count: rows.len(), max });
+        }
+
         let mut comparison = Comparison::new(&self.prefix, &self.template);
-        caught(self.add_rows(&mut comparison)).await.map_err(Failure::Listing)?;
+        caught(add_rows(rows, &mut comparison)).await.map_err(Failure::Listing)?;
         self.add_existing(&mut comparison).await?;
         let bad_rows = comparison.bad_rows();
-        let Some(children) = comparison.into_changed_list() else { return Ok(bad_rows) };
+        let change = comparison.into_change();
+        self.note_listed();
 
+        let stopped = match change {
+            Some(change) => self.apply(revision, change).await?,
+            None => Vec::new(),
+        };
+        self.churn.note_listing(self.ctx.monotonic_now(), stopped);
+        Ok(bad_rows)
+    }
+
+    /// Returns the children that were restarted or terminated.
+    async fn apply(&self, revision: u64, change: Change) -> Result<Vec<ChildId>, ApplyError> {
+        let Change { children, stopped } = change;
+        if stopped.is_empty() {
+            // All stored rows are current, and the new ones need not wait until the last of them is applied.
+            self.list.first_listing.end();
+        }
         let list = Escaped(&self.list.name);
         if children.is_empty() {
             warn!(target: target::SCOPE, %list, "the list of rows is empty, so all of its children stop; check its query if that is wrong");
         }
         let applied = self.ctx.supervisor().apply(&self.list.name, revision, children).await?;
         info!(target: target::SCOPE, %list, revision, %applied, "children follow the rows");
-        Ok(bad_rows)
+        Ok(stopped)
     }
 
     async fn next_revision(&self) -> Result<u64, ApplyError> {
@@ -193,19 +240,49 @@ impl Lister {
         Ok(applied.unwrap_or(0).saturating_add(1))
     }
 
-    /// Runs the user's function, and the `Display` and `Serialize` of its rows.
-    async fn add_rows(&self, comparison: &mut Comparison<'_>) -> Result<(), String> {
+    /// Runs the user's function.
+    async fn read_rows(&self) -> Result<Rows, String> {
+        let timers = &self.ctx.dispatcher().timers;
         let timeout = self.list.timeout;
-        let rows = match self.ctx.dispatcher().timers.timeout(timeout, (self.list.read)()).await {
-            Ok(Ok(rows)) => rows,
-            Ok(Err(error)) => return Err(with_sources(&*error)),
-            Err(_) => return Err(format!("it timed out after {}", humantime::format_duration(timeout))),
+        let mut listing = pin!(timers.timeout(timeout, (self.list.read)()));
+        let result = tokio::select! {
+            biased;
+            result = &mut listing => result,
+            () = timers.sleep(UNPROVEN_AFTER), if !self.has_listed => {
+                self.report_progress(Progress::Unproven);
+                listing.await
+            }
         };
-        for row in rows {
-            comparison.add_row(row);
-            consume_budget().await;
+        match result {
+            Ok(Ok(rows)) => Ok(rows),
+            Ok(Err(error)) => Err(with_sources(&*error)),
+            Err(_) => Err(format!("it timed out after {}", humantime::format_duration(timeout))),
         }
-        Ok(())
+    }
+
+    /// Reports that the user's function works on this node. What becomes of its rows would be the same on any other.
+    fn note_listed(&mut self) {
+        self.has_listed = true;
+        self.report_progress(Progress::Made);
+    }
+
+    /// Takes the same way to the protocol loop as the failures, so that the reports arrive in order.
+    fn report_progress(&self, progress: Progress) {
+        let run = self.ctx.run();
+        self.ctx.dispatcher().tell_loop(move |access| access.note_progress(run, progress));
+    }
+
+    /// Reports a failed listing. Returns whether the node stops this run, so that another member tries.
+    async fn moves_after(&self, error: &str) -> bool {
+        let run = self.ctx.run();
+        let scope = self.ctx.scope_id();
+        let id = self.ctx.id().clone();
+        let progress = Progress::Failed(shortened(&format!("the listing failed: {error}")));
+        let keeps_running = self.ctx.dispatcher().in_loop(move |mut access| {
+            access.lend().note_progress(run, progress);
+            access.read(|node| node.keeps_running(scope, &id))
+        });
+        keeps_running.await == Ok(false)
     }
 
     async fn add_existing(&self, comparison: &mut Comparison<'_>) -> Result<(), ApplyError> {
@@ -241,20 +318,41 @@ impl Lister {
         let id = self.ctx.id().clone();
         self.ctx.dispatcher().tell_loop(move |access| access.note_listing(scope, id, error));
     }
+
+    /// Shows in the status whether listings keep stopping the same children.
+    fn report_churn(&mut self) {
+        let example = self.churn.example().cloned();
+        if example.is_some() == self.is_churn_reported {
+            return;
+        }
+        if let Some(child) = &example {
+            let list = Escaped(&self.list.name);
+            let child = Escaped(child);
+            warn!(target: target::SCOPE, %list, %child, "listings keep restarting the same children; check their arguments and the query");
+        }
+        self.show_churn(example);
+    }
+
+    fn show_churn(&mut self, example: Option<ChildId>) {
+        self.is_churn_reported = example.is_some();
+        let scope = self.ctx.scope_id();
+        let id = self.ctx.id().clone();
+        self.ctx.dispatcher().tell_loop(move |access| access.note_churn(scope, id, example));
+    }
 }
 
 impl Drop for Lister {
     fn drop(&mut self) {
         self.report(None);
+        self.show_churn(None);
     }
 }
 
-/// Returns a panic as an error. It would otherwise put the lister into a backoff, in which it serves no request.
-async fn caught(listing: impl Future<Output = Result<(), String>>) -> Result<(), String> {
-    let mut listing = pin!(listing);
-    poll_fn(|cx| match catch_unwind(AssertUnwindSafe(|| listing.as_mut().poll(cx))) {
-        Ok(poll) => poll,
-        Err(panic) => Poll::Ready(Err(format!("it panicked: {}", panic_text(&*panic)))),
-    })
-    .await
+/// Runs the user's `Display` and `Serialize` of each row.
+async fn add_rows(rows: Rows, comparison: &mut Comparison<'_>) -> Result<(), String> {
+    for row in rows {
+        comparison.add_row(row);
+        consume_budget().await;
+    }
+    Ok(())
 }

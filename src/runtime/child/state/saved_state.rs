@@ -93,6 +93,14 @@ pub(in crate::runtime::child) struct OpenCommit {
     pub(in crate::runtime::child) state_change: StateChange,
 }
 
+/// Deserializes a state that was saved without a version.
+pub(super) fn decode_unversioned<S: DeserializeOwned>(state: &EncodedState) -> Result<S, LoadError> {
+    match state.version() {
+        0 => state.decode(),
+        found => Err(LoadError::NewerVersion { found, supported: 0 }),
+    }
+}
+
 /// # Saved state
 ///
 /// This state is in the scope's [store](crate::manual::store), and survives a crash.
@@ -126,11 +134,7 @@ impl ChildContext {
     /// ```
     #[doc(alias = "restore", alias = "read_state")]
     pub async fn load<S: DeserializeOwned>(&self) -> Result<Option<S>, LoadError> {
-        self.load_with(|state| match state.version() {
-            0 => state.decode(),
-            found => Err(LoadError::NewerVersion { found, supported: 0 }),
-        })
-        .await
+        self.load_with(decode_unversioned).await
     }
 
     /// Replaces the child's saved state, which may take up to 16 MiB. When this returns `Ok`, the database has committed it, so reply to a
@@ -199,6 +203,9 @@ impl ChildContext {
         &self,
         read: impl FnOnce(&EncodedState) -> Result<S, LoadError>,
     ) -> Result<Option<S>, LoadError> {
+        if self.is_saved_state_reserved() {
+            return Err(LoadError::Reserved);
+        }
         self.load_as(StateType::of::<S>(), read).await
     }
 
@@ -247,6 +254,9 @@ impl ChildContext {
 
     pub(in crate::runtime::child) fn check_save(&self) -> Result<Generation, SaveError> {
         let store = self.store_use().ok_or(SaveError::NoStore)?;
+        if self.is_saved_state_reserved() {
+            return Err(StateError::Reserved.into());
+        }
         store.with_mailbox(|mailbox| mailbox.check_save()).unwrap_or(Ok(Generation::default()))
     }
 

@@ -29,6 +29,8 @@ pub(crate) struct StateUse {
     reading: Reading,
     handed_over: Option<Bytes>,
     is_refused: bool,
+    /// Whether only haulout may inherit and hand over the run's state.
+    pub(in crate::runtime::child) is_reserved: bool,
 }
 
 impl StateUse {
@@ -42,9 +44,9 @@ impl StateUse {
         is_first
     }
 
-    /// Stores a handed-over state, and returns the one that it replaces.
-    pub(crate) fn hand_over(&mut self, state: Bytes) -> Option<Bytes> {
-        self.handed_over.replace(state)
+    /// Stores or withdraws a handed-over state, and returns the one that it replaces.
+    pub(crate) fn replace_handed_over(&mut self, state: Option<Bytes>) -> Option<Bytes> {
+        std::mem::replace(&mut self.handed_over, state)
     }
 
     /// Records that the run tried to hand over a state that is too large or does not serialize.

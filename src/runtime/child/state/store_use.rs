@@ -120,6 +120,8 @@ pub(crate) struct StoreUse {
     pub(in crate::runtime::child) postpones_idle: AtomicBool,
     /// Whether the run is an actor that only waits for a request.
     pub(in crate::runtime::child) is_parked: AtomicBool,
+    /// Whether only haulout may load and save the run's state.
+    pub(super) is_reserved: AtomicBool,
     /// Has a permit while no load or save is in progress. Closed when the run has ended.
     turn: Semaphore,
     inner: Mutex<Inner>,
@@ -139,6 +141,7 @@ impl StoreUse {
             aborts_process: AtomicBool::new(false),
             postpones_idle: AtomicBool::new(false),
             is_parked: AtomicBool::new(false),
+            is_reserved: AtomicBool::new(false),
             turn: Semaphore::new(1),
             inner: Mutex::default(),
         }

@@ -14,6 +14,7 @@ use crate::checker::history::{Call, Life};
 use crate::checker::journal::{Ending, Run};
 use crate::checker::scope_view::View;
 use crate::checker::verdict::Violation;
+use crate::invariants::children::singletons::is_lacked;
 use crate::invariants::disturbances::Disturbances;
 use crate::invariants::facts::{Facts, began_to_end};
 use crate::invariants::{Cases, Checked, Evidence};
@@ -68,6 +69,7 @@ pub(in crate::invariants) fn suspects_wait_briefly(evidence: &Evidence<'_>) -> C
         let due = at + NOTICED_WITHIN + wait + STARTED_WITHIN;
         let has_noticed = |life: &Life| facts.view(life.instance, crashed.instance, at + NOTICED_WITHIN) != Some(true);
         let is_judged = is_usual
+            && !is_lacked(&view.history, &run.spec.kind)
             && !faults.affect(outage.cut[0].began, due)
             && view.history.lives.iter().filter(|life| is_alive_at(life, due)).all(has_noticed)
             && !has_other_cause(view, outage, due);

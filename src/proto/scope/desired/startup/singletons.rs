@@ -8,21 +8,85 @@
 
 use std::time::Duration;
 
-use super::{AGREED_FOR, StartupList, TURN};
+use super::{AGREED_FOR, Entry, KEPT_AFTER_LOSS, StartupList, TURN};
+use crate::logging::line;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::desired::Writer;
 use crate::proto::scope::roster::Member;
-use crate::proto::{InstanceId, Rule, Wakeup};
-use crate::spec::Kind;
+use crate::proto::scope::table::Table;
+use crate::proto::{InstanceId, Rule, Time, Wakeup};
+use crate::spec::{ChildId, Kind};
 
 /// How many children one step of the protocol loop removes.
 const REMOVED_PER_STEP: usize = 2_048;
-/// How long the singletons and rows of a lost member are kept. They are only shown as unplaced meanwhile.
-const KEPT_AFTER_LOSS: Duration = Duration::from_secs(600);
+/// A singleton that differs from this node's list is reported when no member with a list has come or gone for this long. Until then, a
+/// deploy is probably under way.
+const REPORTED_AFTER: Duration = Duration::from_secs(60);
+
+impl Entry {
+    /// Whether this is a singleton or a lister, and a user has started a child of another kind under its id.
+    pub(super) fn is_blocked_by(&self, record: &Record<Desired>) -> bool {
+        let kind = &self.spec.spec().kind;
+        kind.singleton_name().is_some() && !record.is_declared() && record.value.spec.kind != *kind
+    }
+}
 
 impl StartupList {
+    /// Returns the entries that are singletons or listers.
+    fn singletons(&self) -> impl Iterator<Item = (&ChildKey, &Entry)> {
+        self.entries.iter().filter(|(_, entry)| entry.spec.spec().kind.singleton_name().is_some())
+    }
+
+    /// Whether a record blocks a singleton or a lister of this list.
+    pub(in crate::proto::scope::desired) fn is_blocked_by(&self, key: &ChildKey, record: &Record<Desired>) -> bool {
+        !self.singleton_kinds.is_empty() && self.entries.get(key).is_some_and(|entry| entry.is_blocked_by(record))
+    }
+
+    /// Returns the children that users have started under the ids of this list's singletons, with their kinds.
+    fn blocking_children<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = (&'a ChildKey, &'a Kind)> {
+        self.singletons().filter_map(|(key, entry)| {
+            let record = table.live(key).filter(|record| entry.is_blocked_by(record))?;
+            Some((key, &record.value.spec.kind))
+        })
+    }
+
+    /// Returns the singletons and listers that do not run as this list declares them, each with the end of a sentence that says so.
+    #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime reports the status"))]
+    pub(crate) fn unmet_singletons(&self, now: Time, table: &Table) -> Vec<(ChildId, String)> {
+        let has_lasted = now.since(self.lists.since) >= REPORTED_AFTER;
+        let mut unmet = Vec::new();
+        for (key, entry) in self.singletons() {
+            let Some(record) = table.record(key) else { continue };
+            let is_lister = entry.spec.spec().kind.lister_name().is_some();
+            let text = if record.is_ended() && is_lister {
+                "was terminated, so its children do not follow the rows: use haulout restart".to_owned()
+            } else if record.is_ended() || entry.matches(record) || !has_lasted {
+                continue;
+            } else if entry.is_blocked_by(record) {
+                let kind = &record.value.spec.kind;
+                format!(
+                    "does not run, because a child of the kind {kind} has its id: finish the deploy that removes that kind"
+                )
+            } else if record.is_declared() && self.agreed.is_none() {
+                "does not have its declared options, such as being exclusive, because its members have different start-up children: \
+                 finish the deploy, or use haulout terminate and then haulout restart"
+                    .to_owned()
+            } else {
+                continue;
+            };
+            unmet.push((key.id().clone(), text));
+        }
+        unmet
+    }
+
+    /// Whether a member may be missing whose singletons should not be removed or replaced.
+    fn misses_members(&self, cx: &Context, store_has_strangers: bool) -> bool {
+        let is_missing = store_has_strangers || cx.now() < self.singletons_kept_until;
+        is_missing && !cx.lacks(Rule::LostMembersKeepSingletons)
+    }
+
     /// Whether a record is the child of a row, and this list lacks its lister.
     pub(in crate::proto::scope::desired) fn lacks_lister_of(&self, record: &Record<Desired>) -> bool {
         let Some(name) = record.value.spec.kind.list_name() else { return false };
@@ -48,30 +112,53 @@ fn is_lost(cx: &Context, member: &Member) -> bool {
 
 impl Writer<'_> {
     /// Notes how members with other singletons have gone, before they are removed. A later leave shows that a deploy is dropping those.
-    pub(crate) fn note_departed_singletons(&mut self, cx: &Context, down: &OrdSet<InstanceId>) {
-        let list = &mut self.declarations.startup;
+    /// The same holds for members that could run a child which blocks a singleton of this node.
+    pub(crate) fn note_departed_singletons(&mut self, cx: &mut Context, down: &OrdSet<InstanceId>) {
+        let list = &self.declarations.startup;
+        let blocking = Vec::from_iter(list.blocking_children(self.table).map(|(_, kind)| kind.clone()));
         let is_foreign = |kind: &Kind| kind.singleton_name().is_some() && !list.singleton_kinds.contains(kind);
+        let is_concerned = |kind: &Kind| is_foreign(kind) || blocking.contains(kind);
         let members = down.iter().filter_map(|instance| self.roster.get(*instance));
-        let departed = Vec::from_iter(members.filter(|member| member.record.kinds.iter().any(is_foreign)));
+        let departed = Vec::from_iter(members.filter(|member| member.record.kinds.iter().any(is_concerned)));
+
+        let list = &mut self.declarations.startup;
         if departed.iter().any(|member| is_lost(cx, member)) {
             list.singletons_kept_until = cx.now() + KEPT_AFTER_LOSS;
         } else if departed.iter().any(|member| member.record.left) {
             // Only a finished leave ends the wait. A member that has merely begun one may be cut off, together with the lost ones.
             list.singletons_kept_until = cx.now();
         }
+        // A member without start-up children changes no agreement when it goes, so nothing else would lead to a check.
+        if !blocking.is_empty() && !departed.is_empty() {
+            self.schedule_check(cx);
+        }
     }
 
     /// Removes the singletons and listers that the agreed list lacks, and the children of their rows.
-    pub(super) fn remove_dropped_singletons(&mut self, cx: &mut Context, store_has_strangers: bool) {
+    pub(super) fn remove_dropped_singletons(
+        &mut self,
+        cx: &mut Context,
+        store_has_strangers: bool,
+        keeps_suspended: bool,
+    ) {
         let list = &self.declarations.startup;
+        // A suspended lister would not start its children again when its node is back, so they are kept with it.
+        let suspended = self.table.suspended().filter_map(|key| self.table.live(key));
+        let suspended_lists: OrdSet<&str> =
+            suspended.filter_map(|record| record.value.spec.kind.lister_name()).collect();
+        let is_kept = |record: &Record<Desired>| {
+            let spec = &record.value.spec;
+            let has_suspended_lister = || spec.kind.list_name().is_some_and(|name| suspended_lists.contains(&name));
+            keeps_suspended && (spec.is_suspended() || has_suspended_lister())
+        };
+
         let live = self.table.iter().filter_map(|(key, entry)| Some((key, entry.live()?)));
-        let dropped = live.filter(|(key, record)| list.has_dropped(key, record));
+        let dropped = live.filter(|(key, record)| list.has_dropped(key, record) && !is_kept(record));
         let keys: Vec<ChildKey> = dropped.take(REMOVED_PER_STEP).map(|(key, _)| key.clone()).collect();
         if keys.is_empty() || cx.lacks(Rule::DroppedSingletonsEnd) {
             return;
         }
-        let misses_members = store_has_strangers || cx.now() < list.singletons_kept_until;
-        if misses_members && !cx.lacks(Rule::LostMembersKeepSingletons) {
+        if list.misses_members(cx, store_has_strangers) {
             self.check_again(cx, AGREED_FOR);
             return;
         }
@@ -79,6 +166,37 @@ impl Writer<'_> {
         self.remove_all(cx, &keys, "no running release has it");
         if keys.len() == REMOVED_PER_STEP {
             self.check_again(cx, TURN);
+        }
+    }
+
+    /// Replaces the children that users have started under the ids of this node's singletons, once no member can run them.
+    ///
+    /// Other start-up children leave such a child alone, because commands take precedence over their lists. But a user can't update a
+    /// child to a singleton, so a release that turns one into a singleton has no other way.
+    pub(super) fn replace_blocking_children(&mut self, cx: &mut Context, store_has_strangers: bool) {
+        let list = &self.declarations.startup;
+        let is_known = |kind: &Kind| self.roster.iter().any(|(_, member)| member.record.kinds.contains(kind));
+        let mut replaced = Vec::new();
+        for (key, kind) in list.blocking_children(self.table) {
+            if !is_known(kind) && self.is_agreed_for(&list.entries[key].spec.spec().kind) {
+                replaced.push((key.clone(), kind.clone()));
+            }
+        }
+        if replaced.is_empty() || cx.lacks(Rule::SingletonsReplaceStartedChildren) {
+            return;
+        }
+        if list.misses_members(cx, store_has_strangers) {
+            self.check_again(cx, AGREED_FOR);
+            return;
+        }
+
+        for (key, kind) in replaced {
+            line!(
+                SCOPE,
+                [scope = self.table.scope_name(), id = key.id().clone(), kind],
+                info!(scope = &*scope, child = %id, %kind, "a singleton replaces a child whose kind no member has any more")
+            );
+            self.write_listed(cx, &key);
         }
     }
 

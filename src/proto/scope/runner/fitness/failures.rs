@@ -82,12 +82,14 @@ impl Runner<'_> {
         if failure.count < FAILURES_MAX {
             return false;
         }
+        // An on-demand child that keeps failing is removed instead.
+        let is_alone = !failure.spec.is_on_demand() && self.kinds().lacks_evidence(cx, kind);
         let record = self.state.fitness.of(kind);
         // Without evidence that the kind works elsewhere, only a few children are passed on to find out. For one that has been up here,
-        // that is worth it only if a member with an older version may take it.
+        // that is worth it only if a member with an older version may take it, or if no sibling can ever give that evidence.
         let has_room_for_probe = record.cases.len() < PROBES_MAX;
         let is_worth_a_try = if failure.was_up {
-            has_room_for_probe && self.roster.may_fall_back(self.table.me(), &failure.spec)
+            has_room_for_probe && (is_alone || self.roster.may_fall_back(self.table.me(), &failure.spec))
         } else {
             has_room_for_probe || record.witnesses.were_up_at(failure.began)
         };
@@ -210,6 +212,13 @@ impl Kinds<'_> {
             // A new host has taken running children over. They should not be down for 30 s to find out what it lacks.
             record.witnesses.were_up_at(failure.began)
         }
+    }
+
+    /// Whether no child of a kind is on another member, and none works here. Only a move can then show whether this node is at fault.
+    fn lacks_evidence(&mut self, cx: &Context, kind: &Kind) -> bool {
+        self.state.fitness.of(kind).witnesses.are_lacking()
+            && !self.works_here(cx.now(), kind)
+            && !cx.lacks(Rule::LoneChildrenAreTried)
     }
 
     /// Whether several children of a kind keep failing here, and none works. One alone may be faulty itself.

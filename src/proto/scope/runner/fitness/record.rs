@@ -17,6 +17,7 @@ use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::{ChildKey, HostBlame};
 use crate::proto::{Dot, InstanceId, Time};
+use crate::spec::{Restart, Spec};
 
 /// How long a run must stay up to show that its kind works on its node. That `init` has returned shows little, because many children
 /// connect only in `run`. If a dependency fails for all nodes, the runs on all of them end within this time.
@@ -32,6 +33,10 @@ const CASES_MAX: usize = 65_536;
 const TEST_PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(5 * 60) };
 /// The longest pause before a test with a child that has to start anyway, which interrupts nothing.
 const FREE_TEST_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+pub(super) fn never_moves_back(spec: &Spec) -> bool {
+    spec.stays() || spec.restart == Restart::Temporary
+}
 
 /// What this node has seen of one kind: the children that have failed here, whom that counts against, and its tests.
 #[derive(Debug, Default)]
@@ -50,6 +55,8 @@ pub(super) struct Record {
     /// When a run of the kind was last found to work here.
     pub(super) worked_at: Option<Time>,
     pub(super) blame: Option<Blame>,
+    /// Whether its runs stay up when their work fails, and report that instead (`stalls`).
+    pub(super) reports_progress: bool,
     pub(super) tests: Tests,
 }
 
@@ -165,6 +172,14 @@ impl Record {
         }
     }
 
+    /// Whether a running child may be stopped for a test.
+    pub(super) fn may_test(&self, spec: &Spec) -> bool {
+        // Stopping a lister interrupts nothing. A periodic job would pass its test merely by waiting for its next tick.
+        let is_lister = spec.kind.lister_name().is_some();
+        let is_suited = is_lister || !spec.is_exclusive() && !self.reports_progress;
+        is_suited && !never_moves_back(spec)
+    }
+
     /// Whether this node may leave children of the kind on other members without declining them.
     pub(super) fn may_defer(&self) -> bool {
         !self.has_started || self.passed_on().next().is_some()
@@ -172,7 +187,8 @@ impl Record {
 
     /// Forgets all that counts against this node, and returns the children that it has declined.
     pub(super) fn reset(&mut self, has_started: bool) -> OrdSet<ChildKey> {
-        let before = std::mem::replace(self, Record { has_started, ..Record::default() });
+        let reports_progress = self.reports_progress;
+        let before = std::mem::replace(self, Record { has_started, reports_progress, ..Record::default() });
         self.cases = before.cases;
         self.cases.retain(|_, case| matches!(case.verdict, Attribution::Child { .. }));
         before.declined

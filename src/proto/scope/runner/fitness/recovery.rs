@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::failures::share_new_version;
-use super::record::{Attribution, Blame, Cause, FAILURES_MAX, Record, WORKS_AFTER};
+use super::record::{Attribution, Blame, Cause, FAILURES_MAX, Record, WORKS_AFTER, never_moves_back};
 use super::witnesses::Witness;
 use crate::logging::line;
 use crate::proto::context::{Context, ScopeTimer};
@@ -18,26 +18,17 @@ use crate::proto::scope::runner::supervision::start_error;
 use crate::proto::scope::runner::{Kinds, Runner};
 use crate::proto::scope::table::{Phase, Table};
 use crate::proto::{Dot, Rule, Time, Wakeup};
-use crate::spec::{Kind, Restart, Spec};
+use crate::spec::Kind;
 
 /// How often the evidence is reviewed while this node leaves children to others.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 /// After this time, a test whose child has not begun to move is given up. The child may have been terminated, or belong elsewhere by now.
 const BEGINS_WITHIN: Duration = Duration::from_secs(5);
 
-/// Whether a running child may be stopped for a test.
-pub(super) fn may_be_tested(spec: &Spec) -> bool {
-    !never_moves_back(spec) && !spec.is_exclusive()
-}
-
-fn never_moves_back(spec: &Spec) -> bool {
-    spec.stays() || spec.restart == Restart::Temporary
-}
-
 /// Whether a claim shows that the child has failed as often on that member as it had to here. One that fails slowly never backs off.
 fn keeps_failing(claim: &Claim) -> bool {
     let failures = claim.restarts.saturating_add(u32::from(claim.state == ClaimState::Backoff));
-    claim.last_error.is_some() && failures >= FAILURES_MAX
+    claim.last_error.is_some() && failures >= FAILURES_MAX && !claim.is_stalled()
 }
 
 /// Returns the verdict on a child that was passed on, given the run that was seen last.
@@ -112,6 +103,7 @@ impl Kinds<'_> {
         let record = self.state.fitness.of(kind);
         let mut faulty = Vec::new();
         let mut error = None;
+        let may_blame = !record.reports_progress;
         // A child that this node has taken back is judged by its run here, so its case is dropped unless the fault is the child's.
         record.cases.retain(|key, case| {
             let is_back = self.table.run(key).is_some() && !matches!(case.verdict, Attribution::Child { .. });
@@ -122,12 +114,12 @@ impl Kinds<'_> {
             case.verdict = follow(now, self.table, self.roster, key, seen);
             match case.verdict {
                 Attribution::Child { .. } => faulty.push(key.clone()),
-                Attribution::Node => {
+                Attribution::Node if may_blame => {
                     let decline = self.table.declines(key, case.version).find(|(member, _)| *member == me);
                     let text = decline.and_then(|(_, claim)| claim.last_error.as_ref());
                     error = Some(start_error(text.map(|text| Arc::from(text.as_str())).as_ref()));
                 }
-                Attribution::Open(_) => {}
+                Attribution::Node | Attribution::Open(_) => {}
             }
         }
 
@@ -160,7 +152,7 @@ impl Kinds<'_> {
             return;
         };
 
-        let run = self.table.run(&key);
+        let run = self.table.run(&key).filter(|run| run.stall().is_none());
         if run.is_some_and(|run| run.phase() == Phase::Running && now.since(run.started()) >= WORKS_AFTER) {
             if self.state.fitness.cause(kind).is_some() {
                 line!(
@@ -185,6 +177,15 @@ impl Kinds<'_> {
     /// Takes a child back that works on another member.
     fn move_for_test(&mut self, cx: &mut Context, kind: &Kind) {
         let now = cx.now();
+        if self.review_stalled(cx, kind) {
+            return;
+        }
+        if self.halts_rollout(kind) && !cx.lacks(Rule::DeclinesOutlastRollouts) {
+            let tests = &mut self.state.fitness.of(kind).tests;
+            tests.end_in_vain(now);
+            tests.lacks_subject = true;
+            return;
+        }
         self.withdraw_untestable(cx, kind);
         let mut away = self.deferred(|other| other == kind);
         let record = self.state.fitness.of(kind);
@@ -198,7 +199,7 @@ impl Kinds<'_> {
         let mut once_faulty = Vec::new();
         for key in &away {
             let Some(desired) = self.table.live(key) else { continue };
-            if !may_be_tested(&desired.value.spec) || Witness::find(now, self.table, key).is_none() {
+            if !record.may_test(&desired.value.spec) || Witness::find(now, self.table, key).is_none() {
                 continue;
             }
             match record.verdict(now, key, desired.dot) {
@@ -234,6 +235,22 @@ impl Kinds<'_> {
         self.table.mark(key);
     }
 
+    /// Whether this node has the version that is being deployed, and has declined only children that it can't test itself with, one of
+    /// which runs on an older version. Those declines are what halts the update, so they must not end merely because time has passed.
+    fn halts_rollout(&self, kind: &Kind) -> bool {
+        let Some(record) = self.state.fitness.kinds.get(kind) else { return false };
+        let mut runs_on_older = false;
+        for key in &record.declined {
+            let Some(desired) = self.table.live(key) else { continue };
+            let spec = &desired.value.spec;
+            if record.may_test(spec) || !self.roster.may_fall_back(self.table.me(), spec) {
+                return false;
+            }
+            runs_on_older |= self.table.up_elsewhere(key).is_some_and(|other| !self.roster.may_fall_back(other, spec));
+        }
+        runs_on_older
+    }
+
     /// Ends the blame for a kind of which no child can be taken for a test. Those children stay away until one has to start anyway.
     fn end_untestable_blame(&mut self, kind: &Kind, away: &[ChildKey]) {
         for key in away {
@@ -252,7 +269,7 @@ impl Kinds<'_> {
         for key in &record.declined {
             let Some(desired) = self.table.live(key) else { continue };
             let is_open = matches!(record.verdict(cx.now(), key, desired.dot), Some(Attribution::Open(_)));
-            if !may_be_tested(&desired.value.spec) && !is_open && self.table.up_elsewhere(key).is_some() {
+            if !record.may_test(&desired.value.spec) && !is_open && self.table.up_elsewhere(key).is_some() {
                 untestable.push((key.clone(), desired.dot));
             }
         }

@@ -5,7 +5,6 @@
 
 use super::Course;
 use super::record::{Attribution, Cause};
-use super::recovery::may_be_tested;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::runner::{Decisions, Kinds};
@@ -81,7 +80,7 @@ impl Kinds<'_> {
             self.state.fitness.has_deferred = true;
             let record = self.state.fitness.of(&spec.kind);
             // The next test can take this child, although the last one found none.
-            if may_be_tested(spec) {
+            if record.may_test(spec) {
                 record.tests.lacks_subject = false;
             }
         }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState};
 use crate::proto::scope::table::Table;
 use crate::proto::{Epoch, InstanceId, Time};
 use crate::spec::Kind;
@@ -25,17 +25,21 @@ pub(super) struct Witness {
     pub(super) since: Time,
 }
 
+fn is_working(claim: &Claim) -> bool {
+    claim.state == ClaimState::Running && !claim.is_stalled()
+}
+
 impl Witness {
     /// Returns the run of a child on another member, if it is up.
     pub(super) fn find(now: Time, table: &Table, key: &ChildKey) -> Option<Witness> {
-        let (member, claim) = table.foreign_claims(key).find(|(_, claim)| claim.state == ClaimState::Running)?;
+        let (member, claim) = table.foreign_claims(key).find(|(_, claim)| is_working(claim))?;
         Some(Witness { member, epoch: claim.epoch, since: now })
     }
 
     /// Whether that same run is still up.
     pub(super) fn is_up(&self, table: &Table, key: &ChildKey) -> bool {
         let claim = table.claim(key, self.member).and_then(|record| record.value.claim());
-        claim.is_some_and(|claim| claim.state == ClaimState::Running && claim.epoch == self.epoch)
+        claim.is_some_and(|claim| is_working(claim) && claim.epoch == self.epoch)
     }
 }
 
@@ -48,6 +52,8 @@ pub(super) struct Witnesses {
     found_none: bool,
     /// When runs were first found again after that.
     back_since: Time,
+    /// Whether the last search has found a child on another member, whether or not that child was up.
+    has_child_elsewhere: bool,
 }
 
 impl Witnesses {
@@ -60,6 +66,7 @@ impl Witnesses {
         }
 
         self.searched = Some(now);
+        self.has_child_elsewhere = !self.runs.is_empty();
         let wanted = WITNESSES_MAX.min(PER_MEMBER_MAX * members.saturating_sub(1));
         for (key, entry) in table.iter() {
             if self.runs.len() >= wanted {
@@ -68,6 +75,7 @@ impl Witnesses {
             if entry.record().is_none_or(|record| record.value.spec.kind != *kind) {
                 continue;
             }
+            self.has_child_elsewhere |= table.is_claimed_elsewhere(key);
             let Some(witness) = Witness::find(now, table, key) else { continue };
             let on_member = self.runs.iter().filter(|(_, other)| other.member == witness.member).count();
             if on_member < PER_MEMBER_MAX && !self.runs.iter().any(|(other, _)| other == key) {
@@ -79,6 +87,11 @@ impl Witnesses {
         if had_none && !self.found_none {
             self.back_since = now;
         }
+    }
+
+    /// Whether no other member has a child of the kind, so that watching can never show whether the kind works there.
+    pub(super) fn are_lacking(&self) -> bool {
+        !self.has_child_elsewhere
     }
 
     /// Whether a run has stayed up for `length` since this time.

@@ -1,0 +1,38 @@
+//! A periodic job in `describe` and `status`.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, SystemTime};
+
+use haulout::singletons::Schedule;
+use haulout::{BoxError, Config, Node, Security, Store};
+
+use crate::cluster::{Cluster, KEY, has, until};
+
+#[tokio::test]
+async fn an_operator_sees_the_ticks_and_the_last_error_of_a_job() -> Result<(), BoxError> {
+    static HAS_RUN: AtomicBool = AtomicBool::new(false);
+    let cluster = Cluster::without_nodes();
+    let security = Security::Keyring { keys: vec![KEY.parse()?], file: None, env: None };
+    let node = Node::builder(Config { security, ..Config::default() }).start().await?;
+    let store = Store::connect(&format!("sqlite:{}", cluster.folder.join("store.db").display())).await?;
+
+    // The first tick succeeds and the second fails. The third is a day later. They count from the start of the job.
+    let start = OnceLock::new();
+    let next = move |after: SystemTime| {
+        let ticks = [1, 2, 86_400].map(|seconds| *start.get_or_init(|| after) + Duration::from_secs(seconds));
+        ticks.into_iter().find(|tick| *tick > after)
+    };
+    let schedule = Schedule::from_fn(next).catch_up(true).retries(0);
+    let report =
+        async |_, _| if HAS_RUN.swap(true, Ordering::Relaxed) { Err("no such table\x1b".into()) } else { Ok(()) };
+    node.scope("jobs").store(store).periodic("report", schedule, report).join().await?.ready().await?;
+
+    let problem = r"report has a tick that failed and was given up: no such table\u{1b}";
+    until("the failure", async || has(&cluster.run("haulout status").await.text, problem)).await;
+    let phrases = ["next tick", "in 23h", "last finished tick", r"last tick error no such table\u{1b} (attempt 1 of"];
+    cluster.run("haulout describe report").await.expect(0, &phrases);
+    let job = cluster.json("haulout describe report").await["periodic"].take();
+    assert!(job["finished_tick"].as_str() < job["failed_tick"].as_str() && job["is_failing"] == true, "{job}");
+    Ok(node.leave().await?)
+}

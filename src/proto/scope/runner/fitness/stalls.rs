@@ -1,0 +1,120 @@
+//! Moves a child whose run stays up while its attempts at its work fail, such as a lister whose query fails on this node.
+//!
+//! Such a run must not end with each failure, because it would answer no calls during its backoffs. So it reports its [`Progress`], and
+//! its claim says while it is *stalled*. A stalled run is no evidence that its kind works, neither for other nodes nor for a rollout.
+//!
+//! The child goes to one member after another, and stays on the last one that has not declined it. Unlike failed runs, that never leads
+//! to blame on a host: an outage of a few seconds would be blamed on every member that the child has passed meanwhile.
+
+use std::mem::discriminant;
+use std::sync::Arc;
+
+use super::record::{Attribution, FAILURES_MAX};
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::scope::runner::{Kinds, Runner};
+use crate::proto::scope::table::{Phase, Stall};
+use crate::proto::{Progress, Rule};
+use crate::spec::Kind;
+use crate::status::reasons::StopReason;
+
+impl Runner<'_> {
+    /// Handles what a run reports about an attempt.
+    pub(in super::super) fn handle_progress(&mut self, cx: &mut Context, key: &ChildKey, progress: Progress) {
+        let Some(run) = self.table.run_mut(key).filter(|run| run.phase() == Phase::Running) else { return };
+        self.state.fitness.of(&run.spec().kind).reports_progress = true;
+        match progress {
+            Progress::Made => {
+                run.end_failures();
+                self.set_stall(cx, key, None);
+            }
+            Progress::Unproven => self.set_stall(cx, key, Some(Stall::Unproven)),
+            Progress::Failed(error) => {
+                run.count_failure(cx.now(), false);
+                self.set_stall(cx, key, Some(Stall::Failed(error.clone())));
+                self.give_up_if_failing(cx, key, error);
+            }
+        }
+    }
+
+    fn set_stall(&mut self, cx: &mut Context, key: &ChildKey, stall: Option<Stall>) {
+        let Some(run) = self.table.run_mut(key) else { return };
+        // The text of an error may differ at each attempt, and is not worth a message to all members.
+        if run.stall().map(discriminant) != stall.as_ref().map(discriminant) {
+            run.history().stall = stall;
+            self.claims().write_claim(cx, key, ClaimState::Running);
+        }
+    }
+
+    /// Stops a run whose attempts keep failing, if some member has not tried the child.
+    fn give_up_if_failing(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+        let Some(run) = self.table.run(key) else { return };
+        let next = self.owners().next_other(key, run.spec(), run.version());
+        let tests = &mut self.state.fitness.of(&run.spec().kind).tests;
+        // The attempts before the test have failed here already, so one more is enough.
+        let is_test = tests.subject.as_ref() == Some(key);
+        if !is_test && run.failures() < FAILURES_MAX || cx.lacks(Rule::StalledChildrenMove) {
+            return;
+        }
+        let Some(next) = next else {
+            if is_test {
+                tests.end_in_vain(cx.now());
+            }
+            return;
+        };
+
+        if let Some(run) = self.table.run_mut(key) {
+            let history = run.history();
+            history.is_given_up = true;
+            history.last_error = Some(error);
+        }
+        self.stop_to_save(cx, key, StopReason::Moved { to: self.roster.display_name(next) });
+    }
+
+    /// Declines a child whose stalled run has ended. If anything else has happened to the child meanwhile, that takes precedence.
+    pub(in super::super) fn pass_on_given_up(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(run) = self.table.run(key) else { return };
+        let kind = run.spec().kind.clone();
+        let is_unchanged = self.table.holds(key, run.version()) && run.asker().is_none() && !cx.is_draining();
+        let is_declined = is_unchanged && self.pass_on(cx, key);
+        if !is_declined {
+            self.end_run(cx, key);
+        }
+
+        // This follows the decline, which would otherwise begin the pauses between the tests anew.
+        let tests = &mut self.state.fitness.of(&kind).tests;
+        if tests.subject.as_ref() == Some(key) {
+            tests.end_in_vain(cx.now());
+        }
+    }
+}
+
+impl Kinds<'_> {
+    /// Takes the place of a test if a child that this node has declined is stalled on another member, and returns whether one is.
+    ///
+    /// This node may have declined the child in an outage of all nodes, and may be the only one that has recovered. So it withdraws its
+    /// decline after a while, and the other member passes the child on at its next failure.
+    pub(super) fn review_stalled(&mut self, cx: &mut Context, kind: &Kind) -> bool {
+        let record = self.state.fitness.of(kind);
+        let is_stalled = |key: &&ChildKey| self.table.foreign_claims(key).any(|(_, claim)| claim.is_stalled());
+        let stalled: Vec<ChildKey> = record.declined.iter().filter(is_stalled).cloned().collect();
+        if stalled.is_empty() {
+            return false;
+        }
+
+        // Calls wait while a lister moves, so it rests for long. A periodic job loses a tick for each period that it stays.
+        let is_due = kind.lister_name().is_none() || record.tests.is_pause_longest();
+        record.tests.end_in_vain(cx.now());
+        if !is_due {
+            return true;
+        }
+        for key in &stalled {
+            // The verdict keeps this node from interrupting an attempt that is under way there.
+            if let Some(desired) = self.table.live(key) {
+                self.state.fitness.of(kind).set_verdict(key, desired.dot, Attribution::Node);
+            }
+            self.withdraw_decline(cx, key);
+        }
+        true
+    }
+}
