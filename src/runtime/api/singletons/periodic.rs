@@ -22,10 +22,13 @@ use crate::runtime::sync::BoxCall;
 /// The longest sleep, so that the job notices when the wall clock is set, and repeats a save that has failed.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
 
+/// The service's closure, which gets the time of a tick.
+type Work = dyn Fn(SystemTime, ChildContext) -> BoxCall<Result<(), BoxError>> + Send + Sync;
+
 /// A periodic job, as the service has declared it.
 pub(super) struct Job {
     pub(super) schedule: Schedule,
-    pub(super) work: Box<dyn Fn(SystemTime, ChildContext) -> BoxCall<Result<(), BoxError>> + Send + Sync>,
+    pub(super) work: Box<Work>,
 }
 
 /// One run of a job on this node.
