@@ -565,6 +565,12 @@ impl<K: Key, V: Value> Replica<K, V> {
         self.pull.as_mut().map(|pull| &mut pull.seen)
     }
 
+    /// Returns the dots that the peer of the open pull had seen at its snapshot, once the comparison is complete.
+    pub fn seen_by_peer(&self) -> Option<&Seen> {
+        let comparison = &self.pull.as_ref()?.seen;
+        comparison.is_complete().then(|| comparison.theirs())
+    }
+
     /// Applies the peer's listing of a span (R5, step 4). Returns the dropped records, and the changed keys with the records that were
     /// displaced. Returns `None` if the peer left out a needed record, in which case the pull must be aborted.
     #[allow(clippy::type_complexity, reason = "two lists, each used once")]

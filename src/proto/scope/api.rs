@@ -273,6 +273,7 @@ impl Api<'_> {
         let applying = sets.into_values().filter_map(|applying| applying.request);
         let all = queued.into_keys().chain(searching).chain(self.waiters.take_all()).chain(applying);
         self.declarations.sets().take_losers();
+        self.declarations.sets().recent().clear();
         self.delivery().close(cx);
         let all = all.chain(awaiting_ready.into_iter().flatten());
         for request in all {

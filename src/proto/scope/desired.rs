@@ -24,12 +24,14 @@ use crate::status::{Event, Unplaced};
 
 mod id_conflicts;
 mod merge;
+mod recent_starts;
 mod sets;
 mod startup;
 mod suspensions;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use recent_starts::{Acknowledgement, RecentStarts, SPREAD_WITHIN};
 pub(crate) use sets::{Applying, Sets, Step};
 use startup::StartupList;
 use suspensions::Toggles;
@@ -156,6 +158,9 @@ impl Writer<'_> {
         let is_removed = new.is_none();
         let lacks_lister = new.is_some_and(|new| self.declarations.startup.lacks_lister_of(new));
         let blocks_singleton = new.is_some_and(|new| self.declarations.startup.is_blocked_by(key, new));
+        if let Some(new) = new {
+            self.declarations.startup.note_if_dropped(key, new);
+        }
         if let Some(old) = old {
             self.note_replaced(cx, key, old);
             self.note_lost_placeholder(cx, key, old);
@@ -168,6 +173,7 @@ impl Writer<'_> {
 
         if is_declared {
             self.table.count_placeholders(key, old);
+            self.table.update_declared(key);
             self.note_unlisted(key, old);
             self.declarations.sets.record_changed(cx, self.table, key, old);
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::desired::Acknowledgement;
 use super::sync::Handled;
 use super::{Scope, Table};
 use crate::proto::context::Context;
@@ -55,7 +56,8 @@ impl Scope {
                 let is_on_demand = record.value.spec.is_on_demand();
                 let is_suspended = record.value.spec.is_suspended();
                 let is_merged = self.writer().merge(cx, &key, record);
-                if is_merged && !self.declarations.sets().withholds_ack(&key) {
+                let is_acknowledged = is_merged && self.prepare_ack(cx, sender, &key);
+                if is_acknowledged {
                     if is_on_demand {
                         self.delivery().repeat_removal(cx, from, &key, dot);
                     }
@@ -212,10 +214,23 @@ impl Scope {
             self.evidence().note_pull(cx, from.instance);
             self.delivery().note_pull(from.instance);
         }
-        match self.syncer().handle_step(cx, from, step) {
+        let handled = self.syncer().handle_step(cx, from, step);
+        if let Some(seen) = self.sync.seen_by(&self.table, from.instance) {
+            self.declarations.sets().note_seen(cx, &self.table, from.instance, seen);
+        }
+        match handled {
             Handled::Done { is_valid } => self.syncer().end_step(cx, from, is_valid),
             Handled::Chunk(chunk) => self.merge_chunk(cx, chunk),
         }
+    }
+
+    /// Returns whether a member's record may be acknowledged now. If not, begins what has to happen first.
+    fn prepare_ack(&mut self, cx: &mut Context, member: InstanceId, key: &ChildKey) -> bool {
+        let acknowledgement = self.declarations.sets().acknowledgement(cx, &self.table, member, key);
+        if acknowledgement == Acknowledgement::WithheldForPull {
+            self.syncer().pull_soon(cx, member);
+        }
+        acknowledgement == Acknowledgement::Due
     }
 
     fn merge_owned(&mut self, cx: &mut Context, key: &OwnedKey, record: Record<Owned>) {

@@ -305,12 +305,18 @@ impl Syncer<'_> {
         self.next_pull(cx);
     }
 
-    fn abort_pull(&mut self, cx: &mut Context) {
-        let Some(pull) = self.state.pull.take() else { return };
-        cx.count().pulls_aborted += 1;
+    /// Ends the open pull without adopting what its peer has seen.
+    fn drop_pull(&mut self) -> Option<Pull> {
+        let pull = self.state.pull.take()?;
         let replicas = self.table.replicas();
         replicas.desired.abort_pull();
         replicas.owned.abort_pull();
+        Some(pull)
+    }
+
+    fn abort_pull(&mut self, cx: &mut Context) {
+        let Some(pull) = self.drop_pull() else { return };
+        cx.count().pulls_aborted += 1;
         // An immediate retry would loop with a peer that refuses. Settling and differing roots retry by themselves.
         if self.state.resync.contains(&pull.from) {
             self.check_within(cx, RETRY_INTERVAL);

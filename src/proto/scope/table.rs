@@ -60,6 +60,8 @@ pub(crate) struct Table {
     run_ids: RunTable<ChildKey>,
     /// The claims whose state is `Declined`.
     declined: OrdSet<OwnedKey>,
+    /// The children whose records follow the start-up lists, including placeholders and the revisions of sets.
+    declared: OrdSet<ChildKey>,
     suspensions: Suspensions,
     dirty: Vec<ChildKey>,
     /// The children of a large batch that are marked in later steps.
@@ -109,6 +111,7 @@ impl Table {
             counts: Counts::default(),
             run_ids: RunTable::default(),
             declined: OrdSet::new(),
+            declared: OrdSet::new(),
             suspensions: Suspensions::default(),
             dirty: Vec::new(),
             postponed: VecDeque::new(),
@@ -181,6 +184,20 @@ impl Table {
         if displaced.is_some_and(Record::is_ended) {
             self.counts.placeholders -= 1;
         }
+    }
+
+    /// Updates the index of declared records after the record of a child has changed.
+    pub(super) fn update_declared(&mut self, key: &ChildKey) {
+        if self.record(key).is_some_and(Record::is_declared) {
+            self.declared.insert(key.clone());
+        } else {
+            self.declared.remove(key);
+        }
+    }
+
+    /// Returns the records that follow the start-up lists. The cost does not depend on the number of other children.
+    pub(super) fn declared(&self) -> impl Iterator<Item = (&ChildKey, &Record<Desired>)> {
+        self.declared.iter().filter_map(|key| Some((key, self.record(key)?)))
     }
 
     /// Raises the highest known run number of a child. Each node keeps its own; this is not a write to the record.

@@ -4,7 +4,7 @@ use haulout::Config;
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::packet::{Codec, seal_plaintext};
 use haulout::proto::wire::{Exchange, Message, ScopeMessage};
-use haulout::proto::{Command, Dot, Identity, InstanceId, Rule, Rules};
+use haulout::proto::{ChildSet, Command, Dot, Identity, InstanceId, Rule, Rules};
 use haulout_sim::{Cluster, Options, Treatment};
 
 use crate::support::*;
@@ -165,6 +165,40 @@ fn what_a_peer_has_seen_is_adopted_only_at_the_end_of_a_pull() {
         cluster.expect(secs(10), "the pull breaks", move |_| broke.is_on());
         ids.iter().try_for_each(|id| runs_once(&mut cluster, id, ""))
     });
+}
+
+/// Goal: a large table is not compared with that of a newcomer before the newcomer has settled, and afterwards it is. Method: at first
+/// the newcomer gets no records. Later, only a pull can bring the member record in which it says that it has settled.
+#[test]
+fn the_pull_from_a_newcomer_waits_until_it_has_settled() {
+    let mut cluster = cluster(Rules::default(), &["a"]);
+    let children = (0..5_000).map(|number| spec(&format!("set/{number}"), ""));
+    let set = ChildSet::new("set", 1, children).expect("a set");
+    let scope = cluster.scope();
+    let request = cluster.send(A, Command::Apply { scope, set });
+    cluster.wait(request);
+
+    cluster.drop_if(|packet| {
+        let is_listing = |message: &ScopeMessage| matches!(message, ScopeMessage::Exchange(Exchange::Spans { .. }));
+        packet.to == B && has_message(packet, is_listing)
+    });
+    cluster.add_node("b");
+    cluster.run_for(secs(1));
+    let served_before = cluster.stats(B).pulls_served;
+    cluster.run_for(secs(5));
+    assert_eq!(cluster.members(A).len(), 2);
+    assert_eq!(cluster.stats(B).pulls_served, served_before);
+    assert_eq!(cluster.stats(A).pulls_aborted, 0);
+
+    cluster.drop_if(|packet| {
+        let is_own_record =
+            |message: &ScopeMessage| matches!(message, ScopeMessage::PutOwned(..) | ScopeMessage::Lead { .. });
+        packet.from == B && has_message(packet, is_own_record)
+    });
+    cluster.expect(secs(10), "a learns that b has settled", |cluster| {
+        cluster.members(A).iter().all(|member| member.settled)
+    });
+    assert!(cluster.stats(B).pulls_served > served_before);
 }
 
 /// Goal: while a pull is open, writes that the peer has seen are accepted only through the pull. Otherwise a copy that arrives after its

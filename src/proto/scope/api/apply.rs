@@ -11,7 +11,7 @@ use crate::error::{ApplyError, StartError, Unavailable};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::compat::restore_arguments;
-use crate::proto::scope::desired::{Applying, Step};
+use crate::proto::scope::desired::{Applying, RecentStarts, SPREAD_WITHIN, Step};
 use crate::proto::{Loss, Page, Reply, RequestId, Rule, Wakeup};
 use crate::spec::{ChildSet, ChildSpec, Revision};
 
@@ -28,8 +28,6 @@ const UNANSWERED_MAX: usize = 4_096;
 const UNDELIVERED_MAX: usize = 512;
 /// The longest such wait, so that distant or silent owners cause little delay.
 const DELIVERY_WAIT: Duration = Duration::from_millis(10);
-/// How long a start that no command has waited for may take to reach all members.
-const SPREAD_WITHIN: Duration = Duration::from_secs(5);
 
 /// Counts the reply to a change of one child.
 fn note_reply(applying: &mut Applying, reply: Reply) {
@@ -40,7 +38,7 @@ fn note_reply(applying: &mut Applying, reply: Reply) {
         Reply::Terminated(_) => applying.applied.terminated += 1,
         Reply::Started(Err(StartError::TooManyChildren { max })) => applying.stop(ApplyError::TooManyChildren { max }),
         Reply::Started(Err(StartError::Unavailable(why))) | Reply::Unavailable(why) => applying.stop(why.into()),
-        // A revision or an earlier write has been replicated.
+        // The revision has been replicated.
         _ => {}
     }
 }
@@ -82,24 +80,23 @@ impl Api<'_> {
             let Some(mut applying) = self.declarations.sets().applying().remove(&id) else { continue };
             self.take_turn(cx, id, &mut applying);
             if applying.step == Step::Wait && applying.unanswered == 0 {
-                self.end_apply(cx, &mut applying);
+                self.end_apply(cx, id, applying);
+                continue;
             }
             match applying.step {
-                Step::Done(until) if until <= cx.now() => continue,
                 Step::Start(_) if self.is_paused(cx) => {}
                 Step::Terminate(_) | Step::Start(_) if applying.unanswered < UNANSWERED_MAX => self.schedule_apply(cx),
                 _ => {}
             }
             self.declarations.sets().applying().insert(id, applying);
         }
+        self.resend_recent_starts(cx);
     }
 
-    fn end_apply(&mut self, cx: &mut Context, applying: &mut Applying) {
-        let is_spread = applying.refusal.is_some() || applying.applied.started == 0 || self.delivery().is_alone(cx, 0);
-        if is_spread {
-            applying.step = Step::Done(cx.now());
-        } else {
-            applying.step = Step::Done(cx.now() + SPREAD_WITHIN);
+    fn end_apply(&mut self, cx: &mut Context, id: u32, mut applying: Applying) {
+        if !applying.started.is_empty() && !self.delivery().is_alone(cx, 0) {
+            let recent = RecentStarts::new(cx.now(), applying.mark, applying.set.revision(), applying.started);
+            self.declarations.sets().recent().insert(id, recent);
             cx.set_scope_timer(self.table.scope(), SPREAD_WITHIN, Wakeup::Call, ScopeTimer::Apply);
         }
         if let Some(request) = applying.request.take() {
@@ -119,11 +116,7 @@ impl Api<'_> {
             Step::Claim if applying.unanswered == 0 => self.claim_revision(cx, id, applying),
             Step::Terminate(end) => self.terminate_unlisted(cx, id, applying, end),
             Step::Start(next) if !self.is_paused(cx) => self.start_listed(cx, id, applying, next),
-            Step::Wait if applying.is_overtaken => {
-                applying.is_overtaken = false;
-                self.replicate_writes(cx, id, applying);
-            }
-            Step::Claim | Step::Start(_) | Step::Wait | Step::Done(_) => {}
+            Step::Claim | Step::Start(_) | Step::Wait => {}
         }
     }
 
@@ -212,7 +205,9 @@ impl Api<'_> {
         applying.step = if next < applying.set.children().len() { Step::Start(next) } else { Step::Wait };
         let (written, refusal) = self.write_new(cx, &mut new);
         applying.applied.started += written;
-        self.delivery().send_batches(cx, new.into_iter().take(written).map(|(key, _)| key));
+        new.truncate(written);
+        applying.started.extend(new.iter().map(|(key, _)| key.clone()));
+        self.delivery().send_batches(cx, new.into_iter().map(|(key, _)| key));
         if let Some(refusal) = refusal {
             note_reply(applying, Reply::Started(Err(refusal)));
         }
@@ -245,13 +240,22 @@ impl Api<'_> {
         (written, None)
     }
 
-    /// Replicates what an overtaken apply has written. The higher revision waits for that.
-    fn replicate_writes(&mut self, cx: &mut Context, id: u32, applying: &mut Applying) {
-        let is_mine = |record: &Record<Desired>| record.dot.writer == self.table.me();
-        let keys = applying.set.children().iter().map(|child| ChildKey::new(child.id().clone()));
-        let written: Vec<_> = keys.filter(|key| self.table.live(key).is_some_and(is_mine)).collect();
-        applying.unanswered += written.len();
-        for key in written {
+    /// Takes the next turn in sending recent starts for which a member with a higher revision waits.
+    fn resend_recent_starts(&mut self, cx: &mut Context) {
+        let mut missing = Vec::new();
+        let all = self.declarations.sets().recent();
+        for (id, recent) in all.iter_mut() {
+            if recent.can_resend(UNANSWERED_MAX) {
+                let keys = recent.take_missing(self.table, CHECKED_MAX, CHANGED_MAX);
+                missing.extend(keys.into_iter().map(|key| (*id, key)));
+            }
+        }
+        all.retain(|_, recent| !recent.is_over(cx.now()));
+        if all.values().any(|recent| recent.can_resend(UNANSWERED_MAX)) {
+            self.schedule_apply(cx);
+        }
+
+        for (id, key) in missing {
             let request = cx.subcommands().next(id);
             self.delivery().answer_when_replicated(cx, &key, request, 0, Reply::Ready);
         }
@@ -259,15 +263,17 @@ impl Api<'_> {
 
     /// Collects the replies to the changes of single children.
     pub(crate) fn collect_apply_replies(&mut self, cx: &mut Context) {
-        let all = self.declarations.sets().applying();
-        let replies = cx.subcommands().take(|id| all.contains_key(&id));
+        let sets = self.declarations.sets();
+        let replies = cx.subcommands().take(|id| sets.has_subcommands(id));
         if replies.is_empty() {
             return;
         }
         for (id, reply) in replies {
-            if let Some(applying) = all.get_mut(&id) {
+            if let Some(applying) = sets.applying().get_mut(&id) {
                 applying.unanswered -= 1;
                 note_reply(applying, reply);
+            } else if let Some(recent) = sets.recent().get_mut(&id) {
+                recent.note_replicated();
             }
         }
         self.schedule_apply(cx);

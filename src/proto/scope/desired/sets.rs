@@ -1,17 +1,18 @@
 //! The sets that are being applied on this node, and how a change of a set's revision record affects them. `api::apply` does the work.
 //!
 //! The revision of a set is stored in a record under the set's name. Before an apply changes anything, every settled member must have that
-//! record. A member that is still applying a lower revision acknowledges it only when all its own writes are replicated. So no write of
-//! a lower revision arrives after the higher one.
+//! record. A member that has applied a lower revision acknowledges the record only when its sender has all the writes of that revision. So
+//! no write of a lower revision arrives after the higher one.
 
 use std::time::Duration;
 
+use super::recent_starts::{Acknowledgement, RecentStarts};
 use crate::error::ApplyError;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
-use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::crdt::{ChildKey, Desired, Record, Seen};
 use crate::proto::scope::table::Table;
-use crate::proto::{RequestId, ScopeId, Time, Wakeup};
+use crate::proto::{InstanceId, RequestId, ScopeId, Time, Wakeup};
 use crate::spec::{Applied, ChildSet, Revision};
 
 /// The progress of an apply.
@@ -25,8 +26,6 @@ pub(crate) enum Step {
     Start(usize),
     /// It only waits for the replies to its changes.
     Wait,
-    /// It has been answered. Until this time, other members may not know of all its starts.
-    Done(Time),
 }
 
 /// One apply in progress.
@@ -41,8 +40,8 @@ pub(crate) struct Applying {
     pub(crate) unanswered: usize,
     pub(crate) applied: Applied,
     pub(crate) refusal: Option<ApplyError>,
-    /// Whether another revision has replaced this one, so that its writes have to be replicated now.
-    pub(crate) is_overtaken: bool,
+    /// The children that it has started.
+    pub(crate) started: Vec<ChildKey>,
 }
 
 impl Applying {
@@ -55,7 +54,7 @@ impl Applying {
             unanswered: 0,
             applied: Applied::default(),
             refusal: None,
-            is_overtaken: false,
+            started: Vec::new(),
         }
     }
 
@@ -79,10 +78,11 @@ impl Applying {
     }
 }
 
-/// The applies in progress on this node, and the revisions that it has to write again.
+/// The applies that are in progress on this node or have just ended, and the revisions that it has to write again.
 #[derive(Debug, Default)]
 pub(crate) struct Sets {
     applying: OrdMap<u32, Applying>,
+    recent: OrdMap<u32, RecentStarts>,
     /// Revisions that have lost against lower ones from the other side of a partition. They are written again.
     losers: Vec<(ChildKey, Revision)>,
     /// When the next turn is due, or the last one was.
@@ -93,6 +93,16 @@ impl Sets {
     /// The applies in progress, by the id of their subcommands.
     pub(crate) fn applying(&mut self) -> &mut OrdMap<u32, Applying> {
         &mut self.applying
+    }
+
+    /// The starts of the applies that have just ended, by the id of their subcommands.
+    pub(crate) fn recent(&mut self) -> &mut OrdMap<u32, RecentStarts> {
+        &mut self.recent
+    }
+
+    /// Whether the subcommands with this id belong to an apply.
+    pub(crate) fn has_subcommands(&self, id: u32) -> bool {
+        self.applying.contains_key(&id) || self.recent.contains_key(&id)
     }
 
     pub(crate) fn take_losers(&mut self) -> Vec<(ChildKey, Revision)> {
@@ -137,7 +147,6 @@ impl Sets {
         {
             if let Some(refusal) = applying.conflict(table) {
                 applying.stop(refusal);
-                applying.is_overtaken = true;
                 is_any = true;
             }
         }
@@ -146,10 +155,38 @@ impl Sets {
         }
     }
 
-    /// Whether this node must not acknowledge a revision yet, because it is finishing a lower one or has to write a higher one again.
-    pub(crate) fn withholds_ack(&self, key: &ChildKey) -> bool {
+    /// Decides whether to acknowledge a record that a member has sent. A revision has to wait while this node is finishing a lower one, has
+    /// to write a higher one again, or has started children that the member may lack.
+    pub(crate) fn acknowledgement(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        member: InstanceId,
+        key: &ChildKey,
+    ) -> Acknowledgement {
         let is_ending =
             |applying: &Applying| applying.mark == *key && applying.step == Step::Wait && applying.refusal.is_some();
-        self.losers.iter().any(|(mark, _)| mark == key) || self.applying.values().any(is_ending)
+        let is_busy = self.losers.iter().any(|(mark, _)| mark == key) || self.applying.values().any(is_ending);
+        let mut acknowledgement = if is_busy { Acknowledgement::Withheld } else { Acknowledgement::Due };
+        for recent in self.recent.values_mut() {
+            let for_these_starts = recent.acknowledgement(table, member, key);
+            acknowledgement = acknowledgement.max(for_these_starts);
+        }
+        self.schedule_resends(cx, table);
+        acknowledgement
+    }
+
+    /// Takes the versions that a pull has shown a member to have seen.
+    pub(crate) fn note_seen(&mut self, cx: &mut Context, table: &Table, member: InstanceId, seen: &Seen) {
+        for recent in self.recent.values_mut() {
+            recent.note_seen(member, seen);
+        }
+        self.schedule_resends(cx, table);
+    }
+
+    fn schedule_resends(&mut self, cx: &mut Context, table: &Table) {
+        if self.recent.values().any(RecentStarts::is_resending) {
+            self.schedule(cx, table.scope());
+        }
     }
 }

@@ -76,6 +76,8 @@ pub(crate) struct StartupList {
     singleton_kinds: Vec<Kind>,
     /// Until when other singletons stay, because a member that had some was lost.
     singletons_kept_until: Time,
+    /// Whether the table may have a singleton, a lister or a row that this list lacks. Only then is the table searched for those.
+    may_have_dropped: bool,
     hash: u64,
     /// The hash of the list that all members with a list have; 0 if none has one.
     agreed: Option<u64>,
@@ -378,9 +380,8 @@ impl Writer<'_> {
 
     /// Returns the records that follow the lists and match a filter, which also gets this node's entry for each.
     fn declared_where(&self, filter: impl Fn(Option<&Entry>, &Record<Desired>) -> bool) -> Vec<ChildKey> {
-        let records = self.table.iter().filter_map(|(key, entry)| Some((key, entry.record()?)));
         let entries = &self.declarations.startup.entries;
-        let matching = records.filter(|(key, record)| record.is_declared() && filter(entries.get(*key), record));
+        let matching = self.table.declared().filter(|(key, record)| filter(entries.get(*key), record));
         matching.map(|(key, _)| key.clone()).collect()
     }
 

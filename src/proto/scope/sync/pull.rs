@@ -1,13 +1,13 @@
 //! The side of a pull that asks for records.
 
 use super::descent::{LEVEL_MAX, descend, seen_bytes_max};
-use super::{Chunk, PULL_TIMEOUT, Syncer};
+use super::{Chunk, PULL_TIMEOUT, SyncState, Syncer};
 use crate::proto::context::Context;
 use crate::proto::crdt::comparison::SeenStep;
 use crate::proto::crdt::replica::Value;
 use crate::proto::crdt::trie::{self, Sums};
-use crate::proto::crdt::{Comparison, Key, RecordStore, Replica};
-use crate::proto::scope::table::Replicas;
+use crate::proto::crdt::{Comparison, Key, RecordStore, Replica, Seen};
+use crate::proto::scope::table::{Replicas, Table};
 use crate::proto::wire::{Exchange, FRAME_BYTES_TARGET, Opening, Snap, Step, Turn};
 use crate::proto::{Identity, InstanceId, Rule, Site, Time};
 
@@ -39,6 +39,14 @@ pub(super) struct Pull {
 impl Pull {
     pub(super) fn has_snapshot(&self) -> bool {
         self.first_sums.is_none()
+    }
+}
+
+impl SyncState {
+    /// Returns the versions of children that a member has seen, if the open pull is from that member and has found them out.
+    pub(in super::super) fn seen_by<'a>(&self, table: &'a Table, member: InstanceId) -> Option<&'a Seen> {
+        self.pull.as_ref().filter(|pull| pull.from == member && pull.is_compared)?;
+        table.desired().seen_by_peer()
     }
 }
 
@@ -131,6 +139,11 @@ impl Syncer<'_> {
         desired: Snap,
         owned: Snap,
     ) -> bool {
+        if !is_settled && self.awaits_settling(from.instance) {
+            self.drop_pull();
+            self.next_pull(cx);
+            return true;
+        }
         let Some(pull) = &mut self.state.pull else { return true };
         let Some(mut first) = pull.first_sums.take() else { return false };
         let replicas = self.table.replicas();
@@ -148,6 +161,16 @@ impl Syncer<'_> {
         let (Some(desired), Some(owned)) = (desired, owned) else { return false };
         self.send_turns(cx, from, desired, owned);
         true
+    }
+
+    /// Whether the pull from a member that has not settled is left until it has. Its root keeps differing, which then causes another pull.
+    ///
+    /// Such a member still lacks most children, and to find that it has removed none of them takes several passes over a large table. The
+    /// pull is needed anyway for the member's own record, and if the member leaves without settling.
+    fn awaits_settling(&self, member: InstanceId) -> bool {
+        let is_staying = self.roster.get(member).is_some_and(|member| !member.record.draining);
+        let is_large = self.table.len() > self.table.step_len();
+        is_staying && is_large && self.state.is_settled() && !self.state.resync.contains(&member)
     }
 
     pub(super) fn pull_deeper(&mut self, cx: &mut Context, from: Identity, desired: Turn, owned: Turn) -> bool {

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use super::Syncer;
 use super::descent::{descend, seen_bytes_max};
+use super::{PULL_TIMEOUT, Syncer};
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::comparison::SeenStep;
@@ -22,6 +22,8 @@ const SPANS_MAX: usize = 65_536;
 #[derive(Debug)]
 pub(super) struct Serve {
     pub(super) used: Time,
+    /// Whether the peer has answered the snapshot.
+    is_continued: bool,
     desired: Listing,
     owned: Listing,
     /// Members that have gone down since the snapshot, and that were not reported to the peer.
@@ -150,6 +152,8 @@ impl Syncer<'_> {
 
         // A peer has only one pull open, so it has abandoned any earlier one.
         self.state.served.retain(|(puller, _), _| *puller != from.instance);
+        // Peers silently drop their pulls from a node that has not settled. Those pulls must not keep others out.
+        self.state.served.retain(|_, serve| serve.is_continued || cx.now().since(serve.used) < PULL_TIMEOUT);
         if self.state.served.len() >= SERVED_MAX || cx.fires(Site::BusyExchange) {
             cx.count().pulls_refused += 1;
             cx.send_exchange(from, scope, Exchange::Busy { session });
@@ -166,7 +170,7 @@ impl Syncer<'_> {
             cx.count().pulls_full += 1;
         }
 
-        let serve = Serve { used: cx.now(), desired, owned, down: OrdSet::new() };
+        let serve = Serve { used: cx.now(), is_continued: false, desired, owned, down: OrdSet::new() };
         self.state.served.insert((from.instance, session), serve);
         let settled = self.state.is_settled();
         let desired = Box::new(desired_snap);
@@ -185,6 +189,7 @@ impl Syncer<'_> {
     ) -> bool {
         let Some(serve) = self.state.served.get_mut(&(from.instance, session)) else { return true };
         serve.used = cx.now();
+        serve.is_continued = true;
         let replicas = self.table.replicas();
         let desired = serve.desired.take_turn(replicas.desired, replicas.storage, desired, seen_bytes_max(cx));
         let owned = serve.owned.take_turn(replicas.owned, replicas.storage, owned, seen_bytes_max(cx));

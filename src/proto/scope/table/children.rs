@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::downtime::Downtime;
 use super::{Entry, Local, Phase, PreviousRun, Round, Run, RunEnd, Table};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::start_budget::StartBudget;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Dot, InstanceId, RunId, Time};
@@ -408,7 +409,7 @@ impl Table {
         keys
     }
 
-    /// Whether the counts, and the start of the longest downtime, agree with a walk over all children.
+    /// Whether the counts, the index of declared records and the start of the longest downtime agree with a walk over all children.
     pub(crate) fn are_counts_right(&self, longest_downtime: Option<Time>) -> bool {
         let children = || self.iter().filter_map(|(_, entry)| Some((entry, entry.child()?)));
         let mut counts = [0; Activity::COUNT];
@@ -418,7 +419,10 @@ impl Table {
         let unplaced = children().filter(|(entry, child)| entry.live().is_some() && child.owner.is_none()).count();
         let downtimes = children().filter_map(|(_, child)| child.downtime()?.since());
         let dormant = children().filter(|(_, child)| child.dormant_since.is_some()).count();
+        let declared = self.iter().filter(|(_, entry)| entry.record().is_some_and(|record| record.is_declared()));
+        let declared: OrdSet<ChildKey> = declared.map(|(key, _)| key.clone()).collect();
         counts == self.counts.by_activity
+            && declared.iter().eq(self.declared.iter())
             && unplaced == self.unplaced_len()
             && downtimes.min() == longest_downtime
             && dormant == self.counts.dormant

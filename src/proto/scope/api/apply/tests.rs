@@ -187,3 +187,67 @@ fn late_releases_leave_later_claims_alone() {
     assert_eq!(nodes.running.len(), 100);
     assert_eq!(nodes.nodes[0].root(ScopeId::of(SCOPE)), nodes.nodes[1].root(ScopeId::of(SCOPE)));
 }
+
+/// More children than a node sends to a member without comparing them first.
+const LARGE: usize = 6_000;
+
+fn records_sent(nodes: &Nodes) -> u64 {
+    nodes.nodes.iter().map(|node| node.stats().record_messages_sent).sum()
+}
+
+/// Goal: a revision right after a large one costs what it changes, on whichever node it is applied. Method: add one child, and count the
+/// messages with records.
+#[test]
+fn the_next_revision_resends_no_child_that_has_arrived() {
+    for node in [0, 1] {
+        let mut nodes = Nodes::settled(3);
+        apply(&mut nodes, 0, 1, many(LARGE)).unwrap();
+        nodes.run_until(|nodes| nodes.running.len() == LARGE);
+        nodes.run_for(Duration::from_millis(300));
+
+        let sent_before = records_sent(&nodes);
+        let began = nodes.now;
+        assert_eq!(apply(&mut nodes, node, 2, many(LARGE + 1)), applied(1, 0, 0, LARGE));
+        let took = nodes.now.since(began);
+        assert!(took < Duration::from_millis(500), "{took:?} on node {node}");
+        nodes.run_for(A_WHILE);
+        let sent = records_sent(&nodes) - sent_before;
+        assert!(sent < 100, "{sent} messages on node {node}");
+    }
+}
+
+/// Goal: a member that has missed the starts of one revision still terminates them with the next, even if a revision on the first node
+/// lies between the two. Method: the member is cut off while a small or a large set starts, and applies the empty set when it is back.
+#[test]
+fn a_member_that_was_silent_terminates_what_it_has_missed() {
+    for (count, has_revision_between) in [(10, false), (10, true), (LARGE, false), (LARGE, true)] {
+        let mut nodes = Nodes::settled(3);
+        let set = ChildSet::new("set", 1, many(count)).unwrap();
+        nodes.cut_off.insert(2);
+        let first = nodes.begin(0, Command::Apply { scope: ScopeId::of(SCOPE), set });
+        nodes.run_until(|nodes| nodes.reply(first).is_some());
+        if has_revision_between {
+            assert_eq!(apply(&mut nodes, 0, 2, many(count)), applied(0, 0, 0, count));
+        }
+        assert_eq!(nodes.nodes[0].active().len(), 2, "the member must not be declared down");
+        assert_eq!(nodes.scope(2).table().records_len(), 0);
+
+        nodes.cut_off.clear();
+        assert_eq!(apply(&mut nodes, 2, 3, vec![]), applied(0, 0, count, 0));
+        nodes.run_for(A_WHILE);
+        assert_eq!(nodes.running.len(), 0);
+    }
+}
+
+/// Goal: a member that has joined while a large set started terminates all of it with the next revision.
+#[test]
+fn a_member_that_was_joining_terminates_every_child() {
+    let mut nodes = Nodes::settled(2);
+    let set = ChildSet::new("set", 1, many(LARGE)).unwrap();
+    nodes.begin(0, Command::Apply { scope: ScopeId::of(SCOPE), set });
+    nodes.run_until(|nodes| !nodes.running.is_empty());
+    nodes.nodes.push(Nodes::node(2, "haulout", nodes.now));
+    apply(&mut nodes, 2, 2, vec![]).unwrap();
+    nodes.run_for(A_WHILE);
+    assert_eq!(nodes.running.len(), 0);
+}

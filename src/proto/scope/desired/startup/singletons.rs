@@ -93,6 +93,11 @@ impl StartupList {
         !self.singleton_kinds.iter().any(|kind| kind.lister_name() == Some(name))
     }
 
+    /// Notes a new record, if it is a singleton, a lister or the child of a row that this list does not have.
+    pub(in crate::proto::scope::desired) fn note_if_dropped(&mut self, key: &ChildKey, record: &Record<Desired>) {
+        self.may_have_dropped = self.may_have_dropped || self.has_dropped(key, record);
+    }
+
     /// Whether a record is a singleton, a lister or the child of a row that this list does not have.
     fn has_dropped(&self, key: &ChildKey, record: &Record<Desired>) -> bool {
         let is_singleton = record.value.spec.kind.singleton_name().is_some();
@@ -142,6 +147,9 @@ impl Writer<'_> {
         keeps_suspended: bool,
     ) {
         let list = &self.declarations.startup;
+        if !list.may_have_dropped {
+            return;
+        }
         // A suspended lister would not start its children again when its node is back, so they are kept with it.
         let suspended = self.table.suspended().filter_map(|key| self.table.live(key));
         let suspended_lists: OrdSet<&str> =
@@ -153,12 +161,15 @@ impl Writer<'_> {
         };
 
         let live = self.table.iter().filter_map(|(key, entry)| Some((key, entry.live()?)));
-        let dropped = live.filter(|(key, record)| list.has_dropped(key, record) && !is_kept(record));
-        let keys: Vec<ChildKey> = dropped.take(REMOVED_PER_STEP).map(|(key, _)| key.clone()).collect();
+        let mut dropped = live.filter(|(key, record)| list.has_dropped(key, record)).peekable();
+        let has_dropped = dropped.peek().is_some();
+        let removable = dropped.filter(|(_, record)| !is_kept(record));
+        let keys: Vec<ChildKey> = removable.take(REMOVED_PER_STEP).map(|(key, _)| key.clone()).collect();
+        self.declarations.startup.may_have_dropped = has_dropped;
         if keys.is_empty() || cx.lacks(Rule::DroppedSingletonsEnd) {
             return;
         }
-        if list.misses_members(cx, store_has_strangers) {
+        if self.declarations.startup.misses_members(cx, store_has_strangers) {
             self.check_again(cx, AGREED_FOR);
             return;
         }
