@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use haulout::ApplyError;
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{ChildSet, Command, Reply, Rule, Rules};
+use haulout::{ApplyError, ChildSpec};
 use haulout_sim::{Cluster, NodeIdx, Request};
 
 use crate::support::*;
@@ -31,6 +31,49 @@ fn a_higher_revision_waits_for_a_lower_one() {
         runs_once(&mut cluster, "set/new", "")?;
         is_gone(&mut cluster, "set/old")
     });
+}
+
+/// Goal: a node that has missed the starts of a large set terminates them all with the next revision, even if no pull works. Method: c
+/// gets no message about the scope during the first revision, and applies the second one shortly before the starts count as spread.
+#[test]
+fn a_higher_revision_gets_the_starts_of_a_large_set_without_a_pull() {
+    let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
+    cluster.drop_if(|packet| packet.to == C && has_message(packet, |_| true));
+    let set = unplaced_set(1, 5_000);
+    let scope = cluster.scope();
+    let lower = cluster.send(A, Command::Apply { scope, set });
+    cluster.wait(lower);
+    cluster.run_for(millis(4_900));
+    assert_terminates_without_a_pull(&mut cluster, 5_000);
+}
+
+/// Goal: a node gets the starts that it has missed, even if they have been replicated to the others while it was silent. Method: c gets no
+/// message about the scope while a and b apply a revision each. Afterwards no pull works.
+#[test]
+fn a_higher_revision_gets_the_starts_that_were_replicated_without_its_node() {
+    let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
+    cluster.drop_if(|packet| packet.to == C && has_message(packet, |_| true));
+    let scope = cluster.scope();
+    for (node, revision) in [(A, 1), (B, 2)] {
+        let set = unplaced_set(revision, 10);
+        let request = cluster.send(node, Command::Apply { scope, set });
+        cluster.wait(request);
+    }
+    assert_terminates_without_a_pull(&mut cluster, 10);
+}
+
+/// Returns a set whose kind no node has, so that no request for a start carries its records.
+fn unplaced_set(revision: u64, count: usize) -> ChildSet {
+    let children = (0..count).map(|number| ChildSpec::raw(format!("set/{number}"), "unknown", "").expect("a spec"));
+    ChildSet::new("set", revision, children).expect("a set")
+}
+
+/// Lets c apply the empty set, while all messages arrive except those of pulls.
+fn assert_terminates_without_a_pull(cluster: &mut Cluster, count: usize) {
+    cluster.drop_if(|packet| has_message(packet, |message| matches!(message, ScopeMessage::Exchange(_))));
+    let request = apply(cluster, C, 9, &[]);
+    let reply = cluster.wait(request);
+    assert!(matches!(&reply, Reply::Applied(Ok(applied)) if applied.terminated == count), "{reply:?}");
 }
 
 /// Goal: once a revision is applied, lower ones are refused everywhere, even if its record lost to that of a lower one. Method: two users

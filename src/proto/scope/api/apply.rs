@@ -24,6 +24,9 @@ const CHECKED_MAX: usize = 4_096;
 const CHANGED_MAX: usize = 256;
 /// While this many changes are unanswered, no more are made.
 const UNANSWERED_MAX: usize = 4_096;
+/// How many recent starts may be on their way to a member that applies a higher revision. It is small, because a pull will probably soon
+/// show that the member has them all.
+const RESENT_MAX: usize = 256;
 /// While this many starts are on their way to their owners, the next turn waits. Starts that only queue up there fall out of the cache.
 const UNDELIVERED_MAX: usize = 512;
 /// The longest such wait, so that distant or silent owners cause little delay.
@@ -245,19 +248,18 @@ impl Api<'_> {
         let mut missing = Vec::new();
         let all = self.declarations.sets().recent();
         for (id, recent) in all.iter_mut() {
-            if recent.can_resend(UNANSWERED_MAX) {
-                let keys = recent.take_missing(self.table, CHECKED_MAX, CHANGED_MAX);
-                missing.extend(keys.into_iter().map(|key| (*id, key)));
+            for (member, key) in recent.take_missing(self.table, CHECKED_MAX, RESENT_MAX) {
+                missing.push((*id, member, key));
             }
         }
         all.retain(|_, recent| !recent.is_over(cx.now()));
-        if all.values().any(|recent| recent.can_resend(UNANSWERED_MAX)) {
+        if all.values().any(|recent| recent.can_resend(RESENT_MAX)) {
             self.schedule_apply(cx);
         }
 
-        for (id, key) in missing {
+        for (id, member, key) in missing {
             let request = cx.subcommands().next(id);
-            self.delivery().answer_when_replicated(cx, &key, request, 0, Reply::Ready);
+            self.delivery().answer_when_member_has(cx, &key, member, request);
         }
     }
 
@@ -273,7 +275,7 @@ impl Api<'_> {
                 applying.unanswered -= 1;
                 note_reply(applying, reply);
             } else if let Some(recent) = sets.recent().get_mut(&id) {
-                recent.note_replicated();
+                recent.note_answer();
             }
         }
         self.schedule_apply(cx);

@@ -106,6 +106,25 @@ impl Delivery<'_> {
         self.send_to_all(cx, key, Some(AwaitedCopies { request, count, needs_all: true, reply }));
     }
 
+    /// Like [`answer_when_replicated`](Self::answer_when_replicated), but also waits for a member that an earlier delivery has left out
+    /// because it was silent, or that is not known to have settled.
+    pub(crate) fn answer_when_member_has(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        member: InstanceId,
+        request: RequestId,
+    ) {
+        self.waiters.add(request, key);
+        self.send_to_all(cx, key, Some(AwaitedCopies { request, count: 0, needs_all: true, reply: Reply::Ready }));
+        let Some(put) = self.state.puts.get_mut(key) else { return };
+        let is_new = put.acks.expect(member);
+        if is_new && let Some(identity) = cx.membership().identity_of(member) {
+            self.state.silence.note_sent(cx.now(), member);
+            self.send_put(cx, key, &[identity]);
+        }
+    }
+
     /// Whether this node has made sure that every settled member has the record of a child.
     pub(crate) fn is_replicated(&self, cx: &Context, key: &ChildKey) -> bool {
         self.table.child(key).is_some_and(Child::is_replicated) || self.is_alone(cx, 0)

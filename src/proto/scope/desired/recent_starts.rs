@@ -1,12 +1,16 @@
 //! The children that an apply on this node has started so recently that other members may not know them yet.
 //!
 //! No command waits until a start has reached every member. But a member that applies a higher revision of the set must know all of them,
-//! or it would not terminate those that its revision lacks. So this node first sends that member what it has not seen. For a large set,
-//! a pull from the member shows exactly which versions those are, even if the member was silent or joining while the children started.
+//! or it would not terminate those that its revision lacks. So this node sends them again before it acknowledges that revision.
+//!
+//! Usually the member has nearly all of them. For a large set, this node therefore pulls from the member, which shows exactly what the
+//! member has seen, even if it was silent or joining while the children started. The sending does not wait for that pull, because a pull
+//! can fail, and a member that hears nothing from this node goes on without it.
 
 use std::time::Duration;
 
 use crate::proto::base::instance_set::InstanceSet;
+use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{ChildKey, Desired, Record, Seen};
 use crate::proto::scope::table::Table;
 use crate::proto::{InstanceId, Time};
@@ -20,7 +24,7 @@ pub(crate) const SPREAD_WITHIN: Duration = Duration::from_secs(5);
 pub(crate) enum Acknowledgement {
     Due,
     Withheld,
-    /// It is withheld, and the caller has to pull from the member to find out which children it lacks.
+    /// It is withheld, and the caller has to pull from the member to find out which children the member lacks.
     WithheldForPull,
 }
 
@@ -35,20 +39,19 @@ pub(crate) struct RecentStarts {
     spread_at: Time,
     /// The members that are known to have all the children.
     informed: InstanceSet,
-    /// The members from which a pull is awaited.
-    pulled: InstanceSet,
-    resend: Option<Resend>,
+    /// The members that wait for the children.
+    resends: OrdMap<InstanceId, Resend>,
+    /// How many children are on their way to any of those members.
+    unanswered: usize,
 }
 
-/// The progress of sending the children that one member lacks.
-#[derive(Debug)]
+/// The progress of sending the children to one member.
+#[derive(Debug, Default)]
 struct Resend {
-    member: InstanceId,
-    /// The versions that the member is known to have seen.
-    seen: Seen,
+    /// The versions that the member has seen, once a pull has shown them.
+    seen: Option<Seen>,
     /// The index of the next child to check.
     next: usize,
-    unanswered: usize,
 }
 
 impl RecentStarts {
@@ -59,8 +62,8 @@ impl RecentStarts {
             keys,
             spread_at: now + SPREAD_WITHIN,
             informed: InstanceSet::default(),
-            pulled: InstanceSet::default(),
-            resend: None,
+            resends: OrdMap::new(),
+            unanswered: 0,
         }
     }
 
@@ -69,16 +72,14 @@ impl RecentStarts {
         if self.mark != *key || !self.is_overtaken(table) || self.informed.contains(member) {
             return Acknowledgement::Due;
         }
-        if self.resend.is_some() {
-            return Acknowledgement::Withheld;
+        let resend = self.resends.entry(member).or_default();
+        // A few children are cheaper to send than to compare.
+        let has_many_left = self.keys.len() - resend.next > table.step_len();
+        if has_many_left && resend.seen.is_none() {
+            Acknowledgement::WithheldForPull
+        } else {
+            Acknowledgement::Withheld
         }
-        // A few children are cheaper to send than to compare, and sending them does not need a connection.
-        if self.keys.len() <= table.step_len() {
-            self.begin_resend(member, Seen::default());
-            return Acknowledgement::Withheld;
-        }
-        self.pulled.insert(member);
-        Acknowledgement::WithheldForPull
     }
 
     fn is_overtaken(&self, table: &Table) -> bool {
@@ -86,66 +87,67 @@ impl RecentStarts {
         stored.is_some_and(|stored| stored.number >= self.revision.number && stored != self.revision)
     }
 
-    /// Takes the versions that a member has seen, if they were awaited.
+    /// Keeps the versions that a member has seen, if that member waits for the children.
     pub(super) fn note_seen(&mut self, member: InstanceId, seen: &Seen) {
-        if self.resend.is_none() && self.pulled.contains(member) {
-            self.begin_resend(member, seen.clone());
+        if let Some(resend) = self.resends.get_mut(&member) {
+            resend.seen.get_or_insert_with(|| seen.clone());
         }
     }
 
-    fn begin_resend(&mut self, member: InstanceId, seen: Seen) {
-        self.pulled.remove(member);
-        self.resend = Some(Resend { member, seen, next: 0, unanswered: 0 });
+    /// Whether a member waits for the children.
+    pub(super) fn is_resending(&self) -> bool {
+        !self.resends.is_empty()
     }
 
     /// Whether children are left to check, and fewer than `unanswered_max` are on their way.
     pub(crate) fn can_resend(&self, unanswered_max: usize) -> bool {
-        self.resend.as_ref().is_some_and(|resend| resend.next < self.keys.len() && resend.unanswered < unanswered_max)
+        self.unanswered < unanswered_max && self.resends.values().any(|resend| resend.next < self.keys.len())
     }
 
-    pub(super) fn is_resending(&self) -> bool {
-        self.resend.is_some()
-    }
-
-    /// Checks up to `checked_max` children, and returns up to `found_max` that the member lacks. The caller replicates each, and then
-    /// calls [`note_replicated`](Self::note_replicated).
-    pub(crate) fn take_missing(&mut self, table: &Table, checked_max: usize, found_max: usize) -> Vec<ChildKey> {
+    /// Checks up to `checked_max` children for one member, and returns those that the member may lack. No more than `unanswered_max` are
+    /// then on their way. The caller sends each, and calls [`note_answer`](Self::note_answer) when it has arrived.
+    pub(crate) fn take_missing(
+        &mut self,
+        table: &Table,
+        checked_max: usize,
+        unanswered_max: usize,
+    ) -> Vec<(InstanceId, ChildKey)> {
         let mut missing = Vec::new();
-        let Some(resend) = &mut self.resend else { return missing };
+        let unfinished = self.resends.iter_mut().find(|(_, resend)| resend.next < self.keys.len());
+        let Some((member, resend)) = unfinished else { return missing };
+        let is_seen = |record: &Record<Desired>| resend.seen.as_ref().is_some_and(|seen| seen.contains(record.dot));
         // Another node's version of a child is that node's responsibility.
-        let is_missing =
-            |record: &Record<Desired>| record.dot.writer == table.me() && !resend.seen.contains(record.dot);
+        let is_missing = |record: &Record<Desired>| record.dot.writer == table.me() && !is_seen(record);
         for key in self.keys[resend.next..].iter().take(checked_max) {
-            if missing.len() == found_max {
+            if self.unanswered >= unanswered_max {
                 break;
             }
             resend.next += 1;
             if table.live(key).is_some_and(is_missing) {
-                missing.push(key.clone());
+                missing.push((*member, key.clone()));
+                self.unanswered += 1;
             }
         }
-        resend.unanswered += missing.len();
-        self.end_resend_if_complete();
+        self.end_resends_if_complete();
         missing
     }
 
-    /// Notes that one of the missing children has reached the members.
-    pub(crate) fn note_replicated(&mut self) {
-        if let Some(resend) = &mut self.resend {
-            resend.unanswered -= 1;
-        }
-        self.end_resend_if_complete();
+    /// Notes that one of the missing children has arrived.
+    pub(crate) fn note_answer(&mut self) {
+        self.unanswered -= 1;
+        self.end_resends_if_complete();
     }
 
-    fn end_resend_if_complete(&mut self) {
-        let is_complete = |resend: &mut Resend| resend.next == self.keys.len() && resend.unanswered == 0;
-        if let Some(resend) = self.resend.take_if(is_complete) {
-            self.informed.insert(resend.member);
+    fn end_resends_if_complete(&mut self) {
+        let is_checked = self.resends.values().all(|resend| resend.next == self.keys.len());
+        if is_checked && self.unanswered == 0 {
+            let members = std::mem::take(&mut self.resends).into_keys();
+            self.informed.extend(members);
         }
     }
 
     /// Whether these starts need no more care.
     pub(crate) fn is_over(&self, now: Time) -> bool {
-        now >= self.spread_at && self.resend.is_none()
+        now >= self.spread_at && !self.is_resending()
     }
 }

@@ -1,8 +1,8 @@
 //! The sets that are being applied on this node, and how a change of a set's revision record affects them. `api::apply` does the work.
 //!
 //! The revision of a set is stored in a record under the set's name. Before an apply changes anything, every settled member must have that
-//! record. A member that has applied a lower revision acknowledges the record only when its sender has all the writes of that revision. So
-//! no write of a lower revision arrives after the higher one.
+//! record. A member that has applied a lower revision acknowledges the record only when the applying node has all the writes of the lower
+//! revision. So no write of a lower revision arrives after the higher one.
 
 use std::time::Duration;
 

@@ -163,10 +163,10 @@ impl Syncer<'_> {
         true
     }
 
-    /// Whether the pull from a member that has not settled is left until it has. Its root keeps differing, which then causes another pull.
+    /// Whether to drop the pull from a member that has not settled. The roots keep differing, which causes another pull later.
     ///
     /// Such a member still lacks most children, and to find that it has removed none of them takes several passes over a large table. The
-    /// pull is needed anyway for the member's own record, and if the member leaves without settling.
+    /// pull is not dropped if this node lacks the member's record, if the member is leaving, or after this node was declared down.
     fn awaits_settling(&self, member: InstanceId) -> bool {
         let is_staying = self.roster.get(member).is_some_and(|member| !member.record.draining);
         let is_large = self.table.len() > self.table.step_len();

@@ -152,8 +152,10 @@ impl Syncer<'_> {
 
         // A peer has only one pull open, so it has abandoned any earlier one.
         self.state.served.retain(|(puller, _), _| *puller != from.instance);
-        // Peers silently drop their pulls from a node that has not settled. Those pulls must not keep others out.
-        self.state.served.retain(|_, serve| serve.is_continued || cx.now().since(serve.used) < PULL_TIMEOUT);
+        if self.state.served.len() >= SERVED_MAX {
+            // Peers silently drop their pulls from a node that has not settled. Those pulls must not keep others out.
+            self.state.served.retain(|_, serve| serve.is_continued || cx.now().since(serve.used) < PULL_TIMEOUT);
+        }
         if self.state.served.len() >= SERVED_MAX || cx.fires(Site::BusyExchange) {
             cx.count().pulls_refused += 1;
             cx.send_exchange(from, scope, Exchange::Busy { session });

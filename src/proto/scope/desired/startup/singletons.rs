@@ -93,7 +93,7 @@ impl StartupList {
         !self.singleton_kinds.iter().any(|kind| kind.lister_name() == Some(name))
     }
 
-    /// Notes a new record, if it is a singleton, a lister or the child of a row that this list does not have.
+    /// Remembers that the table has to be searched, if a new record is a singleton, a lister or a row that this list does not have.
     pub(in crate::proto::scope::desired) fn note_if_dropped(&mut self, key: &ChildKey, record: &Record<Desired>) {
         self.may_have_dropped = self.may_have_dropped || self.has_dropped(key, record);
     }
