@@ -147,6 +147,8 @@ step_feeds() {
 }
 
 step_instructions() {
+  build_simulator
+  cargo test "${OPTIMISED[@]}" --test rules -- --ignored --nocapture long_steps::
   if need valgrind valgrind; then
     benches/instructions.sh
   else
@@ -177,7 +179,7 @@ step_bad_days() {
 step_simulator() {
   build_simulator
   timeout 1800 cargo test "${OPTIMISED[@]}" --test virtual_time
-  timeout 1800 cargo test "${OPTIMISED[@]}" --test rules -- --ignored --skip entries::
+  timeout 1800 cargo test "${OPTIMISED[@]}" --test rules -- --ignored --skip entries:: --skip long_steps::
   [[ -f sim/regression-seeds.txt ]] || fail "sim/regression-seeds.txt is missing"
   export -f simulate fail
   sed -n '/^#/!s/./--seed &/p' sim/regression-seeds.txt | xargs -P "$(nproc)" -I OPTIONS bash -euo pipefail -c "simulate run OPTIONS"

@@ -45,10 +45,10 @@ section_calls() {
 }
 
 section_on_demand() {
-  bench calls --only first,handle,churn
+  bench calls --only first,first-cost,handle,churn
   echo
   # Leaves out the processor time, which includes the simulator's own.
-  simulate first-calls | columns 1 2 3 4 5
+  simulate first-calls --in-flight 2048 --calls 40000 | columns 1 2 3 4 5
 }
 
 section_balancing() {
@@ -57,7 +57,7 @@ section_balancing() {
 
 # The failover of an exclusive child is in the section `singletons`.
 section_store() {
-  store --only save,saves,start,apply,first-call,counter,move
+  store --only save,saves,start,apply,first-call,counter,move,row-handover
 }
 
 section_actors() {

@@ -96,6 +96,8 @@ enum Part {
     Start,
     /// Calls that start their child.
     First,
+    /// The CPU time that a first call costs the busiest node, in clusters of two sizes.
+    FirstCost,
     /// Calls through an on-demand handle to a running child.
     Handle,
     /// One stream.
@@ -135,6 +137,7 @@ async fn measure(options: &Options) -> Result<(), BoxError> {
                 Part::Spread => bench.spread(20_000 / fewer, &mut rows).await,
                 Part::Start => starts(options.released.as_deref(), 150 / fewer, &mut rows).await,
                 Part::First => bench.first_calls(500 / fewer, &mut rows).await,
+                Part::FirstCost => on_demand::cost_of_first_calls(50_000 / fewer, &mut rows).await,
                 Part::Handle => bench.handles(20_000 / fewer, &mut rows).await,
                 Part::Stream => bench.stream(200_000 / fewer, &mut rows).await,
                 Part::Churn => bench.churn(50_000 / fewer, &mut rows).await,
@@ -215,6 +218,8 @@ struct Results {
     per_second: u64,
     /// CPU time per call, summed over all nodes.
     cpu_nanos: u64,
+    /// CPU time per call on the node that has used the most.
+    busiest_cpu_nanos: u64,
 }
 
 impl Results {
@@ -227,8 +232,20 @@ impl Results {
     }
 }
 
-async fn cpu_nanos(cluster: &mut Cluster) -> Result<u64, BoxError> {
-    Ok(cluster.usages().await?.iter().map(|usage| usage.cpu_nanos).sum())
+/// Lets one process make calls, and measures the CPU time of all.
+async fn measure_calls(cluster: &mut Cluster, caller: usize, load: Load) -> Result<Results, BoxError> {
+    let count = load.count as u64;
+    let before = cluster.usages().await?;
+    let CallStats { median_nanos, per_second } =
+        match cluster.processes[caller].call(&Request::Calls(load), LONG_TIMEOUT).await? {
+            Answer::Calls(taken) => taken,
+            other => return Err(unexpected(&other)),
+        };
+    let after = cluster.usages().await?;
+    let used: Vec<u64> = after.iter().zip(before).map(|(after, before)| after.cpu_nanos - before.cpu_nanos).collect();
+    let cpu_nanos = used.iter().sum::<u64>() / count;
+    let busiest_cpu_nanos = used.into_iter().max().unwrap_or_default() / count;
+    Ok(Results { median_nanos, per_second, cpu_nanos, busiest_cpu_nanos })
 }
 
 impl Bench {
@@ -266,6 +283,7 @@ impl Bench {
             median_nanos: median(passes, |pass| pass.median_nanos),
             per_second: median(passes, |pass| pass.per_second),
             cpu_nanos: median(passes, |pass| pass.cpu_nanos),
+            busiest_cpu_nanos: median(passes, |pass| pass.busiest_cpu_nanos),
         }))
     }
 
@@ -279,15 +297,8 @@ impl Bench {
             Route::Stream => To::Stream,
         };
         let cluster = if let Route::Keyed = route { &mut self.keyed } else { &mut self.plain };
-        let used = cpu_nanos(cluster).await?;
-        let process = &mut cluster.processes[if let Route::Inside = route { RUNNER } else { CALLER }];
-        let CallStats { median_nanos, per_second } =
-            match process.call(&Request::Calls(Load { to, count, callers }), LONG_TIMEOUT).await? {
-                Answer::Calls(taken) => taken,
-                other => return Err(unexpected(&other)),
-            };
-        let cpu_nanos = (cpu_nanos(cluster).await? - used) / count as u64;
-        Ok(Results { median_nanos, per_second, cpu_nanos })
+        let caller = if let Route::Inside = route { RUNNER } else { CALLER };
+        measure_calls(cluster, caller, Load { to, count, callers }).await
     }
 
     async fn overload(&mut self, rows: &mut Vec<Row>) -> Result<(), BoxError> {

@@ -5,14 +5,40 @@ use std::time::Duration;
 use haulout::BoxError;
 use tokio::time::{sleep, timeout};
 
-use crate::calls::Begin;
-use crate::cluster::LONG_TIMEOUT;
+use crate::calls::{Begin, Load, To};
+use crate::cluster::{Cluster, LONG_TIMEOUT};
+use crate::stats::show;
 use crate::table::Row;
-use crate::{Bench, CALLERS, PASSES, Route};
+use crate::{Bench, CALLER, CALLERS, PASSES, Route, measure_calls};
 
 /// Long enough that no child ends during a pass, or before a round has started all of its own.
 const IDLE: Duration = Duration::from_secs(5);
 const ROUNDS: usize = 20;
+
+/// Measures what limits the rate of first calls: the CPU time of the busiest node. The children end soon, so their stops are included.
+pub(crate) async fn cost_of_first_calls(count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {
+    const IN_FLIGHT: usize = 2_048;
+    const SHORT_IDLE: Duration = Duration::from_millis(200);
+    for nodes in [3, 10] {
+        eprintln!("{count} first calls on {nodes} nodes, {PASSES} times ...");
+        let mut cluster = Cluster::of(nodes).await?;
+        let mut passes = Vec::new();
+        for _ in 0..PASSES {
+            let load = Load { to: To::New(Begin::FirstCall, SHORT_IDLE), count, callers: IN_FLIGHT };
+            passes.push(measure_calls(&mut cluster, CALLER, load).await?);
+        }
+        cluster.stop().await?;
+
+        passes.sort_by_key(|pass| pass.busiest_cpu_nanos);
+        let median = passes[PASSES / 2];
+        let cost = show(Duration::from_nanos(median.busiest_cpu_nanos));
+        let per_core = 1_000_000_000 / median.busiest_cpu_nanos.max(1);
+        let label = format!("CPU time of a first call on the busiest of {nodes} nodes, {IN_FLIGHT} in flight");
+        let row = Row::new(label, format!("{cost}, or {per_core} calls for each second of CPU time"));
+        rows.push(row.floor(format!("all nodes on this machine, per second: {}", median.rate())));
+    }
+    Ok(())
+}
 
 impl Bench {
     pub(crate) async fn first_calls(&mut self, count: usize, rows: &mut Vec<Row>) -> Result<(), BoxError> {

@@ -51,8 +51,8 @@ impl Handle<Add> for Cart {
     }
 }
 
-/// Runs a node and prints its address. It answers [`REPORT`] and [`LEAVE`] with its longest step in nanoseconds. An empty seed begins the
-/// cluster.
+/// Runs a node and prints its address. It answers [`REPORT`] and [`LEAVE`] with its longest step in nanoseconds, and [`LEAVE`] also
+/// with the processor time of the leave. An empty seed begins the cluster.
 pub(crate) async fn host(scope: &str, seed: &str) -> Result<(), BoxError> {
     let store = Store::builder_from_env().connect().await?;
     let seed = Some(seed.to_owned()).filter(|seed| !seed.is_empty());
@@ -74,9 +74,20 @@ pub(crate) async fn host(scope: &str, seed: &str) -> Result<(), BoxError> {
         }
         longest
     };
+    let before = processor_time();
     let (left, longest) = tokio::join!(node.leave(), watch);
-    println!("{longest}");
+    println!("{longest} {}", (processor_time() - before).as_nanos());
     Ok(left?)
+}
+
+/// Returns the processor time of all threads of this process so far, or zero on systems other than Linux.
+fn processor_time() -> Duration {
+    /// Linux reports the time in hundredths of a second.
+    const TICK: Duration = Duration::from_millis(10);
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
+    let ticks: u32 = fields.skip(11).take(2).filter_map(|field| field.parse::<u32>().ok()).sum();
+    TICK * ticks
 }
 
 /// A process that runs [`host`].
@@ -100,17 +111,26 @@ impl Process {
         kib.unwrap_or(0) * 1_024
     }
 
-    /// Sends a command, and returns the longest step of the node since it started.
-    async fn ask(&mut self, command: u8) -> Result<Duration, BoxError> {
+    /// Sends a command, and returns the durations in its answer.
+    async fn ask<const N: usize>(&mut self, command: u8) -> Result<[Duration; N], BoxError> {
         self.child.stdin.as_mut().ok_or("stdin is piped")?.write_u8(command).await?;
         let line = processes::next_line(&mut self.child).await?;
-        Ok(Duration::from_nanos(line.parse()?))
+        let durations: Result<Vec<_>, _> =
+            line.split(' ').map(|nanos| nanos.parse().map(Duration::from_nanos)).collect();
+        Ok(durations?[..].try_into()?)
     }
 
-    async fn leave(mut self) -> Result<Duration, BoxError> {
-        let longest_step = self.ask(LEAVE).await?;
+    /// Returns the longest step of the node since it started.
+    async fn longest_step(&mut self) -> Result<Duration, BoxError> {
+        let [longest_step] = self.ask(REPORT).await?;
+        Ok(longest_step)
+    }
+
+    /// Returns the longest step of the node, and the processor time of its leave.
+    async fn leave(mut self) -> Result<[Duration; 2], BoxError> {
+        let durations = self.ask(LEAVE).await?;
         let status = timeout(TIMEOUT, self.child.wait()).await??;
-        if status.success() { Ok(longest_step) } else { Err("a node has failed to leave".into()) }
+        if status.success() { Ok(durations) } else { Err("a node has failed to leave".into()) }
     }
 }
 
@@ -199,6 +219,8 @@ async fn create(client: &Client, count: usize) -> Result<(), BoxError> {
 struct Results {
     bytes_each: usize,
     replacement: Duration,
+    /// The processor time of the leaving process, in all its threads.
+    leave_cost: Duration,
     deploy: Calls,
     crash: Calls,
     /// The longest step of any node's protocol loop, from the first call until after the crash.
@@ -225,18 +247,18 @@ async fn measure(database: &Database, count: usize) -> Result<Results, BoxError>
     let before_deploy = database.transaction_id().await?;
     let began = Instant::now();
     let mut new = Process::start(database, &scope, &staying.addr).await?;
-    let mut longest_step = replaced.leave().await?;
+    let [mut longest_step, leave_cost] = replaced.leave().await?;
     let replacement = began.elapsed();
     sleep(Duration::from_secs(3)).await;
     let deploy = load.end().await?;
 
-    longest_step = longest_step.max(killed.ask(REPORT).await?);
+    longest_step = longest_step.max(killed.longest_step().await?);
     let load = Load::start(&client);
     killed.child.kill().await?;
     sleep(WATCHED_FOR).await;
     let crash = load.end().await?;
     for survivor in [&mut staying, &mut new] {
-        longest_step = longest_step.max(survivor.ask(REPORT).await?);
+        longest_step = longest_step.max(survivor.longest_step().await?);
     }
     // A load writes the row of its actor.
     let needless_loads = database.rows_written_since(before_deploy).await?.saturating_sub(BUSY as u64);
@@ -250,6 +272,7 @@ async fn measure(database: &Database, count: usize) -> Result<Results, BoxError>
     Ok(Results {
         bytes_each: (full - empty) / count,
         replacement,
+        leave_cost,
         deploy,
         crash,
         longest_step,
@@ -274,6 +297,7 @@ pub(crate) async fn through_faults(database: &Database, count: usize) -> Result<
             None,
         ),
         row("replacing a node", format!("{:.1?}", many.replacement), Some(format!("{:.1?}", few.replacement))),
+        row("CPU time of its leave", format!("{:.1?}", many.leave_cost), Some(format!("{:.1?}", few.leave_cost))),
         row("the longest call in that deploy", many.deploy.describe(), Some(few.deploy.describe())),
         row("the longest call after SIGKILL", many.crash.describe(), Some(few.crash.describe())),
         row(

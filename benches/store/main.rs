@@ -15,6 +15,7 @@ mod outside;
 mod plain_sql;
 mod processes;
 mod reads;
+mod row_handover;
 mod rows;
 mod saves;
 mod starts;
@@ -43,7 +44,7 @@ struct Options {
     /// How often each measurement is repeated. The median is reported.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     passes: u16,
-    /// The number of children of `apply` and `idle`.
+    /// The number of children of `apply`, `idle` and `row-handover`.
     #[arg(long, default_value_t = 100_000)]
     children: usize,
     /// The number of actors of `idle-actors`.
@@ -58,6 +59,9 @@ struct Options {
     /// The same for the nodes of `idle-actors`.
     #[arg(long, hide = true, num_args = 2)]
     cart_host: Vec<String>,
+    /// The same for the nodes of `row-handover`.
+    #[arg(long, hide = true, num_args = 2)]
+    row_host: Vec<String>,
     /// Cargo passes it.
     #[arg(long, hide = true)]
     bench: bool,
@@ -72,6 +76,7 @@ enum Part {
     FirstCall,
     Counter,
     Move,
+    RowHandover,
     Failover,
     Idle,
     Pending,
@@ -110,6 +115,7 @@ async fn measure(part: Part, database: &Database, options: &Options) -> Result<V
         Part::FirstCall => first_calls::with_load(database, passes).await,
         Part::Counter => counter::with_slow_commits(database, passes).await,
         Part::Move => moves::planned(database, passes).await,
+        Part::RowHandover => row_handover::in_a_leave(database, options.children).await,
         Part::Failover => moves::failover(database, passes).await,
         Part::Idle => idle::statements(database, options.children).await,
         Part::Pending => actors::alarms::pending(database).await,
@@ -148,6 +154,8 @@ async fn main() -> Result<(), BoxError> {
         return tasks::victim(scope, seed).await;
     } else if let [scope, seed] = &options.cart_host[..] {
         return idle_actors::host(scope, seed).await;
+    } else if let [scope, seed] = &options.row_host[..] {
+        return row_handover::host(scope, seed, options.children).await;
     }
     let from_environment = || std::env::var_os("HAULOUT_TEST_POSTGRES")?.into_string().ok();
     let url = options.url.clone().or_else(from_environment).ok_or("pass --url, or run this under .ci/postgres")?;

@@ -530,12 +530,25 @@ pub enum Output {
         /// For how long it must have been idle.
         timeout: Duration,
     },
-    /// Call [`Node::move_in_use`](super::Node::move_in_use) for each run of [`Calls::in_use`](super::rpc::Calls::in_use).
-    FindUsed {
+    /// Call [`Calls::watch_use`](super::rpc::Calls::watch_use) for an actor that belongs elsewhere. Then call
+    /// [`Node::note_unused`](super::Node::note_unused) if the run is watched, and [`Node::move_in_use`](super::Node::move_in_use) if not.
+    WatchUse {
         /// The scope.
         scope: ScopeId,
-        /// For how long a run counts as in use after a request.
+        /// The child.
+        id: ChildId,
+        /// Its run.
+        run: RunId,
+        /// The epoch of that run.
+        epoch: Epoch,
+        /// For how long it must have been idle.
         timeout: Duration,
+    },
+    /// Call [`Calls::close_watched`](super::rpc::Calls::close_watched), pass on what
+    /// [`Calls::take_used`](super::rpc::Calls::take_used) returns, and then call [`Node::watched_closed`](super::Node::watched_closed).
+    CloseWatched {
+        /// The scope.
+        scope: ScopeId,
     },
     /// Call [`Calls::evict`](super::rpc::Calls::evict) with the current [`Node::excess`](super::Node::excess).
     Evict {

@@ -21,7 +21,7 @@ use super::joining::Joiner;
 use super::joining::member_gate::MemberGate;
 use super::joining::member_tables::MemberTables;
 use super::joining::status::{self, StatusReporter};
-use super::rpc::{MarkState, OtherKinds, RunMark};
+use super::rpc::{MarkState, OtherKinds, RunMark, Used};
 #[cfg(feature = "runtime")]
 use super::scope::Rollout;
 use super::scope::Scope;
@@ -260,6 +260,9 @@ impl Node {
             | Command::Watch { scope, .. }
             | Command::WaitUntilRunning { scope, .. } => match scopes.get_mut(&scope) {
                 Some(scope) => {
+                    if let Command::Seek { id, .. } | Command::SeekOrStart { id, .. } = &command {
+                        scope.put_ahead_of_backlog(cx, &ChildKey::new(id.clone()));
+                    }
                     scope.api().command(cx, request, command);
                     return;
                 }
@@ -505,11 +508,45 @@ impl Node {
         self.after_input();
     }
 
-    /// Moves an actor whose inbox was not closed for [`Output::CloseIfUnused`], or that was found for [`Output::FindUsed`].
+    /// Moves an actor whose inbox was not closed for [`Output::CloseIfUnused`], or that could not be watched for [`Output::WatchUse`].
     pub fn move_in_use(&mut self, now: Time, scope: ScopeId, id: &ChildId, epoch: Epoch) {
         self.before_input(now);
         self.in_scope(scope, |scope, cx| scope.runner().move_in_use(cx, &ChildKey::new(id.clone()), epoch));
         self.after_input();
+    }
+
+    /// Answers [`Output::WatchUse`] for a run that is unused. With `is_parked`, the run does nothing until its next request, and its stop
+    /// would save nothing.
+    pub fn note_unused(&mut self, now: Time, scope: ScopeId, run: RunId, is_parked: bool) {
+        self.before_input(now);
+        self.in_scope(scope, |scope, cx| scope.runner().note_unused(cx, run, is_parked));
+        self.after_input();
+    }
+
+    /// Handles a watched run that has come into use, as [`Calls::take_used`](super::rpc::Calls::take_used) reports it.
+    pub fn note_used(&mut self, now: Time, used: &Used) {
+        let Used { to, epoch, is_closed } = used;
+        if *is_closed {
+            // The request has gone back to its caller, who waits until the claim is released.
+            self.stop_idle(now, to.scope(), to.id(), *epoch);
+        } else {
+            self.move_in_use(now, to.scope(), to.id(), *epoch);
+        }
+    }
+
+    /// Answers [`Output::CloseWatched`].
+    pub fn watched_closed(&mut self, now: Time, scope: ScopeId) {
+        self.before_input(now);
+        self.in_scope(scope, |scope, _| scope.note_parked_closed());
+        self.advance_leave();
+        self.after_input();
+    }
+
+    /// Whether a child is an actor that stays on this node until it is used, although another member owns it.
+    pub fn keeps_parked(&self, scope: ScopeId, id: &ChildId) -> bool {
+        let Some(scope) = self.scopes.get(&scope) else { return false };
+        let run = scope.table().run(&ChildKey::new(id.clone()));
+        run.is_some_and(|run| scope.stops_state().is_parked(run.id()))
     }
 
     /// Whether only a call would start a child: it has no record, or is dormant.
@@ -867,6 +904,12 @@ impl Node {
     /// Returns the root hash of a scope's replicated state.
     pub fn root(&self, scope: ScopeId) -> Option<u64> {
         self.scopes.get(&scope).map(|scope| scope.table().root())
+    }
+
+    /// Returns how many entries the walks over the table of a scope have visited so far.
+    #[cfg(feature = "simulation")]
+    pub fn entries_visited(&self, scope: ScopeId) -> u64 {
+        self.scopes.get(&scope).map_or(0, |scope| scope.table().visited())
     }
 
     /// Returns a hash of the records that a scope holds, without those that it has only seen.

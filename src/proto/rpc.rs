@@ -20,6 +20,7 @@ mod metadata;
 mod relays;
 mod replies;
 mod subscriptions;
+mod watching;
 mod wire;
 
 use std::collections::VecDeque;
@@ -45,6 +46,7 @@ use relays::Relays;
 use replies::Replies;
 pub use replies::streams::{ItemResult, WINDOW_BYTES};
 use subscriptions::Subscriptions;
+pub use watching::Used;
 pub use wire::{
     Answer, CallNo, Ended, MarkState, Question, Request, RequestName, RequestOptions, Returned, RunMark, Target,
 };
@@ -99,6 +101,8 @@ pub enum CallOutput<C, W> {
         /// The epoch of the later run.
         epoch: Epoch,
     },
+    /// Watched runs have come into use: call [`Calls::take_used`].
+    Used,
     /// A client's request has failed. Report that with [`Calls::answer`], adding what the node knows about the reason.
     Failed {
         /// The client's connection, and its number for the call.
@@ -535,6 +539,7 @@ impl<C, W> Calls<C, W> {
             }
         }
 
+        self.announce_used();
         if !self.conns.woken.is_empty() {
             self.outputs.extend(self.conns.woken.drain(..).map(CallOutput::Wake));
         }

@@ -37,7 +37,8 @@ use super::store::StoreSetup;
 use super::wire::evidence::Release;
 use super::wire::preferences::Mover;
 use super::{
-    ChildEvent, Epoch, Identity, InstanceId, Output, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats, Time,
+    ChildEvent, Epoch, Identity, InstanceId, Output, Page, RequestId, Rule, RunId, ScopeId, ScopeSetup, ScopeStats,
+    Time,
 };
 use crate::admin::Explanation;
 use crate::logging::line;
@@ -86,6 +87,7 @@ mod table;
 mod tests;
 mod timers;
 mod upkeep;
+mod voiding;
 mod waiters;
 
 use api::{Api, ApiState, Listing};
@@ -110,7 +112,8 @@ use stops::{Stops, StopsState, UNUSED_AFTER, Waits};
 use store_client::StoreState;
 use sync::{SyncState, Syncer};
 pub(crate) use table::Activity;
-use table::{Chore, Phase, Table};
+use table::{Chore, Phase, Run, Table};
+use voiding::Voiding;
 use waiters::{ChildCall, Waiters};
 
 /// The state of all parts of one scope. Its methods lend them out as views, and pass results from one part to another.
@@ -135,6 +138,8 @@ pub(crate) struct Scope {
     store: Option<Box<StoreState>>,
     durability: Option<Box<DurabilityState>>,
     has_backlog_timer: bool,
+    /// Present while members that are down still have claims in the table.
+    voiding: Option<Voiding>,
     /// Whether no other member had the state of the scope when this node settled.
     has_settled_alone: bool,
     /// The position in the table at which the audit continues.
@@ -367,6 +372,7 @@ impl Scope {
             store: store.map(|store| Box::new(StoreState::new(store))),
             durability: store.map(|store| Box::new(DurabilityState::new(store))),
             has_backlog_timer: false,
+            voiding: None,
             has_settled_alone: false,
             audited: 0,
         };
@@ -462,6 +468,7 @@ impl Scope {
             while let Some(key) = self.table.pop_dirty() {
                 visits += 1;
                 debug_assert!(visits / 1_000 <= self.table.records_len() + 1_000, "{key:?} is reconciled without end");
+                self.void_claims_on(cx, &key);
                 self.placement.catch_up(&mut self.table, &self.roster, &key);
                 self.runner().reconcile(cx, &key);
                 self.api().child_changed(cx, &key);
@@ -511,6 +518,7 @@ impl Scope {
             }
         }
 
+        self.runner().review_parked(cx);
         cx.output(Output::Members { scope: self.id() });
         // A claim may have arrived before the record of its member.
         self.waiters.mark_all(&mut self.table);
@@ -552,6 +560,7 @@ impl Scope {
 
     /// Introduces this node to a member that has become active.
     pub(crate) fn member_up(&mut self, cx: &mut Context, member: Identity) {
+        self.finish_voiding_of(cx, member.instance);
         self.send_member_record(cx, member);
         self.evidence().member_up(member.instance);
         self.syncer().exchange_status(cx, member);
@@ -576,9 +585,11 @@ impl Scope {
         {
             store.splits.note_lost_member(cx.now());
         }
-        let runs = self.void_claims(cx, down);
+        let runs = self.runs_on(down);
+        self.begin_voiding(cx, down);
         self.table.forget_members(cx, down);
         self.evidence().members_down(cx, down, &runs, causes);
+        self.void_claims_of_waiting(cx);
         self.roster.trim_departures();
         self.roster.succeed_crashed(cx, &mut self.table, down);
 
@@ -735,6 +746,7 @@ impl Scope {
             record.draining = is_drained;
             record.set_drained(is_drained);
         });
+        self.runner().review_parked(cx);
     }
 
     /// Returns the metrics of the scope. The cost does not depend on the number of children, except for suspects and those that are
@@ -802,6 +814,42 @@ impl Scope {
         self.roster.find_successor(cx)
     }
 
+    /// Follows the leave of this node, which began at this time, into a phase.
+    pub(crate) fn enter_leave_phase(&mut self, cx: &mut Context, began: Time, phase: LeavePhase) {
+        self.stops().enter_leave_phase(cx, began, phase);
+        self.schedule_backlog(cx);
+    }
+
+    /// Returns the runs that have to end before this node can leave, which are all but the parked actors. Walks the whole table.
+    pub(crate) fn awaited_runs(&self) -> impl Iterator<Item = (&ChildKey, &Run)> {
+        self.table.runs().filter(|(_, run)| !self.stops.is_parked(run.id()))
+    }
+
+    /// Returns the number of [those runs](Self::awaited_runs), in constant time.
+    pub(crate) fn awaited_runs_len(&self) -> usize {
+        self.table.runs_len().saturating_sub(self.stops.parked_len())
+    }
+
+    /// Returns the runs among the next page of the table, which ends before position `end`.
+    pub(crate) fn page_of_runs(&self, end: Option<usize>) -> Page<(&ChildKey, &Run)> {
+        self.table.page(end, self.table.step_len(), |key, entry| Some((key, entry.run()?)))
+    }
+
+    pub(crate) fn note_parked_closed(&mut self) {
+        self.stops.note_parked_closed();
+    }
+
+    /// Publishes that this node has left, if it still has the claims of parked actors.
+    ///
+    /// The farewell says so too, but the news that the node is gone may overtake it. The members would then take those claims for runs that
+    /// are still alive, and verify the tokens of all their own runs.
+    pub(crate) fn publish_end_of_parked(&mut self, cx: &mut Context) {
+        let has_said_so = self.roster.get(self.table.me()).is_some_and(|me| me.record.left);
+        if self.stops.parked_len() > 0 && !has_said_so {
+            self.roster.change_me(cx, &mut self.table, |record| record.left = true);
+        }
+    }
+
     /// Publishes that this node drains its children up to the current stage, and stops those that have been asked for.
     pub(crate) fn begin_stage(&mut self, cx: &mut Context) {
         let stage = Some(cx.leave_stage()).filter(|stage| *stage < i8::MAX);
@@ -828,7 +876,7 @@ impl Scope {
 
     /// Whether a child of these stages runs here that no other member can take.
     pub(crate) fn has_stranded_runs(&self, stages: &RangeInclusive<i8>) -> bool {
-        let mut runs = self.table.runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
+        let mut runs = self.awaited_runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
         runs.any(|(key, _)| !self.table.is_owned_elsewhere(key))
     }
 
@@ -840,7 +888,7 @@ impl Scope {
         stages: &RangeInclusive<i8>,
         keeps_stranded: bool,
     ) -> usize {
-        let runs = self.table.runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
+        let runs = self.awaited_runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
         let left: Vec<ChildKey> = runs.map(|(key, _)| key.clone()).collect();
         for key in &left {
             if !keeps_stranded && self.table.owner(key).is_none() {

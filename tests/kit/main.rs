@@ -19,6 +19,7 @@ mod outages_with_tasks;
 mod overload;
 mod overrides;
 mod panicking_readers;
+mod parked_actors;
 mod rate_keepers;
 mod rates;
 mod reports;

@@ -262,6 +262,7 @@ impl Cluster {
     }
 
     pub(super) fn process_left(&mut self, node: NodeIdx) {
+        self.end_parked(node);
         self.end_process(node, NodeState::Down, LifeEnd::Left);
     }
 

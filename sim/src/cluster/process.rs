@@ -315,6 +315,19 @@ impl Process {
         self.runs.get(&run).and_then(|(_, simulated)| simulated.due())
     }
 
+    /// Returns the runs, each with its index in the journal.
+    pub(super) fn entries(&self) -> impl Iterator<Item = (RunId, usize)> {
+        self.runs.iter().map(|(run, (entry, _))| (*run, *entry))
+    }
+
+    /// Ends a run that has nothing to finish, without telling the node.
+    pub(super) fn release_child(&mut self, now: Time, run: RunId, journal: &mut Journal) {
+        let Some((entry, _)) = self.runs.remove(&run) else { return };
+        let shutdown = journal.runs()[entry].spec.shutdown;
+        journal.signalled(entry, now, shutdown);
+        journal.end(entry, now, Ending::Exited(Outcome::Stopped));
+    }
+
     /// Ends the process and all its runs.
     pub(super) fn end(self, now: Time, journal: &mut Journal) {
         for (entry, _) in self.runs.into_values() {

@@ -15,6 +15,7 @@ mod calls {
     pub(crate) mod moves;
     pub(crate) mod on_demand;
     pub(crate) mod overload;
+    pub(crate) mod parked_actors;
     pub(crate) mod watches;
 }
 
@@ -24,6 +25,7 @@ mod cluster {
     pub(crate) mod evidence;
     pub(crate) mod joining;
     pub(crate) mod large;
+    pub(crate) mod long_steps;
     pub(crate) mod membership;
     pub(crate) mod overload;
     pub(crate) mod pauses;
@@ -60,6 +62,7 @@ mod replication {
 mod store {
     pub(crate) mod backfill;
     pub(crate) mod durable_children;
+    pub(crate) mod gathered_records;
     pub(crate) mod half_working;
     pub(crate) mod leases;
     pub(crate) mod locks;

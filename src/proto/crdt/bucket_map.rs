@@ -54,6 +54,9 @@ pub struct BucketMap<K, V> {
     found: AtomicU32,
     /// The last fragment that a lookup did not find, or 0. A new key is typically missed several times before it is inserted.
     missed: AtomicU32,
+    /// How many entries all walks have visited. A test watches it, so that no step begins to walk a whole table unnoticed.
+    #[cfg(feature = "simulation")]
+    visited: std::sync::atomic::AtomicU64,
 }
 
 impl<K, V> Default for BucketMap<K, V> {
@@ -64,6 +67,8 @@ impl<K, V> Default for BucketMap<K, V> {
             bits: 0,
             found: AtomicU32::new(0),
             missed: AtomicU32::new(0),
+            #[cfg(feature = "simulation")]
+            visited: 0.into(),
         }
     }
 }
@@ -76,6 +81,8 @@ impl<K: Clone, V: Clone> Clone for BucketMap<K, V> {
             bits: self.bits,
             found: AtomicU32::new(0),
             missed: AtomicU32::new(0),
+            #[cfg(feature = "simulation")]
+            visited: 0.into(),
         }
     }
 }
@@ -181,15 +188,17 @@ impl<K: Key, V> BucketMap<K, V> {
 
     /// Like [`entries`](Self::entries), starting at index `first`.
     pub fn entries_from(&self, first: usize) -> impl Iterator<Item = (&K, &V)> {
-        self.entries[first.min(self.len())..].iter().map(|(key, value)| (key, value))
+        self.entries[first.min(self.len())..].iter().map(|(key, value)| {
+            #[cfg(feature = "simulation")]
+            self.visited.fetch_add(1, Relaxed);
+            (key, value)
+        })
     }
 
-    /// Returns the first entry from index `first` on whose value matches, with its index. The next lookups of its key cost nothing.
-    pub fn find_from(&self, first: usize, matches: impl Fn(&V) -> bool) -> Option<(usize, &K, &V)> {
-        let index = first + self.entries_from(first).position(|(_, value)| matches(value))?;
-        self.found.store(index as u32, Relaxed);
-        let (key, value) = &self.entries[index];
-        Some((index, key, value))
+    /// Returns how many entries [`entries`](Self::entries) and [`entries_from`](Self::entries_from) have yielded so far.
+    #[cfg(feature = "simulation")]
+    pub fn visited(&self) -> u64 {
+        self.visited.load(Relaxed)
     }
 
     /// Iterates mutably over the entries, in the order of [`entries`](Self::entries).

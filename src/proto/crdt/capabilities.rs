@@ -96,11 +96,13 @@ pub enum Capability {
     OldLoads,
     /// Reads the preference of a child that waits for its node as the name of a node.
     MovesByName,
+    /// Knows that an unused actor may stay on a member that does not own it, and end with that member's leave.
+    ParkedActors,
 }
 
 impl Capability {
     /// The newest capability.
-    const LAST: Capability = Capability::MovesByName;
+    const LAST: Capability = Capability::ParkedActors;
     /// The newest capability of each release from 0.1.1 on. A release adds its entry here.
     const LAST_OF_RELEASES: [Capability; 8] = [
         Capability::FollowedLists,

@@ -1,6 +1,8 @@
 //! How a node leaves: it drains its children stage by stage, stops the rest, waits until the others have its last writes, and announces
 //! that it is gone.
 //!
+//! Parked actors are not stopped. The node only closes their inboxes at the end, and the announcement releases them.
+//!
 //! While its runs have work to finish, the node *lingers*: it stops only the children that another member asks for, and owns the on-demand
 //! ones that no other member may own. It lingers from the start of the drain or not at all, so new runs can't keep the leave from ending.
 
@@ -28,6 +30,8 @@ use crate::spec::ChildId;
 
 /// The shortest interval between two checks of the progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause between two pages of the list of runs. A timer that is due at once would fire within the same input.
+const PAGE_INTERVAL: Duration = Duration::from_micros(1);
 /// The interval per child that is being drained: about ten times the cost of checking it.
 const CHECK_INTERVAL_PER_CHILD: Duration = Duration::from_micros(4);
 /// The interval per handed-over state that this node holds.
@@ -71,6 +75,8 @@ struct Leaving {
     /// The commands that wait for this leave.
     requests: Vec<RequestId>,
     deadline: Time,
+    /// Before the drain: the scopes whose runs are still being listed, each with the position before which its next page ends.
+    unlisted: Option<Vec<(ScopeId, Option<usize>)>>,
     /// The children that ran here when the drain began, and have not been seen running elsewhere yet.
     draining: Vec<Drained>,
     stages: Stages,
@@ -120,6 +126,9 @@ impl Drained {
 
     fn is_awaited(&self, now: Time, scopes: &Scopes, must_be_up: bool) -> bool {
         let Some(scope) = scopes.get(&self.scope) else { return false };
+        if scope.stops_state().is_parked(self.run) {
+            return false;
+        }
         self.is_queued(scope) || !scope.has_moved(now, &self.key, self.epoch, must_be_up)
     }
 
@@ -229,7 +238,14 @@ impl Leave {
         let has_all_moved = leaving.draining.is_empty() && !holds_states;
         let is_draining = leaving.phase == LeavePhase::Draining;
         let awaits_newcomer = !is_late && is_draining && leaving.awaits_newcomer(cx, scopes);
-        let is_drained = (is_late || has_all_moved) && !awaits_newcomer && !runs_anything(scopes);
+        // Parked actors take requests for as long as a child that has not moved may call them.
+        let are_last = leaving.draining.is_empty() && !leaving.stages.has_more() && !cx.is_lingering();
+        let awaits_parked = if are_last {
+            in_any_scope(cx, scopes, |scope, cx| scope.stops().close_parked(cx))
+        } else {
+            scopes.values().any(|scope| scope.stops_state().parked_len() > 0)
+        };
+        let is_drained = (is_late || has_all_moved) && !awaits_newcomer && !awaits_parked && !runs_anything(scopes);
         if is_drained || cx.lacks(Rule::LeaveWaitsForChildren) {
             return self.finish(cx, scopes, is_late);
         }
@@ -277,6 +293,9 @@ impl Leave {
             return None;
         }
 
+        for scope in scopes.values_mut() {
+            scope.publish_end_of_parked(cx);
+        }
         if !leaving.has_synced(cx, scopes) {
             return None;
         }
@@ -286,30 +305,52 @@ impl Leave {
 }
 
 impl Leaving {
-    /// Begins to drain, unless a scope still waits for a node that may succeed this one. Returns whether it has begun.
+    /// Begins to drain, unless a scope still waits for a node that may succeed this one, or is too large to list its runs in one step.
+    /// Returns whether it has begun.
     fn begin_drain(&mut self, cx: &mut Context, scopes: &mut Scopes) -> bool {
-        self.enter(cx, scopes, LeavePhase::Draining);
-        if cx.now() < self.deadline && in_any_scope(cx, scopes, Scope::find_successor) {
-            self.schedule_check(cx, scopes);
+        if self.unlisted.is_none() {
+            self.enter(cx, scopes, LeavePhase::Draining);
+            if cx.now() < self.deadline && in_any_scope(cx, scopes, Scope::find_successor) {
+                self.schedule_check(cx, scopes);
+                return false;
+            }
+        }
+        let has_listed_all = self.list_more_runs(scopes);
+        if !has_listed_all {
+            cx.set_timer(PAGE_INTERVAL, Wakeup::Call, Timer::Leave);
             return false;
         }
 
         cx.begin_draining();
         cx.set_lingering(self.may_linger(cx, scopes));
-        for scope in scopes.values() {
-            for (key, run) in scope.table().runs() {
-                let stage = run.spec().leave_stage();
-                let drained = Drained { scope: scope.id(), key: key.clone(), run: run.id(), epoch: run.epoch(), stage };
-                self.draining.push(drained);
-            }
-        }
-
         // A child of a later stage must keep running while those that depend on it are still shutting down.
         if !cx.lacks(Rule::LeaveInStages) {
             self.stages = Stages::new(self.draining.iter().map(|run| run.stage));
         }
         self.begin_next_stage(cx, scopes);
         true
+    }
+
+    /// Adds the runs of the next page of each scope to those that are drained. Returns whether those were the last pages.
+    fn list_more_runs(&mut self, scopes: &Scopes) -> bool {
+        let first_pages = || scopes.values().map(|scope| (scope.id(), None)).collect();
+        let pages = self.unlisted.take().unwrap_or_else(first_pages);
+        let mut unlisted = Vec::new();
+        for (id, end) in pages {
+            let Some(scope) = scopes.get(&id) else { continue };
+            let page = scope.page_of_runs(end);
+            for (key, run) in page.children {
+                let stage = run.spec().leave_stage();
+                self.draining.push(Drained { scope: id, key: key.clone(), run: run.id(), epoch: run.epoch(), stage });
+            }
+            if page.next.is_some() {
+                unlisted.push((id, page.next));
+            }
+        }
+
+        let has_listed_all = unlisted.is_empty();
+        self.unlisted = Some(unlisted);
+        has_listed_all
     }
 
     /// Whether a run has work that the leave waits for. Work in one scope may call children in all.
@@ -394,7 +435,7 @@ impl Leaving {
     fn enter(&mut self, cx: &mut Context, scopes: &mut Scopes, phase: LeavePhase) {
         self.phase = phase;
         for scope in scopes.values_mut() {
-            scope.stops().enter_leave_phase(cx, self.began, phase);
+            scope.enter_leave_phase(cx, self.began, phase);
         }
     }
 
@@ -419,7 +460,7 @@ impl Leaving {
             return;
         }
 
-        let runs = if cx.is_lingering() { scopes.values().map(|scope| scope.table().runs_len()).sum() } else { 0 };
+        let runs = if cx.is_lingering() { scopes.values().map(Scope::awaited_runs_len).sum() } else { 0 };
         let children = u32::try_from(self.draining.len().max(runs)).unwrap_or(u32::MAX);
         let states: usize = scopes.values().map(|scope| scope.states().len()).sum();
         let states = u32::try_from(states).unwrap_or(u32::MAX);
@@ -579,13 +620,13 @@ fn in_any_scope(cx: &mut Context, scopes: &mut Scopes, step: impl Fn(&mut Scope,
 }
 
 fn runs_anything(scopes: &Scopes) -> bool {
-    scopes.values().any(|scope| scope.table().runs_len() > 0)
+    scopes.values().any(|scope| scope.awaited_runs_len() > 0)
 }
 
 /// Fails the leave because children have not ended.
 fn report_stuck(cx: &mut Context, scopes: &Scopes, requests: &[RequestId]) {
     let running: Vec<ChildId> =
-        scopes.values().flat_map(|scope| scope.table().runs()).map(|(key, _)| key.id().clone()).collect();
+        scopes.values().flat_map(Scope::awaited_runs).map(|(key, _)| key.id().clone()).collect();
     line!(
         NODE,
         [running],

@@ -373,7 +373,8 @@ impl Nodes {
             Output::MemberDown { .. }
             | Output::CloseIfIdle { .. }
             | Output::CloseIfUnused { .. }
-            | Output::FindUsed { .. }
+            | Output::WatchUse { .. }
+            | Output::CloseWatched { .. }
             | Output::SetShutdownTimeout { .. }
             | Output::HoldWork { .. }
             | Output::BeginGrace { .. }

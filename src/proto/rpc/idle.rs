@@ -35,11 +35,22 @@ pub(super) struct Usage {
     has_messages: bool,
     /// Whether it has work of its own, such as the tasks of an actor.
     has_work: bool,
+    /// Whether its node has to be told when it is next used.
+    is_watched: bool,
     /// Its entry in [`Candidates`].
     listed: Option<Box<(Kind, Time)>>,
 }
 
 impl Usage {
+    pub(super) fn begin_watch(&mut self) {
+        self.is_watched = true;
+    }
+
+    /// Ends the watch of a run that is used. Returns whether there was a watch.
+    pub(super) fn end_watch(&mut self) -> bool {
+        std::mem::take(&mut self.is_watched)
+    }
+
     pub(super) fn note_taken(&mut self) {
         self.open += 1;
         self.expects_until = Time::ZERO;
@@ -156,6 +167,9 @@ impl<C, W> Calls<C, W> {
             usage.last = now;
         }
         usage.has_messages = mailbox.is_busy();
+        if usage.has_messages && usage.end_watch() {
+            self.report_work(to, run.epoch);
+        }
         true
     }
 
@@ -166,16 +180,14 @@ impl<C, W> Calls<C, W> {
             usage.last = now;
         }
         usage.has_work = has_work;
+        if has_work && usage.end_watch() {
+            self.report_work(to, run.epoch);
+        }
     }
 
     /// Returns when a run will have been idle for `timeout` if no request comes. Returns `None` while it is in use.
     pub fn idle_at(&self, to: &Target, timeout: Duration) -> Option<Time> {
         self.inboxes.idle_at(to, timeout).map(|(at, _)| at)
-    }
-
-    /// Returns the runs of a scope that have not been idle for `timeout`. Visits every inbox.
-    pub fn in_use(&self, now: Time, scope: ScopeId, timeout: Duration) -> Vec<(Target, Epoch)> {
-        self.inboxes.in_use(now, scope, timeout)
     }
 
     /// Closes the inbox of a run if it has been idle for `timeout`. The driver must then call

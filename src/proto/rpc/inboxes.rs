@@ -14,6 +14,7 @@ use bytes::Bytes;
 
 use super::idle::{Candidates, Usage};
 use super::load::{InboxLoad, LONG_MIN, Rate, Unopened};
+use super::watching::{Used, Watches};
 use super::wire::{Answer, CallNo, Ended, MarkState, Question, Request, Returned, RunMark, Target, kind_hash};
 use super::{CallOutput, CheckMark, Connections, REQUESTS_MAX, WAITING_BYTES_MAX};
 use crate::error::Undelivered;
@@ -23,7 +24,7 @@ use crate::proto::base::overload::Overload;
 use crate::proto::base::sort::sort_by;
 use crate::proto::crdt::BucketMap;
 use crate::proto::store::carried::Carried;
-use crate::proto::{ConnId, Epoch, Rule, Rules, ScopeId, Time};
+use crate::proto::{ConnId, Rule, Rules, ScopeId, Time};
 use crate::spec::Kind;
 
 /// For each kind, the kinds that some member registers beside it as another type. Kinds without any are left out.
@@ -63,6 +64,7 @@ pub(super) struct Inboxes<W> {
     long: OrdSet<Target>,
     pub(super) unopened: Unopened,
     pub(super) candidates: Candidates,
+    pub(super) watches: Watches,
     /// The kinds that are different types, in the scopes that have any.
     pub(super) other_kinds: OrdMap<ScopeId, Arc<OtherKinds>>,
     rules: Rules,
@@ -186,6 +188,7 @@ impl<W> Inboxes<W> {
             long: OrdSet::new(),
             unopened: Unopened::default(),
             candidates: Candidates::default(),
+            watches: Watches::default(),
             other_kinds: OrdMap::new(),
             rules,
         }
@@ -361,6 +364,18 @@ impl<W> Inboxes<W> {
             return None;
         }
 
+        let was_watched = inbox.usage.end_watch();
+        if was_watched && !self.rules.lacks(Rule::UsedActorsMove) {
+            let run = inbox.run;
+            let is_closed = self.watches.are_closed(to.scope());
+            self.watches.report(Used { to: to.clone(), epoch: run.epoch, is_closed });
+            if is_closed {
+                self.close(&to, run, false, conns);
+                self.return_request(conn, call, &to, Returned::Closed(run.epoch), conns);
+                return None;
+            }
+        }
+
         if waiting.request.is_wake_call() {
             inbox.usage.note_wake_call(Carried::decode(to.key(), &waiting.request.body));
             if inbox.is_read {
@@ -525,18 +540,6 @@ impl<W> Inboxes<W> {
     pub(super) fn idle_at(&self, to: &Target, timeout: Duration) -> Option<(Time, RunMark)> {
         let inbox = self.open.get(to)?;
         Some((inbox.idle_at(timeout, self.rules)?, inbox.run))
-    }
-
-    /// Returns the runs of a scope that have not been idle for `timeout`.
-    pub(super) fn in_use(&self, now: Time, scope: ScopeId, timeout: Duration) -> Vec<(Target, Epoch)> {
-        let mut runs = Vec::new();
-        for (to, inbox) in self.open.entries() {
-            let is_idle = inbox.idle_at(timeout, self.rules).is_some_and(|at| at <= now);
-            if to.scope() == scope && !is_idle {
-                runs.push((to.clone(), inbox.run.epoch));
-            }
-        }
-        runs
     }
 
     pub(super) fn waiting_len(&self, to: &Target) -> Option<usize> {

@@ -90,7 +90,7 @@ impl Pair {
                 }
                 CallOutput::Outrun { epoch, .. } => self.outrun.push(epoch),
                 CallOutput::Failed { .. } => panic!("nobody is a client"),
-                CallOutput::Wake(_) | CallOutput::Check { .. } | CallOutput::Awaited { .. } => {}
+                CallOutput::Wake(_) | CallOutput::Check { .. } | CallOutput::Awaited { .. } | CallOutput::Used => {}
                 CallOutput::Close(conn) => panic!("{conn:?} breaks"),
             }
         }

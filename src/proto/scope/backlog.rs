@@ -8,15 +8,13 @@ use std::time::Duration;
 
 use super::Scope;
 use super::table::Chore;
-use crate::proto::base::ordered::OrdSet;
-use crate::proto::base::sort::sort_by;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{InstanceId, Site, Time, Wakeup};
+use crate::proto::{Site, Time, Wakeup};
 
 /// How many children one step takes. That costs a few milliseconds.
-const STEP_LEN: usize = 4_096;
+pub(super) const STEP_LEN: usize = 4_096;
 /// The pause between two steps. A timer that is due at once would fire within the same input.
 const STEP_INTERVAL: Duration = Duration::from_micros(1);
 
@@ -28,15 +26,19 @@ pub(super) fn step_len(cx: &mut Context) -> usize {
 impl Scope {
     /// Whether some children still wait for what a change means for them.
     pub(crate) fn has_backlog(&self) -> bool {
-        self.placement.is_reviewing()
+        self.voiding.is_some()
+            || self.placement.is_reviewing()
             || self.table.has_postponed()
             || self.table.has_chores()
             || self.sync.has_postponed_chunk()
+            || self.stops.has_runs_to_hold()
+            || self.stops.has_graces_to_begin()
     }
 
     /// Has a child reconciled at the end of this input if it may be in the backlog.
-    pub(super) fn put_ahead_of_backlog(&mut self, key: &ChildKey) {
+    pub(crate) fn put_ahead_of_backlog(&mut self, cx: &Context, key: &ChildKey) {
         if self.has_backlog() {
+            self.void_claims_on(cx, key);
             self.table.mark(key);
         }
     }
@@ -51,16 +53,23 @@ impl Scope {
     /// Handles the timer. Owners come before marks, so that a postponed child is reconciled only once.
     pub(super) fn continue_backlog(&mut self, cx: &mut Context) {
         self.has_backlog_timer = false;
-        if self.table.has_chores() {
+        if self.stops.has_runs_to_hold() {
+            self.stops().hold_more_work(cx);
+        } else if self.table.has_chores() {
             self.do_chores(cx, self.table.step_len());
             // A leave that has run out of time may have queued more actors.
             self.runner().stop_unused(cx);
+        } else if self.voiding.is_some() {
+            self.continue_voiding(cx);
         } else if self.placement.is_reviewing() {
             self.placement.continue_review(&mut self.table, &self.roster);
         } else if let Some(chunk) = self.sync.take_postponed_chunk() {
             self.merge_chunk(cx, chunk);
-        } else {
+        } else if self.table.has_postponed() {
             self.table.mark_postponed();
+        } else {
+            // This comes last, because only now are the parked actors known, which need no grace period.
+            self.stops().begin_more_graces(cx);
         }
         self.reconcile_dirty(cx);
     }
@@ -101,28 +110,5 @@ impl Scope {
         if let Some(record) = self.table.owned(&key).cloned() {
             cx.publish(self.id(), ScopeMessage::PutOwned(key, record));
         }
-    }
-
-    /// Removes the claims of members that are down, and marks their children. Returns each child that has run, as its member and its hash.
-    ///
-    /// This can't be left to later steps: such a member may come back at any time, and send the same claims again.
-    pub(super) fn void_claims(&mut self, cx: &Context, down: &OrdSet<InstanceId>) -> Vec<(InstanceId, u64)> {
-        let mut runs = Vec::new();
-        let mut children = Vec::new();
-        let mut position = 0;
-        while let Some((key, record)) = self.table.take_void_claim(cx, down, &mut position) {
-            let (Some(child), Some(claim)) = (key.child(), record.value.claim()) else { continue };
-            if claim.is_live() && !claim.is_waiting_to_start() {
-                runs.push((key.instance(), child.hash()));
-            }
-            self.writer().note_claim_ended(cx, &key, child, claim);
-            children.push(child.clone());
-        }
-        // The order of a failover should not depend on the history of the table. For a large one, speed matters more.
-        if children.len() <= STEP_LEN {
-            sort_by(&mut children, Ord::cmp);
-        }
-        self.table.mark_all(children);
-        runs
     }
 }

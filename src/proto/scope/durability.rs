@@ -27,7 +27,7 @@ use super::state::States;
 use super::stops::StopsState;
 use super::store_client::{Channel, StoreState, Sweeps, Wakes};
 use super::sync::SyncState;
-use super::table::Table;
+use super::table::{OwnChange, Table, is_unawaited};
 use super::waiters::Waiters;
 use crate::error::StoreError;
 use crate::proto::base::store_gate::store_only;
@@ -146,10 +146,20 @@ impl Durability<'_> {
 
     /// Moves this node's own changes of records into the journal.
     fn note_changes(&mut self, cx: &Context) {
-        for (key, replaced) in self.table.take_changes() {
+        for OwnChange { key, replaced, was_unawaited } in self.table.take_changes() {
             // Another node may remove the new version before it is sent, while a write of that node with it is still on its way.
             let written = if cx.lacks(Rule::WrittenVersionsAreJournaled) { None } else { self.held(&key) };
-            self.store.journal.mark(&key, replaced.into_iter().chain(written));
+            // A command that waits for such a change takes a barrier, which ends the gathering.
+            let may_gather = match self.table.record(&key) {
+                Some(record) => replaced.is_none() && is_unawaited(&record.value.spec),
+                None => was_unawaited,
+            };
+            let versions = replaced.into_iter().chain(written);
+            if may_gather {
+                self.store.journal.mark_to_gather(&key, versions);
+            } else {
+                self.store.journal.mark(&key, versions);
+            }
         }
     }
 

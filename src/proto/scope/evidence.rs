@@ -69,6 +69,10 @@ impl EvidenceState {
         }
     }
 
+    pub(crate) fn suspects(&self) -> impl Iterator<Item = &ChildKey> {
+        self.suspects.all.keys()
+    }
+
     /// Whether a child is a suspect or this node is flapping, so that children may move when that ends.
     pub(crate) fn is_pending(&self, placement: &Placement) -> bool {
         placement.trials().next().is_some() || self.flapping.is_on()

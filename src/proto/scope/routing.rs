@@ -171,7 +171,7 @@ impl Scope {
         self.writer().merge_ask(cx, ask);
         self.api.unmerged.note(&self.table, &ask.key, ask.version);
         self.delivery().handle_ack(cx, from, &ask.key, ask.version);
-        self.put_ahead_of_backlog(&ask.key);
+        self.put_ahead_of_backlog(cx, &ask.key);
         self.reconcile_dirty(cx);
         self.evidence().note_ask(cx, from, &ask.key);
         self.runner().handle_ask(cx, from, ask);
@@ -204,7 +204,7 @@ impl Scope {
             self.writer().merge_answer(cx, answer);
         }
 
-        self.put_ahead_of_backlog(&answer.key);
+        self.put_ahead_of_backlog(cx, &answer.key);
         self.reconcile_dirty(cx);
         self.runner().handle_verdict(cx, from, answer);
     }

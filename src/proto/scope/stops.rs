@@ -165,7 +165,7 @@ impl Stops<'_> {
     /// A request may be on its way into the inbox, so the run is not stopped here. The calls first close the inbox if it is still empty.
     pub(super) fn handle_idle(&mut self, cx: &mut Context, key: &ChildKey, timeout: Duration) {
         let Some(run) = self.table.run(key) else { return };
-        if run.phase() != Phase::Running || !self.may_remove(cx, key) {
+        if run.phase() != Phase::Running || self.state.is_closed(run.id()) || !self.may_remove(cx, key) {
             return;
         }
 

@@ -31,7 +31,7 @@ pub(crate) use local::{
     Asker, Confirmation, Local, Permission, Phase, PreviousRun, Run, RunEnd, Stall, StartCondition, StartWait,
     WaitingFor,
 };
-pub(crate) use replication::Replicas;
+pub(crate) use replication::{OwnChange, Replicas, is_unawaited};
 pub(crate) use round::{Attempts, Round, Skip, Slot};
 pub(crate) use storage::Entry;
 use storage::Storage;
@@ -72,8 +72,8 @@ pub(crate) struct Table {
     step_len: usize,
     /// How many records were refused because another process wrote them under this node's instance id.
     forged: u32,
-    /// In a scope with a store: the children whose records this node has changed, each with the version that it replaced or removed.
-    changes: Option<Vec<(ChildKey, Option<Dot>)>>,
+    /// In a scope with a store: the changes of records that the store's client has not taken yet.
+    changes: Option<Vec<OwnChange>>,
 }
 
 /// Whether a run is known of this version of a child, or of the one that it replaces.
@@ -323,6 +323,11 @@ impl Table {
     /// Returns the entries from position `first` on.
     pub(super) fn iter_from(&self, first: usize) -> impl Iterator<Item = (&ChildKey, &Entry)> {
         self.storage.entries.entries_from(first)
+    }
+
+    #[cfg(feature = "simulation")]
+    pub(crate) fn visited(&self) -> u64 {
+        self.storage.entries.visited()
     }
 
     /// Returns what `show` makes of up to `max` entries before position `end`.

@@ -324,6 +324,11 @@ impl Runs {
         !matches!(event, ChildEvent::WorkEnded) || self.by_id.get(run).is_some_and(|run| run.ctx.has_work_ended())
     }
 
+    /// Whether a run is an actor that only waits for a request: it has no commit under way, no task and no subscriber.
+    pub(crate) fn is_parked(&self, run: RunId) -> bool {
+        self.by_id.get(run).is_some_and(|run| run.ctx.is_parked())
+    }
+
     /// Returns the child of a run.
     pub(crate) fn child_of(&self, run: RunId) -> Option<(ScopeId, &ChildId)> {
         self.by_id.get(run).map(|run| (run.ctx.scope_id(), run.ctx.id()))

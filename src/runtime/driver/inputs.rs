@@ -135,6 +135,7 @@ impl Driver {
             LoopRequest::Dial(host) => self.node.write().dial_for_calls(now, host),
             LoopRequest::ConnectionEnded(conn) => self.node.write().handle_stream(now, conn, StreamEvent::Closed),
             LoopRequest::Outrun(to, epoch) => self.node.write().outrun(now, to.scope(), to.id(), epoch),
+            LoopRequest::Used => self.report_used(now),
             LoopRequest::CheckCalls(host, conn) => self.node.write().check_calls(now, host, conn),
             LoopRequest::ConfirmCalls(caller, token) => self.node.write().confirm_calls(now, caller, token),
             LoopRequest::Woken(to, result) => {

@@ -132,7 +132,10 @@ impl Driver {
             Output::CloseIfUnused { scope, id, epoch, timeout } => {
                 self.close_if_unused(now, &Target::new(scope, id), epoch, timeout)
             }
-            Output::FindUsed { scope, timeout } => self.move_used(now, scope, timeout),
+            Output::WatchUse { scope, id, run, epoch, timeout } => {
+                self.watch_use(now, &Target::new(scope, id), run, epoch, timeout)
+            }
+            Output::CloseWatched { scope } => self.close_watched(now, scope),
             Output::Evict { scope, kind } => self.evict(now, scope, &kind),
             Output::ReadArguments { scope, run, spec } => self.read_arguments(scope, run, spec),
             Output::StopChild { run, shutdown, reason } => self.stop_child(now, run, shutdown, reason),
@@ -275,9 +278,26 @@ impl Driver {
         }
     }
 
-    fn move_used(&mut self, now: Time, scope: ScopeId, timeout: Duration) {
-        for (to, epoch) in self.dispatcher.with(|calls, now| calls.in_use(now, scope, timeout)) {
-            self.node.write().move_in_use(now, scope, to.id(), epoch);
+    fn watch_use(&mut self, now: Time, to: &Target, run: RunId, epoch: Epoch, timeout: Duration) {
+        let is_watched = self.dispatcher.with(|calls, now| calls.watch_use(now, to, epoch, timeout));
+        if is_watched {
+            // This is read after the watch has begun. So if the actor ceases to be parked, the request that causes that is reported.
+            let is_parked = self.runs.is_parked(run);
+            self.node.write().note_unused(now, to.scope(), run, is_parked);
+        } else {
+            self.node.write().move_in_use(now, to.scope(), to.id(), epoch);
+        }
+    }
+
+    fn close_watched(&mut self, now: Time, scope: ScopeId) {
+        self.dispatcher.with(|calls, _| calls.close_watched(scope));
+        self.report_used(now);
+        self.node.write().watched_closed(now, scope);
+    }
+
+    pub(super) fn report_used(&mut self, now: Time) {
+        for used in self.dispatcher.with(|calls, _| calls.take_used()) {
+            self.node.write().note_used(now, &used);
         }
     }
 

@@ -212,6 +212,9 @@ impl Dispatcher {
             CallOutput::Outrun { to, epoch } => {
                 self.send_to_loop(LoopRequest::Outrun(to, epoch));
             }
+            CallOutput::Used => {
+                self.send_to_loop(LoopRequest::Used);
+            }
             CallOutput::Failed { from: (conn, call), to, error } => {
                 let error = self.explain(&to, error);
                 self.with(|calls, now| calls.answer(now, conn, Answer::Failed { call, error }));

@@ -35,6 +35,8 @@ pub(crate) enum LoopRequest {
     ConnectionEnded(ConnId),
     /// A local child must restart with an epoch higher than this one.
     Outrun(Target, Epoch),
+    /// Watched runs have come into use.
+    Used,
     /// A connection to this member has been silent.
     CheckCalls(InstanceId, ConnId),
     /// The connections of this member are being served. Contains the token of its check.

@@ -97,6 +97,13 @@ impl Cluster {
         self.stores.savers.runs.get(&entry).is_some_and(|saver| saver.token.is_none())
     }
 
+    /// Whether a run may use the store again without a request: it has an access under way, or saves at intervals.
+    pub(in crate::cluster) fn may_save_again(&self, entry: usize) -> bool {
+        let Savers { runs, interval, .. } = &self.stores.savers;
+        let Some(saver) = runs.get(&entry) else { return false };
+        saver.token.is_none() || saver.pending.is_some() || interval.is_some() && !saver.only_loads
+    }
+
     /// Whether a run waits for the result of a save.
     pub(in crate::cluster) fn is_saving(&self, entry: usize) -> bool {
         let pending = self.stores.savers.runs.get(&entry).and_then(|saver| saver.pending);

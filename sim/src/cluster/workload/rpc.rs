@@ -42,6 +42,8 @@ const LARGE_BYTES: usize = 100_000;
 /// After a full frame a sender waits this long, as for a socket buffer to drain.
 const FRAME_TIME: Duration = Duration::from_millis(1);
 const FULL_FRAME_BYTES: usize = 32 << 10;
+/// How long the calls take to tell the protocol loop that a watched run is used.
+const REPORT_DELAY: Duration = Duration::from_micros(500);
 /// How long children work on a request.
 const WORK: Range = Range::millis(0, 3);
 /// How long children occasionally work on a request.
@@ -100,6 +102,8 @@ pub(in crate::cluster) enum Due {
     Abort(ConnId),
     Watch(usize),
     Idle(RunId, Target, Duration),
+    /// The node learns that watched runs have come into use.
+    Used,
     SendItems(usize),
     TakeItem(usize),
     Unsubscribe(usize),
@@ -303,6 +307,8 @@ impl Cluster {
             CallOutput::Outrun { to, epoch } => {
                 self.with_node(at, |node, local| node.outrun(local, to.scope(), to.id(), epoch));
             }
+            // As in the runtime, the report takes a moment to reach the protocol loop.
+            CallOutput::Used => self.queue.push(now + REPORT_DELAY, due(Due::Used)),
             CallOutput::Failed { .. } => unreachable!("no client dials a simulated node"),
             CallOutput::Check { .. } => unreachable!("simulated streams send no keepalives"),
             CallOutput::Close(conn) => self.end_calls_on(at, boot, conn),
@@ -500,6 +506,7 @@ impl Cluster {
                 self.with_node(at, |node, local| node.note_dependency(local, by, to.scope(), to.id()))
             }
             Due::Idle(run, to, timeout) => self.check_idle(at, boot, run, to, timeout),
+            Due::Used => self.report_used(at),
             Due::SendItems(number) => self.send_items(at, number),
             Due::TakeItem(number) => self.take_item(at, boot, number),
             Due::Unsubscribe(number) => self.unsubscribe(at, number),
@@ -638,6 +645,7 @@ impl Cluster {
 
         self.trace.show(self.now, at, "took", &(number, entry));
         self.asks[number].taken.push((self.now, entry));
+        self.note_use(entry);
         self.follow_steps(entry, number);
         self.ask_for_job(at, boot, entry);
         if let Some(back) = stream {

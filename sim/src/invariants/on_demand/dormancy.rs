@@ -167,11 +167,17 @@ pub(in crate::invariants) fn actors_are_passed_on(evidence: &Evidence<'_>) -> Ch
     check(evidence, |all, cases| {
         let other_faults = Disturbances::without_store(all.cluster, evidence.bounds);
         // The stop of a run with jobs may wait for its grace period.
-        for (_, run) in runs_of_actors(all).filter(|(entry, _)| !all.cluster.jobs.contains_key(entry)) {
+        for (entry, run) in runs_of_actors(all).filter(|(entry, _)| !all.cluster.jobs.contains_key(entry)) {
             let Some(&leave) = all.leaves.get(&run.instance) else { continue };
-            let mut due = all.disturbances.deadline(leave.max(run.began), slack(evidence));
+            // The leave does not wait for a parked actor, so its time begins with its next use.
+            let wanted_gone = match all.cluster.parked_until(entry) {
+                None => leave.max(run.began),
+                Some(Some(used)) => leave.max(used),
+                Some(None) => continue,
+            };
+            let mut due = all.disturbances.deadline(wanted_gone, slack(evidence));
             // An outage of the store alone holds an actor up for a limited time. Its clock may be 5 % slow.
-            let despite_store = leave.max(run.began) + ACTORS_AWAIT_STORE_FOR.mul_f64(1.05) + slack(evidence);
+            let despite_store = wanted_gone + ACTORS_AWAIT_STORE_FOR.mul_f64(1.05) + slack(evidence);
             if !other_faults.affect(leave, despite_store) {
                 due = due.min(despite_store);
             }

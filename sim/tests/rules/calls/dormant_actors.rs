@@ -62,13 +62,11 @@ fn leave(cluster: &mut Cluster, timeout: Duration) -> Request {
 /// Goal: a process that is killed in a long leave has no actor in use.
 #[test]
 fn an_actor_in_use_moves_before_the_unused_ones_have_stopped() {
-    needs(Rule::UsedActorsMoveFirst, |rules| {
-        let (mut cluster, used) = with_unused(rules, 800);
-        call(&mut cluster, actor(&used, SAVES));
-        let _ = leave(&mut cluster, secs(10));
-        cluster.run_for(2 * STOP_TIME);
-        if runs_on(&cluster, &used, A) { Ok(()) } else { Err("it has not moved".into()) }
-    });
+    let (mut cluster, used) = with_unused(Rules::default(), 800);
+    call(&mut cluster, actor(&used, SAVES));
+    let _ = leave(&mut cluster, secs(10));
+    cluster.run_for(2 * STOP_TIME);
+    assert!(runs_on(&cluster, &used, A));
 }
 
 /// Goal: the timeout of a leave neither starts unused actors again nor makes the leave fail. Method: their stops take longer than a

@@ -34,7 +34,7 @@ impl Progress {
     pub(super) fn report(&mut self, cx: &mut Context, scopes: &Scopes) {
         let is_due = self.next <= cx.now();
         for scope in scopes.values() {
-            let left = scope.table().runs_len();
+            let left = scope.awaited_runs_len();
             let last = self.scopes.entry(scope.id()).or_default();
             if !is_due && (left > 0 || last.left == 0) {
                 continue;

@@ -87,7 +87,7 @@ impl Chain {
                 }
                 CallOutput::Close(conn) => self.parts[part].closed(NOW, conn),
                 CallOutput::Wake(()) | CallOutput::Outrun { .. } | CallOutput::Check { .. } => {}
-                CallOutput::Awaited { .. } => {}
+                CallOutput::Awaited { .. } | CallOutput::Used => {}
             }
         }
     }

@@ -8,7 +8,7 @@ use super::listing::best;
 use crate::admin::{Candidate, ChildSummary, Condition, Explanation, Plan, PlannedMove, Preference, Verdict};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
-use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
+use crate::proto::crdt::{Capability, ChildKey, Claim, ClaimState, Desired, Record};
 use crate::proto::scope::placement::{Owners, Trial};
 use crate::proto::scope::runner::LocalWait;
 use crate::proto::scope::table::{Entry, Phase, has_run, is_first_after_move};
@@ -42,9 +42,10 @@ impl Listing<'_> {
                 (if is_quarantined { Condition::Failing } else { Condition::Waiting }, None)
             }
             (Some((instance, claim)), Some(record)) => {
-                let next =
-                    owner.filter(|owner| *owner != instance && !self.stays_on(key, instance, &record.value.spec));
-                match condition_of(cx, claim, &record.value.spec, next.is_some()) {
+                let spec = &record.value.spec;
+                let stays = self.stays_on(key, instance, spec) || self.may_be_parked_on(key, instance, spec);
+                let next = owner.filter(|owner| *owner != instance && !stays);
+                match condition_of(cx, claim, spec, next.is_some()) {
                     Condition::Moving => (Condition::Moving, next),
                     condition => (condition, None),
                 }
@@ -76,6 +77,14 @@ impl Listing<'_> {
     fn stays_on(self, key: &ChildKey, member: InstanceId, spec: &Spec) -> bool {
         let stays = spec.stays() && self.0.roster.is_eligible(member, spec) && self.0.placed_owner(key).is_none();
         spec.restart == Restart::Temporary || stays
+    }
+
+    /// Whether a child is an actor that a member may keep until its next request. Only that member knows whether the actor is in use.
+    fn may_be_parked_on(self, key: &ChildKey, member: InstanceId, spec: &Spec) -> bool {
+        let roster = self.0.roster;
+        let remains = roster.get(member).is_some_and(|member| !member.is_leaving());
+        let is_agreed = roster.capabilities().has(Capability::ParkedActors);
+        remains && is_agreed && self.0.may_be_dormant(spec) && self.0.placed_owner(key).is_none()
     }
 
     /// Explains where a child runs. `wait` is what this node's runner knows: what the child waits for here, and since when.
@@ -174,6 +183,9 @@ impl Listing<'_> {
             let is_same = to == from || from.is_none() && to == entry.child()?.owner();
             // A dormant child is not moved either, as long as a member can run it.
             let is_same = is_same || to.is_some() && self.0.is_dormant(key);
+            // An actor that has only been left on another member moves with or without the plan.
+            let is_parked = from.is_some_and(|from| planned.may_be_parked_on(key, from, spec));
+            let is_same = is_same || is_parked && to == entry.child()?.owner();
             if is_same {
                 return None;
             }
@@ -249,6 +261,7 @@ fn why_there(child: &ChildSummary, spec: &Spec, candidates: &[Candidate], prefer
         (_, Some(owner), _) if owner != node && spec.restart == Restart::Temporary => {
             "because a temporary child never moves".into()
         }
+        (_, Some(owner), _) if owner != node && !spec.stays() => format!("and moves to {owner} when it is in use"),
         (_, Some(owner), _) if owner != node => "because it stays on the node on which it has started".into(),
         _ if mover.is_some() => format!("because {} has moved it there", mover.unwrap_or_default()),
         (_, _, Some(group)) => format!("because the group {group} is spread evenly"),

@@ -74,7 +74,7 @@ impl Durability<'_> {
             // A barrier covers only what is in the journal, so the changes of the last step have to get there first.
             self.note_changes(cx);
             let comparisons = &mut self.state.comparisons;
-            let journal = &self.store.journal;
+            let journal = &mut self.store.journal;
             apply.step = match apply.step {
                 Step::Read(comparison, command) if comparisons.has_finished(comparison) => {
                     let parent = cx.subcommands().begin();

@@ -58,7 +58,7 @@ impl Durability<'_> {
         if !state.status.is_shared_by_all() {
             state.backfill.repair = Repair::Due;
         } else if self.sync.is_settled() {
-            state.backfill.repair.advance(&mut state.comparisons, &self.store.journal);
+            state.backfill.repair.advance(&mut state.comparisons, &mut self.store.journal);
         }
 
         // A node that joins later gets the changes that are in no journal from this one, and learns from this flag that it needs a backfill

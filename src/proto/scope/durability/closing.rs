@@ -48,8 +48,9 @@ impl Durability<'_> {
     pub(crate) fn finish(&mut self, cx: &mut Context, deadline: Time) -> bool {
         store_only!();
         self.note_changes(cx);
+        self.store.journal.hurry();
         let progress = self.last_progress(cx.now());
-        let store = &*self.store;
+        let store = &mut *self.store;
         let state = &mut *self.state;
         let new = Closing { began: cx.now(), until: cx.now() + CLOSE_TIMEOUT, step: CloseStep::Flush, repair: None };
         let closing = state.closing.get_or_insert(new);
@@ -67,7 +68,7 @@ impl Durability<'_> {
         if store.journal.len() == 0
             && let Some(repair) = &mut closing.repair
         {
-            repair.advance(&mut state.comparisons, &store.journal);
+            repair.advance(&mut state.comparisons, &mut store.journal);
         }
         let is_repairing = closing.is_repairing() || closing.repair.is_some() && state.backfill.is_under_way();
 

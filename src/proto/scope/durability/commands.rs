@@ -390,12 +390,12 @@ impl Durability<'_> {
         // The changes of these commands have to be in the journal before it is asked about their children.
         self.note_changes(cx);
         let commands = &mut self.state.commands;
-        let journal = &self.store.journal;
+        let journal = &mut self.store.journal;
         // A full stop before the commit would lose a child that was reported as started, or bring back one that has ended.
-        let must_wait = |key: &ChildKey, cx: &Context| journal.contains(key) && !cx.lacks(Rule::RepliesAwaitCommit);
+        let awaits_commits = !cx.lacks(Rule::RepliesAwaitCommit);
         for (parent, reply) in cx.subcommands().take(|parent| commands.deciding.contains_key(&parent)) {
             let Some((request, key)) = commands.deciding.remove(&parent) else { continue };
-            if promises(&reply) && must_wait(&key, cx) {
+            if promises(&reply) && awaits_commits && journal.contains(&key) {
                 let uncommitted = Uncommitted { request, reply, barrier: journal.barrier(), since: cx.now() };
                 commands.uncommitted.push_back(uncommitted);
             } else {
@@ -405,7 +405,7 @@ impl Durability<'_> {
 
         for event in self.delivery.take_completions() {
             match &event {
-                Event::ChildCompleted { id, .. } if must_wait(&ChildKey::new(id.clone()), cx) => {
+                Event::ChildCompleted { id, .. } if awaits_commits && journal.contains(&ChildKey::new(id.clone())) => {
                     commands.completions.push_back((journal.barrier(), event));
                 }
                 _ => cx.event(self.table.scope(), event),

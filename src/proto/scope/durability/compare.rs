@@ -17,12 +17,14 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Seen};
 use crate::proto::scope::store_client::{Channel, Journal, unexpected};
 use crate::proto::store::{Answer, Operation, Row, Snapshot};
-use crate::proto::{Dot, Rule, Time};
+use crate::proto::{Rule, Time};
 
 /// The timeout of a snapshot, which may have a million rows.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many rows are merged before other inputs get their turn.
 const ROWS_PER_TURN: usize = 1_024;
+/// The pause between two pages of the table. A timer that is due at once would fire within the same input.
+const PAGE_INTERVAL: Duration = Duration::from_micros(1);
 /// The delay before rows are merged that an open pull held back.
 const PULL_RETRY: Duration = Duration::from_millis(10);
 /// Checksums that differ and stay the same for this long are not explained by a write in flight.
@@ -41,6 +43,8 @@ struct Merging {
     stored: Seen,
     /// Whether a row has exceeded a limit of this node, and was not merged.
     has_refused: bool,
+    /// Once the rows are merged: the position before which the search for records without a row continues.
+    unsearched: Option<usize>,
     /// When the next rows are merged.
     due: Time,
 }
@@ -141,7 +145,7 @@ pub(super) enum Repair {
 
 impl Repair {
     /// Takes the steps that are possible now.
-    pub(super) fn advance(&mut self, comparisons: &mut Comparisons, journal: &Journal) {
+    pub(super) fn advance(&mut self, comparisons: &mut Comparisons, journal: &mut Journal) {
         loop {
             *self = match *self {
                 Repair::Due => Repair::Comparing(comparisons.request()),
@@ -183,12 +187,21 @@ impl Durability<'_> {
         match rows {
             Some(rows) => {
                 cx.count().store_comparisons += 1;
-                let merging =
-                    Merging { rows: rows.into(), seen, stored: Seen::default(), has_refused: false, due: cx.now() };
+                let merging = Merging {
+                    rows: rows.into(),
+                    seen,
+                    stored: Seen::default(),
+                    has_refused: false,
+                    unsearched: None,
+                    due: cx.now(),
+                };
                 comparisons.merging = Some(merging);
                 self.continue_comparison(cx);
             }
-            None if comparisons.named == Some(self.table.desired().checksum()) => self.finish_comparison(Some(seen)),
+            None if comparisons.named == Some(self.table.desired().checksum()) => {
+                self.table.replicas().desired.adopt_seen(seen);
+                self.finish_comparison();
+            }
             // The store matches what this node held when it asked, but that has changed since. In a busy scope this could happen each time,
             // so the next request asks for the rows.
             None => comparisons.needs_rows = true,
@@ -218,28 +231,34 @@ impl Durability<'_> {
             }
         }
 
-        if merging.rows.is_empty() {
-            self.compare_unstored(cx, &merging);
-            // The store's seen versions include those of its rows. If a refused row counted as seen here, it would look as if this node had
-            // removed it.
-            let seen = if merging.has_refused { None } else { Some(merging.seen) };
-            self.finish_comparison(seen);
-        } else {
+        if !merging.rows.is_empty() {
             self.state.comparisons.merging = Some(merging);
+            return;
+        }
+
+        // With the store's seen versions, this node ignores late copies of those that the store has removed. So none can arrive in a page
+        // that has been searched. Those versions include the rows: if a refused row counted as seen, it would look as if this node had
+        // removed it.
+        if merging.unsearched.is_none() && !merging.has_refused {
+            self.table.replicas().desired.adopt_seen(merging.seen.clone());
+        }
+        self.compare_unstored(cx, &mut merging);
+        if merging.unsearched.is_some() {
+            merging.due = cx.now() + PAGE_INTERVAL;
+            self.state.comparisons.merging = Some(merging);
+        } else {
+            self.finish_comparison();
         }
     }
 
-    /// Handles the records that the snapshot has no row for: the store has either removed them or never had them.
-    fn compare_unstored(&mut self, cx: &mut Context, merging: &Merging) {
-        let mut unstored: Vec<(ChildKey, Dot)> = Vec::new();
-        for (key, entry) in self.table.iter() {
-            if let Some(record) = entry.record()
-                && !merging.stored.contains(record.dot)
-            {
-                unstored.push((key.clone(), record.dot));
-            }
-        }
-        for (key, held) in unstored {
+    /// Handles the records of the next page that the snapshot has no row for: the store has either removed them or never had them.
+    fn compare_unstored(&mut self, cx: &mut Context, merging: &mut Merging) {
+        let page = self.table.page(merging.unsearched, self.table.step_len(), |key, entry| {
+            let held = entry.record()?.dot;
+            (!merging.stored.contains(held)).then(|| (key.clone(), held))
+        });
+        merging.unsearched = page.next;
+        for (key, held) in page.children {
             if merging.seen.contains(held) {
                 self.drop_ended(cx, &key, Some(held));
             } else {
@@ -248,11 +267,7 @@ impl Durability<'_> {
         }
     }
 
-    fn finish_comparison(&mut self, seen: Option<Seen>) {
-        // With the store's seen versions, this node ignores late copies of those that the store has removed.
-        if let Some(seen) = seen {
-            self.table.replicas().desired.adopt_seen(seen);
-        }
+    fn finish_comparison(&mut self) {
         let comparisons = &mut self.state.comparisons;
         comparisons.finished = comparisons.begun;
         comparisons.needs_rows = false;

@@ -223,11 +223,13 @@ impl Evidence<'_> {
             return accused;
         }
 
+        // In a large table, the claims of members that are down are removed in later steps.
+        let is_up = |member| member == self.table.me() || cx.membership().identity_of(member).is_some();
         for (key, entry) in self.table.iter() {
             let (Some(&related), Some(record)) = (candidates.get(&key.hash()), entry.live()) else { continue };
             let suspect = self.state.suspects.all.get(key);
             let facts = ChildFacts {
-                runs_elsewhere: entry.claims().any(|(_, claim)| claim.is_live()),
+                runs_elsewhere: entry.claims().any(|(member, claim)| claim.is_live() && is_up(member)),
                 is_temporary: record.value.spec.restart == Restart::Temporary,
                 was_in_related_crash: related.is_some(),
                 is_suspect: suspect.is_some(),

@@ -4,12 +4,12 @@
 //! and start another child. So it returns the stops that are due, and this file sends their signals.
 
 use super::Runner;
-use crate::proto::Epoch;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::stops::{Due, Passage, Purpose, UnusedTurn};
 use crate::proto::scope::table::{Phase, Run};
 use crate::proto::wire::Verdict;
+use crate::proto::{Epoch, RunId};
 use crate::status::reasons::StopReason;
 
 impl Runner<'_> {
@@ -112,16 +112,31 @@ impl Runner<'_> {
         }
     }
 
+    /// Handles an actor that belongs elsewhere, and has turned out to be unused.
+    pub(crate) fn note_unused(&mut self, cx: &mut Context, run: RunId, is_parked: bool) {
+        let is_queued = self.stops().note_unused(cx, run, is_parked);
+        if is_queued {
+            self.stop_unused(cx);
+        }
+    }
+
+    /// Begins to stop the parked actors, if this node may no longer keep them.
+    pub(crate) fn review_parked(&mut self, cx: &mut Context) {
+        let are_queued = self.stops().queue_parked_unless_kept(cx);
+        if are_queued {
+            self.stop_unused(cx);
+        }
+    }
+
     /// Handles a run that has turned out to be in use. It is moved if it is an actor that belongs elsewhere.
     pub(crate) fn move_in_use(&mut self, cx: &mut Context, key: &ChildKey, epoch: Epoch) {
-        if self.table.run(key).is_none_or(|run| run.epoch() != epoch) {
-            return;
-        }
-        if !self.state.is_offering(key) && self.stops().note_in_use(cx, key) {
-            self.offers().offer(cx, key);
-        } else if self.stops.is_overdue() {
-            // There is no time left to wait for the owner's ask.
+        let Some(run) = self.table.run(key).filter(|run| run.epoch() == epoch).map(Run::id) else { return };
+        let may_move = self.stops().note_in_use(cx, key, run);
+        if self.stops.is_stopping_all() {
+            // The leave no longer waits for the owner's ask.
             self.stop_for_leave(cx, key);
+        } else if may_move && !self.state.is_offering(key) {
+            self.offers().offer(cx, key);
         }
         self.stop_unused(cx);
     }

@@ -173,6 +173,7 @@ impl Runner<'_> {
                 }
                 cx.output(Output::StopChild { run: id, shutdown, reason });
                 self.stops.forget_work(id);
+                self.stops.unpark_unless_closed(id);
                 // The run's saves were repeated through an outage for the sake of its work, which ends here.
                 if had_work {
                     self.kinds().update_patience(cx, id);

@@ -37,7 +37,7 @@ impl Work {
     }
 
     /// Returns the runs that can have work.
-    pub(super) fn runs(&self) -> impl Iterator<Item = RunId> {
+    pub(super) fn runs(&self) -> impl DoubleEndedIterator<Item = RunId> {
         self.periods.keys().copied()
     }
 }

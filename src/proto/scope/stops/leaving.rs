@@ -13,12 +13,16 @@ use super::state::Stop;
 use super::turns::Window;
 use super::waits::ACTORS_AWAIT_STORE_FOR;
 use super::{Purpose, Stops, StopsState};
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::sort::sort_by;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Chore, Phase};
 use crate::proto::{Output, Rule, RunId, Time, Wakeup};
 use crate::spec::{Kind, Shutdown};
+
+/// How many runs one step tells of the leave. Every idle actor of a kind with tasks has to be told, and there may be a million.
+const TOLD_MAX: usize = 4_096;
 
 /// How a leave treats the runs that are still on its node. It goes through these phases in order, and may skip or finish in any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +46,11 @@ pub(super) struct Leave {
     /// The kinds that this node runs as actors, or none before the leave. An actor commits each change at once, and a plain child may keep
     /// one until its stop. So only for an actor does this node know whether anything is unsaved.
     pub(super) actors: Vec<Kind>,
+    /// The children for which a member has asked before their stage.
+    asked_early: OrdSet<ChildKey>,
+    /// The runs that have yet to be told to hold their work back, and those that have yet to be told to finish it. The last is next.
+    to_hold: Vec<RunId>,
+    to_finish: Vec<RunId>,
 }
 
 impl StopsState {
@@ -50,11 +59,32 @@ impl StopsState {
         self.leave.phase == Some(LeavePhase::Overdue)
     }
 
+    /// Whether the leave of this node no longer waits for new owners, and stops the remaining children itself.
+    pub(crate) fn is_stopping_all(&self) -> bool {
+        self.leave.phase >= Some(LeavePhase::Stopping)
+    }
+
+    /// Whether some runs have yet to be told to hold their work back.
+    pub(crate) fn has_runs_to_hold(&self) -> bool {
+        !self.leave.to_hold.is_empty()
+    }
+
+    /// Whether some runs have yet to be told to finish their work.
+    pub(crate) fn has_graces_to_begin(&self) -> bool {
+        !self.leave.to_finish.is_empty()
+    }
+
+    /// Remembers that the owner has asked for a child whose stage has not begun.
+    pub(crate) fn note_early_ask(&mut self, key: &ChildKey) {
+        self.leave.asked_early.insert(key.clone());
+    }
+
     /// Whether a run was about to be stopped for the leave. If it ends by itself it must not restart, since nothing would stop it again.
     pub(crate) fn is_due_to_leave(&self, run: RunId) -> bool {
         self.turns.queued.get(&run) == Some(&Purpose::Leave)
             || self.stops.get(&run).and_then(Stop::purpose) == Some(Purpose::Leave)
             || self.is_overdue() && self.is_queued_actor(run)
+            || self.is_stopping_all() && self.is_parked(run)
     }
 
     /// Whether a stop waits for work, for its turn or for its save, so that its shutdown timeout says nothing about when it will end.
@@ -99,9 +129,16 @@ impl Stops<'_> {
             cx.set_scope_timer(self.table.scope(), delay, Wakeup::Store, ScopeTimer::Stops);
         }
         if !cx.lacks(Rule::LeavesHoldWork) {
-            for run in self.state.work.runs() {
-                cx.output(Output::HoldWork { run });
-            }
+            self.state.leave.to_hold = self.state.work.runs().rev().collect();
+            self.hold_more_work(cx);
+        }
+    }
+
+    /// Tells the next runs to hold their ordinary work back.
+    pub(in super::super) fn hold_more_work(&mut self, cx: &mut Context) {
+        for _ in 0..TOLD_MAX {
+            let Some(run) = self.state.leave.to_hold.pop() else { return };
+            cx.output(Output::HoldWork { run });
         }
     }
 
@@ -109,31 +146,39 @@ impl Stops<'_> {
     pub(in super::super) fn begin_stage(&mut self, cx: &mut Context) -> Vec<ChildKey> {
         // On a lingering node, running work may still ask any run for more.
         if !cx.is_lingering() || cx.lacks(Rule::AwaitedWorkBegins) {
-            self.begin_graces(cx);
+            self.state.leave.to_finish = self.state.work.runs().rev().collect();
+            self.begin_more_graces(cx);
         }
         self.mark_misplaced();
 
         let mut asked = Vec::new();
-        for (key, run) in self.table.runs() {
-            if run.asker().is_some() && run.phase() != Phase::Stopping && run.spec().leave_stage() <= cx.leave_stage() {
-                asked.push(key.clone());
+        for key in std::mem::take(&mut self.state.leave.asked_early) {
+            let Some(run) = self.table.run(&key).filter(|run| run.phase() != Phase::Stopping) else { continue };
+            if run.spec().leave_stage() <= cx.leave_stage() {
+                asked.push(key);
+            } else {
+                self.state.leave.asked_early.insert(key);
             }
         }
         asked
     }
 
-    /// Tells the runs of the stages that have begun to finish their work, so that the asks of the new owners need not wait for that.
-    fn begin_graces(&mut self, cx: &mut Context) {
-        let keys = self.state.work.runs().filter_map(|run| self.table.child_of(run));
-        let has_begun =
-            |key: &&ChildKey| self.table.run(key).is_some_and(|run| run.spec().leave_stage() <= cx.leave_stage());
-        for key in Vec::from_iter(keys.filter(has_begun).cloned()) {
-            self.begin_grace(cx, &key, Purpose::Move(cx.now()));
+    /// Tells the next runs of the stages that have begun to finish their work, so that the asks of the new owners need not wait for that.
+    pub(in super::super) fn begin_more_graces(&mut self, cx: &mut Context) {
+        for _ in 0..TOLD_MAX {
+            let Some(id) = self.state.leave.to_finish.pop() else { return };
+            if self.state.is_parked(id) {
+                continue;
+            }
+            let Some(key) = self.table.child_of(id).cloned() else { continue };
+            if self.table.run(&key).is_some_and(|run| run.spec().leave_stage() <= cx.leave_stage()) {
+                self.begin_grace(cx, &key, Purpose::Move(cx.now()));
+            }
         }
     }
 
-    /// Lists the stops of all children, the lowest stage first, and how long the slowest may take once it neither waits for its turn nor
-    /// saves.
+    /// Lists the stops of all children but the parked actors, the lowest stage first, and how long the slowest may take once it neither
+    /// waits for its turn nor saves.
     pub(in super::super) fn last_stops(&self, cx: &Context) -> (Vec<(ChildKey, Chore)>, Duration) {
         let keeps_queue = self.keeps_pace_when_overdue(cx);
         let mut keys = Vec::new();
@@ -147,7 +192,8 @@ impl Stops<'_> {
             longest = longest.max(timeout);
             // The queue may still have the id of a run that has failed since.
             let is_queued = run.phase() == Phase::Running && self.state.is_queued_actor(run.id());
-            if !(keeps_queue && is_queued) {
+            let is_left_alone = keeps_queue && is_queued || self.state.is_parked(run.id());
+            if !is_left_alone {
                 keys.push((run.spec().leave_stage(), key.clone()));
             }
         }

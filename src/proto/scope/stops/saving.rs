@@ -158,6 +158,7 @@ impl Stops<'_> {
     /// forgets the run.
     pub(crate) fn note_end(&mut self, cx: &mut Context, run: RunId, key: &ChildKey, is_aborted: bool) {
         self.state.forget_work(run);
+        self.state.unpark(run);
         self.state.turns.queued.remove(&run);
         self.state.turns.window.remove(run);
         let mut is_unsaved = self.loses_commit_in_leave(run, key, is_aborted);

@@ -104,6 +104,9 @@ impl Waits<'_> {
     /// Returns all that the stop of a child's run waits for, beginning with what holds it now. It is empty if no stop is wanted.
     pub(crate) fn of(self, cx: &Context, key: &ChildKey) -> Vec<Wait> {
         let Some(run) = self.owners.table.run(key) else { return Vec::new() };
+        if self.state.is_parked(run.id()) {
+            return Vec::new();
+        }
         let purpose = self.purpose(cx, key, run);
         let list: &[Wait] = match purpose {
             _ if run.phase() == Phase::Stopping => &[Wait::Save, Wait::Exit],

@@ -6,6 +6,9 @@
 //!
 //! Entries are numbered and written oldest first. Code that waits for its changes takes a *barrier*, which is the current number, and waits
 //! until no entry up to that number is left.
+//!
+//! Nothing waits for the record that a call writes to start its child, or for its removal when the child is idle. Such entries *gather*:
+//! they wait for a moment, and share a write.
 
 use std::time::Duration;
 
@@ -24,6 +27,12 @@ use crate::proto::{Dot, Time};
 const CHANGES_MAX: usize = 2_048;
 /// A write ends at this many bytes of arguments.
 const BYTES_TARGET: usize = 2 << 20;
+
+/// The shortest interval between writes that nothing waits for.
+///
+/// The checksums of the node and the store differ while entries gather, and a minute without any agreement causes a comparison of all
+/// children. With a longer interval, a few dozen first calls a second would be enough for that.
+const GATHER_FOR: Duration = Duration::from_millis(10);
 
 /// What the store has to learn about one child.
 #[derive(Debug, Default)]
@@ -58,6 +67,8 @@ pub(crate) struct Journal {
     first_sent: Option<u64>,
     /// The last serial number that was given out.
     serial: u64,
+    /// The entries up to this serial number do not gather.
+    urgent: u64,
     /// The temporary children that are about to start here, each with the version for which the store has recorded this node as its runner,
     /// if any. Without that record, such a child could run a second time after a full stop (D4).
     runners: OrdMap<ChildKey, Option<Dot>>,
@@ -66,8 +77,19 @@ pub(crate) struct Journal {
 impl Journal {
     /// Queues a child, with versions that this node has written, replaced or removed.
     pub(crate) fn mark(&mut self, key: &ChildKey, versions: impl IntoIterator<Item = Dot>) {
+        self.mark_to_gather(key, versions);
+        self.hurry();
+    }
+
+    /// Like [`mark`](Self::mark), for a change that may wait for others.
+    pub(crate) fn mark_to_gather(&mut self, key: &ChildKey, versions: impl IntoIterator<Item = Dot>) {
         self.serial += 1;
         self.insert(key, self.serial, versions);
+    }
+
+    /// Ends the gathering of all that is queued now, because something waits for it.
+    pub(crate) fn hurry(&mut self) {
+        self.urgent = self.serial;
     }
 
     /// Queues a child again at its old place, because its write has failed or was refused.
@@ -94,8 +116,9 @@ impl Journal {
         self.queued.len() + self.sent.len()
     }
 
-    /// Returns a mark for everything that is queued or in flight now.
-    pub(crate) fn barrier(&self) -> u64 {
+    /// Returns a mark for everything that is queued or in flight now. Those entries no longer gather.
+    pub(crate) fn barrier(&mut self) -> u64 {
+        self.hurry();
         self.serial
     }
 
@@ -133,7 +156,8 @@ impl Journal {
 
     /// Writes the oldest entries, unless a write is in flight.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table) {
-        if self.order.is_empty() || !self.channel.is_ready(cx.now()) {
+        let is_due = self.due().is_some_and(|due| due <= cx.now());
+        if !is_due || !self.channel.is_ready(cx.now()) {
             return;
         }
 
@@ -186,6 +210,13 @@ impl Journal {
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
-        self.channel.deadline((!self.order.is_empty()).then_some(Time::ZERO))
+        self.channel.deadline(self.due())
+    }
+
+    /// Returns when the next write may be sent, or `None` if nothing is queued.
+    fn due(&self) -> Option<Time> {
+        let (first, _) = self.order.first_key_value()?;
+        let gathers = *first > self.urgent && self.order.len() < CHANGES_MAX;
+        Some(if gathers { self.channel.succeeded() + GATHER_FOR } else { Time::ZERO })
     }
 }

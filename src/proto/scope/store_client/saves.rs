@@ -346,6 +346,11 @@ impl Saves {
         self.users.get(&run).filter(|user| user.is_loaded).map(|user| user.bytes)
     }
 
+    /// Whether the load of a run has created a slot that has no state. The end of the run deletes such a slot.
+    pub(crate) fn has_empty_slot(&self, run: RunId) -> bool {
+        self.users.get(&run).is_some_and(|user| !user.has_state)
+    }
+
     /// Returns the token of a run that has loaded, and the last number that the store has confirmed to it (W4).
     pub(super) fn fence_of(&self, run: RunId) -> Option<(u64, u64)> {
         let user = self.users.get(&run).filter(|user| user.is_loaded)?;

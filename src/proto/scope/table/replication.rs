@@ -1,7 +1,7 @@
 //! Writes to the two replicas, and merges of records from other nodes. The caller acts on what has changed.
 
+use super::Table;
 use super::storage::Storage;
-use super::{Entry, Table};
 use crate::logging::line;
 use crate::proto::base::hash::fmix64;
 use crate::proto::base::ordered::OrdSet;
@@ -10,7 +10,24 @@ use crate::proto::crdt::replica::Span;
 use crate::proto::crdt::{ChildKey, Desired, Merge, Owned, OwnedKey, Record, Replica};
 use crate::proto::wire::{Ask, ScopeMessage};
 use crate::proto::{Dot, InstanceId, Rule};
+use crate::spec::Spec;
 use crate::status::Event;
+
+/// A change that this node has made to the record of a child.
+#[derive(Debug)]
+pub(crate) struct OwnChange {
+    pub(crate) key: ChildKey,
+    /// The version that the change has replaced or removed.
+    pub(crate) replaced: Option<Dot>,
+    /// Whether [`is_unawaited`] is known to have held for that version.
+    pub(crate) was_unawaited: bool,
+}
+
+/// Whether nothing waits for the store when a call creates a child with this spec, or when the child is removed as idle. The lock of an
+/// exclusive child is released only after its record is written.
+pub(crate) fn is_unawaited(spec: &Spec) -> bool {
+    spec.is_on_demand() && !spec.is_exclusive()
+}
 
 /// What a span has changed: the records that it removed, and the keys that it wrote with the records that they had before.
 type SpanChanges<K, V> = (Vec<(K, Record<V>)>, Vec<(K, Option<Record<V>>)>);
@@ -97,7 +114,7 @@ impl Table {
     }
 
     /// Returns the changes since the last call.
-    pub(crate) fn take_changes(&mut self) -> Vec<(ChildKey, Option<Dot>)> {
+    pub(crate) fn take_changes(&mut self) -> Vec<OwnChange> {
         self.changes.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
@@ -105,14 +122,15 @@ impl Table {
     fn log_change(&mut self, key: &ChildKey) {
         if let Some(changes) = &mut self.changes {
             let replaced = self.storage.entries.get(key).and_then(|entry| entry.record());
-            changes.push((key.clone(), replaced.map(|record| record.dot)));
+            let was_unawaited = replaced.is_some_and(|record| is_unawaited(&record.value.spec));
+            changes.push(OwnChange { key: key.clone(), replaced: replaced.map(|record| record.dot), was_unawaited });
         }
     }
 
     /// Logs that this node has removed a version, which it may never have held.
     pub(crate) fn log_removal(&mut self, key: &ChildKey, version: Dot) {
         if let Some(changes) = &mut self.changes {
-            changes.push((key.clone(), Some(version)));
+            changes.push(OwnChange { key: key.clone(), replaced: Some(version), was_unawaited: false });
         }
     }
 
@@ -246,25 +264,9 @@ impl Table {
         self.owned.take_span(&mut self.storage, span)
     }
 
-    /// Removes and returns the next claim of a member that is down, which can't release it any more. `position` begins at 0, and is
-    /// where the search continues. Claims come in memory order, which is several times faster than key order in a large table.
-    pub(crate) fn take_void_claim(
-        &mut self,
-        cx: &Context,
-        down: &OrdSet<InstanceId>,
-        position: &mut usize,
-    ) -> Option<(OwnedKey, Record<Owned>)> {
-        if cx.lacks(Rule::DownVoidsClaims) {
-            return None;
-        }
-        let void_claimer =
-            |entry: &Entry| entry.claims().map(|(member, _)| member).find(|member| down.contains(member));
-        let (index, child, entry) = self.storage.entries.find_from(*position, |entry| void_claimer(entry).is_some())?;
-        let key = OwnedKey::claim(child, void_claimer(entry)?);
-        // The entry may have another such claim. If it goes with this one, the last entry takes its position.
-        *position = index;
-        let record = self.owned.remove(&mut self.storage, &key)?;
-        Some((key, record))
+    /// Removes the claim of a member that is down, which can't release it any more.
+    pub(crate) fn remove_void_claim(&mut self, key: &OwnedKey) -> Option<Record<Owned>> {
+        self.owned.remove(&mut self.storage, key)
     }
 
     /// Removes the member records of members that are down, and forgets their writes. Their claims must have been taken.

@@ -242,7 +242,7 @@ subject! {
     /// - Profile: `on-demand`
     RunnersPassActorsOn,
 
-    /// A node stops the actors that belong elsewhere and are not in use, and does not offer them to their owners.
+    /// A node does not offer the actors that belong elsewhere to their owners while they are not in use.
     ///
     /// Without it: A deploy loads every actor again.
     ///
@@ -265,16 +265,51 @@ subject! {
     /// - Profile: `on-demand`
     LateLeavesKeepActorsDormant,
 
-    /// A leaving node offers the actors in use without waiting for the stops of the others.
+    /// A node keeps the parked actors that belong elsewhere, and its farewell releases them.
     ///
-    /// Without it: Actors in use wait for the stops of the idle ones, and are still there if the process is killed.
+    /// Without it: A join or a leave stops every idle actor, and all members hear of each stop.
     ///
     /// - Protects: speed
-    /// - Code: `src/proto/scope/stops/dormancy.rs` `search_in_leave`
-    /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `an_actor_in_use_moves_before_the_unused_ones_have_stopped`
+    /// - Code: `src/proto/scope/stops/dormancy.rs` `keeps_parked`
+    /// - Test: `sim/tests/rules/calls/parked_actors.rs` `a_join_and_a_leave_stop_no_parked_actor`
     /// - Profile: `on-demand`
-    /// - Unnoticed in random runs: an actor in use moves late in a leave, and answers its calls until then
-    UsedActorsMoveFirst,
+    /// - Unnoticed in random runs: the actors become dormant either way
+    ParkedActorsStay,
+
+    /// The calls report the first request for an unused actor that belongs elsewhere, and the actor then moves.
+    ///
+    /// Without it: An actor in use stays on a node that does not own it, and the end of a leave cuts it off.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/rpc/inboxes.rs` `enqueue`
+    /// - Test: `sim/tests/rules/calls/parked_actors.rs` `a_parked_actor_moves_at_its_next_request`
+    /// - Scenario: `sim/regressions/parked-actors-are-called-in-a-leave.toml`
+    /// - Invariant: `leaves-let-end`
+    /// - Profile: `on-demand`
+    UsedActorsMove,
+
+    /// A leaving node closes the inboxes of its parked actors before it ends its calls and its session.
+    ///
+    /// Without it: A steady stream of calls to parked actors keeps the leave from ending.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/stops/dormancy.rs` `close_parked`
+    /// - Test: `sim/tests/rules/calls/parked_actors.rs` `calls_to_parked_actors_do_not_prolong_a_leave`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: they have too few actors for such a stream
+    ParkedInboxesAreClosed,
+
+    /// An actor is not parked if it is exclusive or has no saved state, because its end changes the store.
+    ///
+    /// Without it: An exclusive actor outlives the session of its node, and each deploy leaves empty slots behind.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/stops/dormancy.rs` `may_park`
+    /// - Test: `sim/tests/rules/calls/parked_actors.rs` `an_exclusive_actor_ends_before_its_session`
+    /// - Scenario: `sim/regressions/exclusive-actors-are-idle-in-a-leave.toml`
+    /// - Invariant: `leaves-let-end`
+    /// - Profile: `on-demand`
+    OnlyFinishedActorsAreParked,
 
     /// A node that gives up a run which may have had work offers its actor, until there is another run.
     ///

@@ -31,7 +31,7 @@ impl ChildContext {
         }
     }
 
-    fn is_parked(&self) -> bool {
+    pub(in crate::runtime::child) fn is_parked(&self) -> bool {
         self.store_use().is_some_and(|store| store.is_parked.load(Ordering::Relaxed))
     }
 }

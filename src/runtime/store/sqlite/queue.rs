@@ -131,7 +131,13 @@ mod tests {
             let same = self.log.clone();
             let timeout = Duration::from_millis(300);
             let progress = Box::new(move || log.lock().unwrap().push(format!("{name} progress")));
-            let done = Box::new(move |result| same.lock().unwrap().push(format!("{name} {result:?}")));
+            let done = Box::new(move |result| {
+                let outcome = match result {
+                    Err(StoreError::Timeout) => "Err(Timeout)".to_owned(),
+                    other => format!("{other:?}"),
+                };
+                same.lock().unwrap().push(format!("{name} {outcome}"));
+            });
             let request = Request { scope: export::name("shop", "bank"), operation, timeout, progress, done };
             self.queue.push((request, self.now));
         }

@@ -122,6 +122,11 @@ impl Cluster {
         }
     }
 
+    /// Whether a run is not an account, or is one with nothing to commit.
+    pub(super) fn is_account_at_rest(&self, entry: usize) -> bool {
+        self.accounts.runs.get(&entry).is_none_or(Account::is_at_rest)
+    }
+
     /// Records what an account holds when its inbox is closed as idle.
     pub(super) fn note_idle_account(&mut self, at: NodeIdx, to: &Target) {
         let reader = self.slots[at.0].process.as_ref().and_then(|process| process.rpc_state.as_ref()?.runs.get(to));
@@ -195,6 +200,7 @@ impl Cluster {
         let Some((generation, row)) = account.mailbox.take() else { return true };
         let until = now + state.random.duration(WORK);
         account.busy_until = until;
+        self.note_use(entry);
         self.handle_message(entry, generation, row);
         self.continue_account(entry, until);
         false

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use haulout::proto::rpc::{RequestOptions, Target};
-use haulout::proto::{ChildEvent, Output, RunId, ScopeId, Time};
+use haulout::proto::{ChildEvent, Epoch, Output, RunId, ScopeId, Time};
 use haulout::{ChildSpec, Kind, Spec, StopReason};
 
 use super::Due;
@@ -55,6 +55,8 @@ pub(crate) struct OnDemand {
     pub(crate) stops: BTreeMap<usize, StopReason>,
     /// The runs that were stopped as idle in place of a move.
     unused: BTreeSet<usize>,
+    /// The runs that their nodes have parked, each with the time of its next use if it had one.
+    parked: BTreeMap<usize, Option<Time>>,
 }
 
 impl Cluster {
@@ -288,12 +290,13 @@ impl Cluster {
                     self.with_node(at, |node, local| node.move_in_use(local, scope, to.id(), epoch));
                 }
             }
-            Output::FindUsed { scope, timeout } => {
-                let mut used = Vec::new();
-                self.with_calls(at, |state, local, _| used = state.calls.in_use(local, scope, timeout));
-                for (to, epoch) in used {
-                    self.with_node(at, |node, local| node.move_in_use(local, scope, to.id(), epoch));
-                }
+            Output::WatchUse { scope, id, run, epoch, timeout } => {
+                self.watch_use(at, &Target::new(scope, id), run, epoch, timeout)
+            }
+            Output::CloseWatched { scope } => {
+                self.with_calls(at, |state, _, _| state.calls.close_watched(scope));
+                self.report_used(at);
+                self.with_node(at, |node, local| node.watched_closed(local, scope));
             }
             Output::Evict { scope, kind } => {
                 let count = self.excess(at, scope, &kind);
@@ -305,6 +308,65 @@ impl Cluster {
         for (to, epoch) in closed {
             self.note_idle_account(at, &to);
             self.with_node(at, |node, local| node.stop_idle(local, to.scope(), to.id(), epoch));
+        }
+    }
+
+    fn watch_use(&mut self, at: NodeIdx, to: &Target, run: RunId, epoch: Epoch, timeout: Duration) {
+        let mut is_watched = false;
+        self.with_calls(at, |state, local, _| is_watched = state.calls.watch_use(local, to, epoch, timeout));
+        let Some(entry) = self.entry_of(at, run).filter(|_| is_watched) else {
+            self.with_node(at, |node, local| node.move_in_use(local, to.scope(), to.id(), epoch));
+            return;
+        };
+
+        // An actor commits each change at once. A simulated run may still save by its timer or at its stop, and is then not like one.
+        let is_parked = !self.may_save_again(entry) && self.is_account_at_rest(entry);
+        self.with_node(at, |node, local| node.note_unused(local, to.scope(), run, is_parked));
+        if self.node(at).is_some_and(|node| node.keeps_parked(to.scope(), to.id())) {
+            self.on_demand.parked.insert(entry, None);
+        }
+    }
+
+    /// Tells a node of the watched runs that have come into use.
+    pub(super) fn report_used(&mut self, at: NodeIdx) {
+        let mut reports = Vec::new();
+        self.with_calls(at, |state, _, _| reports = state.calls.take_used());
+        for used in reports {
+            let process = self.slots[at.0].process.as_ref();
+            let reader = process.and_then(|process| process.rpc_state.as_ref()?.runs.get(&used.to));
+            if let Some(entry) = reader.map(|reader| reader.entry).filter(|_| used.is_closed) {
+                self.on_demand.unused.insert(entry);
+            }
+            self.with_node(at, |node, local| node.note_used(local, &used));
+        }
+    }
+
+    /// Notes that a run takes a request or a message, and so is no longer parked.
+    pub(in crate::cluster) fn note_use(&mut self, entry: usize) {
+        if let Some(until @ None) = self.on_demand.parked.get_mut(&entry) {
+            *until = Some(self.now);
+        }
+    }
+
+    /// Returns until when a run was parked: `None` if it never was, and `Some(None)` if it has not been used since.
+    pub(crate) fn parked_until(&self, entry: usize) -> Option<Option<Time>> {
+        self.on_demand.parked.get(&entry).copied()
+    }
+
+    /// Ends the parked runs of a node that has left, as if they had been stopped. Any other run is cut off, which an invariant reports.
+    pub(in crate::cluster) fn end_parked(&mut self, at: NodeIdx) {
+        let Some(process) = &self.slots[at.0].process else { return };
+        let is_parked = |entry: &usize| {
+            let is_unused = self.parked_until(*entry) == Some(None);
+            is_unused && self.is_account_at_rest(*entry) && !self.journal.runs()[*entry].spec.is_exclusive()
+        };
+        let parked: Vec<(RunId, usize)> = process.entries().filter(|(_, entry)| is_parked(entry)).collect();
+        for (run, entry) in parked {
+            self.on_demand.unused.insert(entry);
+            self.on_demand.stops.entry(entry).or_insert(StopReason::Idle);
+            if let Some(process) = &mut self.slots[at.0].process {
+                process.release_child(self.now, run, &mut self.journal);
+            }
         }
     }
 

@@ -70,6 +70,9 @@ impl Runner<'_> {
         {
             run.set_asker(asker);
         }
+        if is_owner && awaits_stage {
+            self.stops.note_early_ask(key);
+        }
         if !stops {
             return Verdict::Busy;
         }

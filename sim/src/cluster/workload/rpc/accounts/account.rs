@@ -109,6 +109,11 @@ impl Account {
             && now >= self.busy_until
     }
 
+    /// Whether it has loaded, and has nothing to commit.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.phase == Phase::Ready && self.draft.due.is_none() && self.queued.is_none() && !self.is_fetching
+    }
+
     pub(super) fn end(&mut self) {
         self.phase = Phase::Ended;
         self.queued = None;
