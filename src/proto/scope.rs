@@ -859,6 +859,7 @@ impl Scope {
             record.set_leave_stage(stage);
             record.set_lingering(is_lingering);
         });
+        self.runner().review_parked(cx);
         self.runner().begin_stage(cx);
         self.reconcile_dirty(cx);
     }
@@ -876,7 +877,7 @@ impl Scope {
 
     /// Whether a child of these stages runs here that no other member can take.
     pub(crate) fn has_stranded_runs(&self, stages: &RangeInclusive<i8>) -> bool {
-        let mut runs = self.awaited_runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
+        let mut runs = self.table.runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
         runs.any(|(key, _)| !self.table.is_owned_elsewhere(key))
     }
 
@@ -888,7 +889,7 @@ impl Scope {
         stages: &RangeInclusive<i8>,
         keeps_stranded: bool,
     ) -> usize {
-        let runs = self.awaited_runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
+        let runs = self.table.runs().filter(|(_, run)| stages.contains(&run.spec().leave_stage()));
         let left: Vec<ChildKey> = runs.map(|(key, _)| key.clone()).collect();
         for key in &left {
             if !keeps_stranded && self.table.owner(key).is_none() {

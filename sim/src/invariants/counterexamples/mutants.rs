@@ -110,7 +110,7 @@ const ON_DEMAND: &[Mutant] = &[
     ("idle-actors-stay-dormant", Rule::LateLeavesKeepActorsDormant, "actors-meet-a-leave-without-time"),
     ("actors-are-passed-on", Rule::RunnersPassActorsOn, "actors-meet-a-leave"),
     ("leaves-let-end", Rule::UsedActorsMove, "parked-actors-are-called-in-a-leave"),
-    ("leaves-let-end", Rule::OnlyFinishedActorsAreParked, "exclusive-actors-are-idle-in-a-leave"),
+    ("leases-hold", Rule::OnlyFinishedActorsAreParked, "exclusive-actors-are-idle-in-a-leave"),
     ("actors-with-work-start-again", Rule::EndedActorsAreOffered, "actor-with-work-loses-its-new-owner"),
     ("graces-end", Rule::LeavesShareDeadline, "on-demand-jobs-outlast-two-stages"),
     ("work-outlasts-outages", Rule::WorkOutlastsOutages, "on-demand-job-outlasts-an-outage"),

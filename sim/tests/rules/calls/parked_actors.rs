@@ -121,6 +121,20 @@ fn a_drained_node_keeps_no_parked_actor() {
     assert!(!cluster.journal().runs().iter().any(|run| run.is_alive()));
 }
 
+/// Goal: stages keep their order. Method: a join has parked actors of two stages before the leave.
+#[test]
+fn parked_actors_end_in_their_stage_of_a_leave() {
+    let staged = |id: &str| plain(id).leave_stage(i8::from(id.ends_with('1'))).expect("a stage");
+    let (mut cluster, ids) = with_idle(Rules::default(), 60, staged);
+    join_third(&mut cluster, &ids);
+    leave(&mut cluster);
+
+    let of_stage = |stage| cluster.journal().runs().iter().filter(move |run| run.spec.leave_stage() == stage);
+    let last_of_first = of_stage(0).map(|run| run.ended).max().flatten().expect("they have ended");
+    let first_of_last = of_stage(1).map(|run| run.signalled).min().flatten().expect("they have ended");
+    assert!(last_of_first < first_of_last);
+}
+
 /// Goal: the leave ends, and every call is answered. Method: each millisecond, a call comes for another actor.
 #[test]
 fn calls_to_parked_actors_do_not_prolong_a_leave() {

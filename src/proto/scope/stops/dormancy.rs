@@ -120,11 +120,13 @@ impl Stops<'_> {
         run.phase() == Phase::Running && !self.state.has_work(run.id())
     }
 
-    /// Whether this node may keep actors parked. An operator drains a node to have it empty, and an older member would report a parked
-    /// actor as stuck in a move.
+    /// Whether this node may keep actors parked. An operator drains a node to have it empty.
     fn keeps_parked(&self, cx: &Context) -> bool {
+        // An older member would report a parked actor as stuck in a move.
         let is_agreed = self.roster.capabilities().has(Capability::ParkedActors);
-        is_agreed && !cx.is_drained() && !cx.lacks(Rule::ParkedActorsStay)
+        // A later stage of a leave begins only when the children of the earlier stages have ended.
+        let has_later_stage = cx.is_draining() && cx.leave_stage() < i8::MAX;
+        is_agreed && !has_later_stage && !cx.is_drained() && !cx.lacks(Rule::ParkedActorsStay)
     }
 
     /// Whether a run that only waits for a request may stay here, and end without a stop.
@@ -287,6 +289,11 @@ impl Stops<'_> {
             return if self.state.is_overdue() { UnusedTurn::StopForLeave } else { UnusedTurn::Done };
         };
         let epoch = run.epoch();
+        // It may have been queued before the leave began.
+        if self.defers_to_stage(cx, key) {
+            self.state.misplaced.queued.remove(&id);
+            return UnusedTurn::Done;
+        }
         if !self.may_stop(cx, key, Purpose::Unused) {
             return UnusedTurn::Waits;
         }

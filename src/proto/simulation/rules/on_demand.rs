@@ -307,7 +307,7 @@ subject! {
     /// - Code: `src/proto/scope/stops/dormancy.rs` `may_park`
     /// - Test: `sim/tests/rules/calls/parked_actors.rs` `an_exclusive_actor_ends_before_its_session`
     /// - Scenario: `sim/regressions/exclusive-actors-are-idle-in-a-leave.toml`
-    /// - Invariant: `leaves-let-end`
+    /// - Invariant: `leases-hold`
     /// - Profile: `on-demand`
     OnlyFinishedActorsAreParked,
 
