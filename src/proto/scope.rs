@@ -839,14 +839,20 @@ impl Scope {
         self.stops.note_parked_closed();
     }
 
-    /// Publishes that this node has left, if it still has the claims of parked actors.
+    /// Tells all members that this node has left, if it still has the claims of parked actors.
     ///
-    /// The farewell says so too, but the news that the node is gone may overtake it. The members would then take those claims for runs that
-    /// are still alive, and verify the tokens of all their own runs.
+    /// The last steps of a leave may take seconds, in which the node accepts no calls. Callers must know that, so that they have the owner
+    /// take a parked actor. The members also learn that those claims are not of runs that a crash has ended.
     pub(crate) fn publish_end_of_parked(&mut self, cx: &mut Context) {
         let has_said_so = self.roster.get(self.table.me()).is_some_and(|me| me.record.left);
-        if self.stops.parked_len() > 0 && !has_said_so {
-            self.roster.change_me(cx, &mut self.table, |record| record.left = true);
+        if self.stops.parked_len() == 0 || has_said_so {
+            return;
+        }
+        self.roster.change_me(cx, &mut self.table, |record| record.left = true);
+        // In a large cluster, gossip would take longer than the rest of the leave.
+        let members: Vec<Identity> = cx.membership().active().values().copied().collect();
+        for member in members {
+            self.send_member_record(cx, member);
         }
     }
 

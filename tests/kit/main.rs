@@ -20,6 +20,7 @@ mod overload;
 mod overrides;
 mod panicking_readers;
 mod parked_actors;
+mod parked_actors_in_trouble;
 mod rate_keepers;
 mod rates;
 mod reports;

@@ -274,6 +274,9 @@ impl Leave {
     /// Takes the last steps of a drained node: ends its calls and its sessions in the store, and waits until the others have its writes.
     fn finish(&mut self, cx: &mut Context, scopes: &mut Scopes, is_late: bool) -> Option<Farewell> {
         let leaving = self.current.as_mut()?;
+        for scope in scopes.values_mut() {
+            scope.publish_end_of_parked(cx);
+        }
         if !is_late && self.calls.is_pending(cx, scopes) {
             leaving.schedule_check(cx, scopes);
             return None;
@@ -293,9 +296,6 @@ impl Leave {
             return None;
         }
 
-        for scope in scopes.values_mut() {
-            scope.publish_end_of_parked(cx);
-        }
         if !leaving.has_synced(cx, scopes) {
             return None;
         }

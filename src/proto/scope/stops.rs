@@ -129,6 +129,10 @@ impl Stops<'_> {
 
     /// Whether a run may be stopped now for this purpose. If not, the stop is queued for the first thing that it has to wait for.
     pub(super) fn may_stop(&mut self, cx: &mut Context, key: &ChildKey, purpose: Purpose) -> bool {
+        // A closed actor answers nothing and has nothing to save, so any wait would only delay its next run.
+        if self.table.run(key).is_some_and(|run| self.state.is_closed(run.id())) {
+            return true;
+        }
         for &wait in purpose.waits() {
             let is_held = self.waits().holds(cx, key, purpose, wait);
             self.reach(cx, key, purpose, wait, is_held);

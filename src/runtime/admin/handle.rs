@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use super::requests::*;
 use crate::admin::{
     ChildFilter, ChildOrder, Condition, DrainProgress, Explanation, FoundChildren, Plan, PlannedMove, Report,
-    ScopeStatus,
+    ScopeStatus, Verdict,
 };
 use crate::error::{AdminError, CallError, ClientError, InDoubt, Undelivered, listed};
 use crate::proto::InstanceId;
@@ -270,8 +270,11 @@ impl Admin {
         let explanation = self.ask_home(request.clone()).await?.ok_or(AdminError::NotFound)?;
         // Only the owner knows what a start waits for, and only the node with the run what its stop waits for.
         let child = &explanation.child;
+        let owner = explanation.candidates.iter().find(|candidate| candidate.verdict == Verdict::Owner);
         let node = match (&explanation.not_running, &child.info.node) {
             (Some(NotRunning::Pending { node }), _) => node,
+            // An actor that another member owns may be parked, or on its way there.
+            (None, Some(node)) if owner.is_some_and(|owner| owner.node != *node) => node,
             (_, Some(node)) if matches!(child.condition, Condition::Moving | Condition::Stopping) => node,
             _ => return Ok(explanation),
         };

@@ -2,6 +2,7 @@
 //! run alive through an outage of the store (T5).
 
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::context::ChildContext;
@@ -89,6 +90,17 @@ impl ChildContext {
             result
         });
         Some(result)
+    }
+
+    /// Sets whether the run is an actor that only waits for a request. A leave may end such a run without a stop signal.
+    pub(crate) fn set_parked(&self, is_parked: bool) {
+        if let Some(store) = self.store_use() {
+            store.is_parked.store(is_parked, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn is_parked(&self) -> bool {
+        self.store_use().is_some_and(|store| store.is_parked.load(Ordering::Relaxed))
     }
 
     /// Lets this run have work, for which a move or a leave waits up to `period`. Call it once, before the first load.

@@ -135,13 +135,14 @@ fn parked_actors_end_in_their_stage_of_a_leave() {
     assert!(last_of_first < first_of_last);
 }
 
-/// Goal: the leave ends, and every call is answered. Method: each millisecond, a call comes for another actor.
+/// Goal: the leave ends, and every call is answered. Method: each millisecond, a call comes for another actor. Each call
+/// changes the claims, so the node may wait the whole second that it allows for the members to have its last writes.
 #[test]
 fn calls_to_parked_actors_do_not_prolong_a_leave() {
     needs(Rule::ParkedInboxesAreClosed, |rules| {
-        let (mut cluster, ids) = with_idle(rules, 1_500, plain);
+        let (mut cluster, ids) = with_idle(rules, 1_400, plain);
         let _ = cluster.send(B, Command::Leave { timeout: secs(10) });
-        for id in &ids[..1_000] {
+        for id in &ids[..1_300] {
             call(&mut cluster, plain(id));
             cluster.run_for(millis(1));
         }

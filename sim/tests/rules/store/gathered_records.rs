@@ -28,7 +28,7 @@ fn first_calls(cluster: &mut Cluster, count: usize, interval: Duration) {
 }
 
 fn sum(cluster: &Cluster, count: impl Fn(&Stats) -> u64) -> u64 {
-    cluster.nodes().filter_map(|at| cluster.node(at)).map(|node| count(&node.stats())).sum()
+    cluster.nodes().filter_map(|at| cluster.node(at)).map(|node| count(node.stats())).sum()
 }
 
 /// Goal: a first call costs its read, and only a part of a write.

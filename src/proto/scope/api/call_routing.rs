@@ -44,7 +44,8 @@ impl Listing<'_> {
             return None;
         }
 
-        let member = self.0.roster.get(instance)?;
+        // A member that has left takes no calls, but may still claim parked actors. The call waits until the owner has taken the actor.
+        let member = self.0.roster.get(instance).filter(|member| !member.record.left)?;
         if instance != table.me() && !member.capabilities.takes_calls() {
             return Some(Err(Undelivered::NodeTooOld { node: member.record.name.clone() }));
         }
@@ -94,7 +95,9 @@ impl Api<'_> {
         self.answer_lookups(cx, &key);
         self.waiters.follow(cx, self.table, self.roster, &key);
         self.waiters.begin_reminders(cx, self.table, &key);
-        if self.owners().is_dormant(&key) {
+        let has_left = |member| self.roster.get(member).is_some_and(|member| member.record.left);
+        let is_left_behind = self.table.claims(&key).any(|(member, _)| has_left(member));
+        if is_left_behind || self.owners().is_dormant(&key) {
             self.waiters.remind_at_once(cx, self.table, self.roster, &key);
         }
     }

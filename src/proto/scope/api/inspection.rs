@@ -79,12 +79,15 @@ impl Listing<'_> {
         spec.restart == Restart::Temporary || stays
     }
 
-    /// Whether a child is an actor that a member may keep until its next request. Only that member knows whether the actor is in use.
+    /// Whether a child is an actor that a member may keep until its next request. Only that member and the owner know whether
+    /// the actor has begun to move.
     fn may_be_parked_on(self, key: &ChildKey, member: InstanceId, spec: &Spec) -> bool {
         let roster = self.0.roster;
         let remains = roster.get(member).is_some_and(|member| !member.is_leaving());
         let is_agreed = roster.capabilities().has(Capability::ParkedActors);
-        remains && is_agreed && self.0.may_be_dormant(spec) && self.0.placed_owner(key).is_none()
+        let is_asked_for = self.0.table.run(key).is_some_and(|run| run.asker().is_some());
+        let is_moving = is_asked_for || self.0.table.round(key).is_some();
+        remains && is_agreed && !is_moving && self.0.may_be_dormant(spec) && self.0.placed_owner(key).is_none()
     }
 
     /// Explains where a child runs. `wait` is what this node's runner knows: what the child waits for here, and since when.
@@ -184,7 +187,7 @@ impl Listing<'_> {
             // A dormant child is not moved either, as long as a member can run it.
             let is_same = is_same || to.is_some() && self.0.is_dormant(key);
             // An actor that has only been left on another member moves with or without the plan.
-            let is_parked = from.is_some_and(|from| planned.may_be_parked_on(key, from, spec));
+            let is_parked = remaining.is_some_and(|(member, _)| self.may_be_parked_on(key, member, spec));
             let is_same = is_same || is_parked && to == entry.child()?.owner();
             if is_same {
                 return None;

@@ -46,7 +46,7 @@ impl Roster {
         self.departed(instance).map(|departed| departed.end)
     }
 
-    /// Enforces the limit, after the claims of the departed members have been handled.
+    /// Enforces the limit. Call it after the members that have just departed have been handled.
     pub(crate) fn trim_departures(&mut self) {
         self.departures.truncate(DEPARTED_MAX);
     }

@@ -126,7 +126,9 @@ impl Stops<'_> {
         let is_agreed = self.roster.capabilities().has(Capability::ParkedActors);
         // A later stage of a leave begins only when the children of the earlier stages have ended.
         let has_later_stage = cx.is_draining() && cx.leave_stage() < i8::MAX;
-        is_agreed && !has_later_stage && !cx.is_drained() && !cx.lacks(Rule::ParkedActorsStay)
+        // An owner that lingers holds back the tasks of an actor that moves to it, although the task of a caller may wait for them.
+        let may_owner_linger = cx.is_draining() && self.roster.lingering().any(|(member, _)| member != self.table.me());
+        is_agreed && !has_later_stage && !may_owner_linger && !cx.is_drained() && !cx.lacks(Rule::ParkedActorsStay)
     }
 
     /// Whether a run that only waits for a request may stay here, and end without a stop.

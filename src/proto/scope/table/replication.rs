@@ -269,7 +269,7 @@ impl Table {
         self.owned.remove(&mut self.storage, key)
     }
 
-    /// Removes the member records of members that are down, and forgets their writes. Their claims must have been taken.
+    /// Removes the member records of members that are down, and forgets their writes. The caller removes their claims.
     pub(crate) fn forget_members(&mut self, cx: &Context, down: &OrdSet<InstanceId>) {
         // Their dots of desired children stay seen, or deleted children could return.
         if cx.lacks(Rule::NeverPrune) {

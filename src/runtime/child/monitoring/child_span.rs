@@ -4,7 +4,6 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::Duration;
 
@@ -21,19 +20,6 @@ const KEPT_FOR: Duration = Duration::from_secs(1);
 pub(in crate::runtime::child) struct ChildSpan {
     pub(in crate::runtime::child) span: Span,
     closing: Option<Sleep>,
-}
-
-impl ChildContext {
-    /// Sets whether the run is an actor that only waits for a request.
-    pub(crate) fn set_parked(&self, is_parked: bool) {
-        if let Some(store) = self.store_use() {
-            store.is_parked.store(is_parked, Ordering::Relaxed);
-        }
-    }
-
-    pub(in crate::runtime::child) fn is_parked(&self) -> bool {
-        self.store_use().is_some_and(|store| store.is_parked.load(Ordering::Relaxed))
-    }
 }
 
 impl ChildSpan {
