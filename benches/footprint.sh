@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Prints what users pay in a release build: the stripped size and the CPU time of the README's program, the CPU time of haulout and of
-# tokio (all features) for it, and that of the first program with an actor, without and with ten more requests.
+# tokio (all features) for it, and that of the first program with an actor, without and with ten more requests. It also prints the CPU
+# time of haulout in a debug build and in `cargo check`.
 #
+# Without arguments, on x86-64 Linux, it fails if the README's program is more than 3 % larger than PROGRAM_BYTES.
 # Arguments go to `cargo build`. The programs are left in $CARGO_TARGET_DIR/release with their symbols, for `nm -S -C --size-sort`.
 set -euo pipefail
 
@@ -12,6 +14,9 @@ if [[ -n ${FOOTPRINT_TIMES:-} ]]; then
     { time "$@" 2>&99; } 99>&2 2>>"$FOOTPRINT_TIMES"
     exit
 fi
+
+# The stripped size of the README's program, with Rust 1.95.
+PROGRAM_BYTES=9907296
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 mkdir -p "${CARGO_TARGET_DIR:=$root/target}/footprint"
@@ -34,9 +39,14 @@ package() {
     cp "$root/Cargo.lock" "$1"
 }
 
+# timed FILE ARGUMENT...: runs cargo, and writes the CPU time of each crate to the file. Users build their dependencies without
+# incremental compilation.
+timed() {
+    FOOTPRINT_TIMES=$PWD/$1 RUSTC_WRAPPER=$root/benches/footprint.sh CARGO_INCREMENTAL=0 LC_ALL=C cargo --quiet "${@:2}"
+}
+
 build() {
-    FOOTPRINT_TIMES=$PWD/$1/times RUSTC_WRAPPER=$root/benches/footprint.sh LC_ALL=C \
-        cargo build --quiet --release --manifest-path "$1/Cargo.toml" "${options[@]}"
+    timed "$1/times" build --release --manifest-path "$1/Cargo.toml" "${options[@]}"
 }
 
 # Prints the program with an actor, which handles and calls ten more requests. Each has a type for its reply too.
@@ -61,7 +71,7 @@ with_more_requests() {
 block rust README.md | package footprint README.md
 block rust docs/messages.md | package actor docs/store.md
 with_more_requests | package requests docs/store.md
-rm -f {footprint,actor,requests}/times
+rm -f {footprint,actor,requests}/times debug-times check-times
 cargo clean --quiet --release --manifest-path footprint/Cargo.toml -p haulout -p tokio
 for name in footprint actor requests; do build "$name"; done
 strip -o stripped ../release/footprint
@@ -74,3 +84,16 @@ awk -v bytes="$(wc -c <stripped)" '
         printf "haulout  %.0f CPU seconds, %.1f times as many\n", seconds["haulout"], seconds["haulout"] / seconds["tokio"]
         printf "actor    %.0f CPU seconds, and %.2f for each further request\n", seconds["actor"], (seconds["requests"] - seconds["actor"]) / 10
     }' {footprint,actor,requests}/times
+
+cargo clean --quiet --manifest-path footprint/Cargo.toml -p haulout
+timed debug-times build --manifest-path footprint/Cargo.toml
+timed check-times check --manifest-path footprint/Cargo.toml
+for name in debug check; do
+    awk -v name="$name" '$1 == "haulout" { printf "%-8s %.0f CPU seconds for haulout\n", name, $2 + $3 }' "$name-times"
+done
+
+bytes=$(wc -c <stripped)
+if ((${#options[@]} == 0)) && [[ $(uname -sm) == 'Linux x86_64' ]] && ((bytes * 100 > PROGRAM_BYTES * 103)); then
+    echo "The README's program has $bytes bytes, which is more than 3 % above $PROGRAM_BYTES. Make it smaller, or raise PROGRAM_BYTES." >&2
+    exit 1
+fi

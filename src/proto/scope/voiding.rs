@@ -2,7 +2,8 @@
 //!
 //! A member may have had hundreds of thousands, and removing them in one step would keep this node from answering probes. So a large table
 //! is cleared a page at a time, as part of the backlog. A child that the pass has not reached still has its claim, as on a node that has
-//! not heard of the down. Its claim is removed out of turn before the child is reconciled, and before an ask, an answer or a call is handled for it.
+//! not heard of the down. Its claim is removed out of turn before the child is reconciled, and before an ask, an answer or a call is
+//! handled for it.
 
 use super::Scope;
 use super::backlog::STEP_LEN;

@@ -22,7 +22,8 @@ use crate::proto::{Output, Rule, RunId};
 /// An actor that has had no request for this long is not moved. A wrong guess costs its next caller one start.
 pub(crate) const UNUSED_AFTER: Duration = Duration::from_secs(5);
 
-/// The misplaced actors that have been neither offered nor stopped yet. Only the ids of their runs are kept, because there may be a million.
+/// The misplaced actors that have been neither offered nor stopped yet. Only the ids of their runs are kept, because there may be a
+/// million.
 #[derive(Debug, Default)]
 pub(super) struct Misplaced {
     /// The runs that wait for their turn to stop, the oldest first.
@@ -96,7 +97,8 @@ impl StopsState {
         self.misplaced.inboxes = ParkedInboxes::Closed;
     }
 
-    /// Notes the stop signal of a run. A closed actor has nothing to finish, so a stream of calls to such actors must not prolong the leave.
+    /// Notes the stop signal of a run. A closed actor has nothing to finish, so a stream of calls to such actors must not prolong the
+    /// leave.
     pub(crate) fn unpark_unless_closed(&mut self, run: RunId) {
         if self.misplaced.inboxes != ParkedInboxes::Closed {
             self.unpark(run);
