@@ -413,7 +413,8 @@ impl SingleNode {
             | Output::StoreClock { .. } => panic!("a node without a store uses one"),
             Output::CloseIfIdle { .. }
             | Output::CloseIfUnused { .. }
-            | Output::FindUsed { .. }
+            | Output::WatchUse { .. }
+            | Output::CloseWatched { .. }
             | Output::Evict { .. }
             | Output::ResolveSeeds
             | Output::Reply { .. }
