@@ -192,7 +192,7 @@ impl Admission {
     /// Sets the address that this node advertises.
     pub(crate) fn advertising(self, addr: SocketAddr, rules: Rules) -> Self {
         // A node that can use none of its seeds must wait, or a `bind` of the wrong IP version would start a second cluster.
-        Admission { ip_versions: IpVersions::new(addr, !rules.lacks(Rule::UnusableSeedsAreAwaited)), ..self }
+        Admission { ip_versions: IpVersions::new(addr, rules.obeys(Rule::UnusableSeedsAreAwaited)), ..self }
     }
 
     /// Records the addresses of one seed.
@@ -220,7 +220,7 @@ impl Admission {
             let found: Vec<SocketAddr> = self.found().collect();
             self.visits.retain(|addr, visit| visit.conn.is_some() || found.contains(addr));
         }
-        if !self.has_settled && !rules.lacks(Rule::RefusalsEndWithSessions) {
+        if !self.has_settled && rules.obeys(Rule::RefusalsEndWithSessions) {
             self.forget_outdated_refusals();
         }
         has_changed
@@ -383,7 +383,7 @@ impl Admission {
     /// Notes that a connection has broken. Unlike a closed port, that does not show that a seed which refuses this node is gone.
     pub(crate) fn note_broken(&mut self, now: Time, conn: ConnId, rules: Rules) {
         let refuses = |visit: &Visit| visit.conn == Some(conn) && visit.is_refusal();
-        if !self.has_settled && self.visits.values().any(refuses) && !rules.lacks(Rule::RefusalOutlastsResets) {
+        if !self.has_settled && self.visits.values().any(refuses) && rules.obeys(Rule::RefusalOutlastsResets) {
             self.missed_from = Some(now);
         }
     }

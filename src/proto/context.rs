@@ -192,6 +192,11 @@ impl Context {
         self.rules
     }
 
+    /// Whether this rule is in force. It always is, unless a test has disabled it.
+    pub(crate) fn obeys(&self, rule: Rule) -> bool {
+        self.rules.obeys(rule)
+    }
+
     /// Whether a test has disabled this rule.
     pub(crate) fn lacks(&self, rule: Rule) -> bool {
         self.rules.lacks(rule)
@@ -199,7 +204,7 @@ impl Context {
 
     /// Whether this node writes and reads deltas. Only a node that simulates 0.1.0 does not.
     pub(crate) fn supports_deltas(&self) -> bool {
-        !self.rules.lacks(Rule::ListsAreFollowed)
+        self.rules.obeys(Rule::ListsAreFollowed)
     }
 
     /// Returns the capabilities of this node: all of them, unless it simulates an older version.

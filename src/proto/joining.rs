@@ -34,7 +34,7 @@ impl Joiner {
     pub(crate) fn resolve_seeds(&mut self, cx: &mut Context) {
         cx.output(Output::ResolveSeeds);
         let is_unanswered = std::mem::replace(&mut self.awaits_lookup, true);
-        if is_unanswered && !cx.lacks(Rule::KnownSeedsAreVisited) {
+        if is_unanswered && cx.obeys(Rule::KnownSeedsAreVisited) {
             self.visit_seeds(cx);
         }
     }

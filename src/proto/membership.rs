@@ -309,7 +309,7 @@ impl Membership {
     pub(crate) fn withholds_judgement(&self, now: Time) -> bool {
         self.active.len() > 1
             && self.isolation.withholds_judgement(now, self.suspicion_max())
-            && !self.rules.lacks(Rule::DeafAccusesNobody)
+            && self.rules.obeys(Rule::DeafAccusesNobody)
     }
 
     /// Whether a member is suspected, or this node receives nothing although it has members. It passes over all members.
@@ -488,7 +488,7 @@ impl Membership {
 
         if let Timer::ChangeSuspectToDown { member_id, incarnation, .. } = &timer
             && self.incarnation_of(*member_id) != Some((*incarnation, true))
-            && !self.rules.lacks(Rule::SuspectTimerFilter)
+            && self.rules.obeys(Rule::SuspectTimerFilter)
         {
             // foca would tell a member that refuted in time that it is down, and so make it change its identity.
             stats.suspect_timers_dropped += 1;
@@ -544,7 +544,7 @@ impl Membership {
         while let Some(tick) = self.timers.pop(Time::from_nanos(u64::MAX)) {
             match tick {
                 Tick::Swim(timer @ Timer::ChangeSuspectToDown { .. })
-                    if !self.rules.lacks(Rule::PauseRenewsSuspicions) =>
+                    if self.rules.obeys(Rule::PauseRenewsSuspicions) =>
                 {
                     kept.set(now + self.stretched(self.suspicion_max()), Wakeup::Swim, Tick::Swim(timer));
                 }

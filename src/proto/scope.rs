@@ -683,7 +683,7 @@ impl Scope {
         {
             store.splits.note_rejoin(cx.now());
         }
-        if !cx.lacks(Rule::RejoinVoidsRounds) {
+        if cx.obeys(Rule::RejoinVoidsRounds) {
             self.runner().void_rounds(cx);
         }
         self.publish_again(cx, OwnedKey::member(self.table.me()));
@@ -948,7 +948,7 @@ impl Scope {
 
     /// Writes the placeholders that still wait for their timer. This may be the only node that knows that they are needed.
     pub(crate) fn write_last_placeholders(&mut self, cx: &mut Context) {
-        if !cx.lacks(Rule::LeavesWritePlaceholders) {
+        if cx.obeys(Rule::LeavesWritePlaceholders) {
             self.writer().restore_placeholders(cx);
             self.reconcile_dirty(cx);
         }

@@ -11,7 +11,7 @@ use crate::proto::{Identity, Rule};
 pub(crate) fn defers_membership(cx: &Context) -> bool {
     cx.admission().greeting.defers_membership(cx.now())
         && cx.membership().active().is_empty()
-        && !cx.lacks(Rule::GreetedBeforeJoin)
+        && cx.obeys(Rule::GreetedBeforeJoin)
 }
 
 /// Joins a member and leaves it in the same frame. The member greets this node or, on a repeat, tells it that it is down. Either way it

@@ -38,7 +38,7 @@ impl PendingJoins {
     pub(crate) fn needs_check(cx: &Context, request: &Request) -> bool {
         let is_member = cx.membership().identity_of(request.sender.instance).is_some();
         // A node behind a firewall must not become a member, because every start would wait for its answer.
-        !request.has_visited && !is_member && !cx.lacks(Rule::JoinersMustReceiveUdp)
+        !request.has_visited && !is_member && cx.obeys(Rule::JoinersMustReceiveUdp)
     }
 
     /// Starts the check.

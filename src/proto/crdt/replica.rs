@@ -368,13 +368,13 @@ impl<K: Key, V: Value> Replica<K, V> {
     pub(crate) fn is_left_to_pull(&self, dot: Dot) -> bool {
         let Some(pull) = self.pull.as_ref().filter(|pull| pull.top.is_some()) else { return false };
         // A late copy of a deleted version could arrive after the pull has compared its key, and would then be kept.
-        let is_unclear = pull.seen.is_unclear(dot.writer) && !self.rules.lacks(Rule::IgnoreUnclear);
-        (is_unclear || pull.seen.theirs().contains(dot)) && !self.rules.lacks(Rule::IgnoreWhilePulling)
+        let is_unclear = pull.seen.is_unclear(dot.writer) && self.rules.obeys(Rule::IgnoreUnclear);
+        (is_unclear || pull.seen.theirs().contains(dot)) && self.rules.obeys(Rule::IgnoreWhilePulling)
     }
 
     /// Applies a removal from another node. The removal is remembered even if the record never arrived here (R4).
     pub fn delete(&mut self, store: &mut impl RecordStore<K, V>, key: &K, dot: Dot, birth: u64) -> Option<Record<V>> {
-        if !self.rules.lacks(Rule::RememberUnheld) || store.get(key).is_some() {
+        if self.rules.obeys(Rule::RememberUnheld) || store.get(key).is_some() {
             self.seen.insert(dot);
         }
         self.note_top(birth);
@@ -401,7 +401,7 @@ impl<K: Key, V: Value> Replica<K, V> {
             self.rules.lacks(Rule::SeenAsRanges) && record.dot.n <= self.seen.last(record.dot.writer);
         // A dot that was seen before is never stored again, or a delayed copy of a start would undo its termination.
         let is_new = self.seen.insert(record.dot);
-        let is_known = (!is_new && !self.rules.lacks(Rule::RemovedStaysRemoved)) || is_below_maximum;
+        let is_known = (!is_new && self.rules.obeys(Rule::RemovedStaysRemoved)) || is_below_maximum;
 
         let Some(held) = store.get_mut(&key) else {
             if is_known {
@@ -634,7 +634,7 @@ impl<K: Key, V: Value> Replica<K, V> {
     ) -> OrdSet<(u64, Dot)> {
         let listed: OrdSet<(u64, Dot)> = span.listed.iter().map(|(key, dot, _)| (key.position(), *dot)).collect();
         let is_removed = |&(position, dot): &(u64, Dot)| {
-            theirs.contains(dot) && !listed.contains(&(position, dot)) && !self.rules.lacks(Rule::ExchangeRemoves)
+            theirs.contains(dot) && !listed.contains(&(position, dot)) && self.rules.obeys(Rule::ExchangeRemoves)
         };
         let (first, last) = span.positions;
         if last.saturating_sub(first) >= WIDE_SPAN {

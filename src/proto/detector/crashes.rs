@@ -132,7 +132,7 @@ impl CrashDetector {
         let now = cx.now();
         let check = self.checks.get_mut(&number).filter(|check| check.next <= now)?;
         check.tick(now, cx.rules());
-        if !cx.lacks(Rule::RefusalExpires) {
+        if cx.obeys(Rule::RefusalExpires) {
             // After this time, the silence detector is just as fast.
             check.expire_refusal(now, cx.config().profile.suspicion_min());
         }
@@ -161,7 +161,7 @@ impl CrashDetector {
     /// Notes any datagram from a member. If it is being checked, the network may have healed since the last probe.
     pub(crate) fn note_datagram(&mut self, cx: &Context, from: Identity) {
         if let Some(number) = self.number_of(from)
-            && !cx.lacks(Rule::RecentSendersAreProbedAgain)
+            && cx.obeys(Rule::RecentSendersAreProbedAgain)
             && let Some(check) = self.checks.get_mut(&number)
         {
             check.note_datagram(cx.now());

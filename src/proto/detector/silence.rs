@@ -245,7 +245,7 @@ impl SilenceDetector {
 
     /// Restarts all suspicions after this process was paused.
     pub(crate) fn handle_pause(&mut self, cx: &Context) {
-        if !cx.lacks(Rule::PauseRestartsDoubts) {
+        if cx.obeys(Rule::PauseRestartsDoubts) {
             self.suspicions.restart();
         }
     }
@@ -296,7 +296,7 @@ fn jurors_of(cx: &Context, suspect: InstanceId) -> Vec<Identity> {
 
 fn notify_suspect(cx: &mut Context, member: Identity, incarnation: u16) {
     // SWIM alone would let the suspect learn of the suspicion only by chance, perhaps too late to refute it.
-    if !cx.lacks(Rule::BuddyMessages) {
+    if cx.obeys(Rule::BuddyMessages) {
         cx.count().buddy_messages += 1;
         cx.send_datagram(member.addr, &Message::Suspected(member, incarnation));
     }

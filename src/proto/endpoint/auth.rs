@@ -49,7 +49,7 @@ impl Auth {
         let Some(stamp) = cx.codec().look_at(bytes)? else { return Ok(()) };
         let trust = if is_own(cx, stamp) { Trust::Replayed } else { self.senders.peek(stamp, || is_member(cx, stamp)) };
         match trust {
-            Trust::Replayed if !cx.lacks(Rule::ReplayWindow) => Err(Refused::Replayed),
+            Trust::Replayed if cx.obeys(Rule::ReplayWindow) => Err(Refused::Replayed),
             Trust::Unproven if !self.sources.admits(cx.now(), from) => Err(Refused::Rate),
             _ => Ok(()),
         }
@@ -160,7 +160,7 @@ pub(crate) fn set_keyring(cx: &mut Context, keys: &[Key]) -> Result<(), SetKeyri
 
     let previous = cx.codec_mut().set_keys(keys);
     // A caller sends requests right after its handshake. They would end in doubt if the handshake lost its key.
-    if !cx.lacks(Rule::HandshakesKeepTheirKeys) {
+    if cx.obeys(Rule::HandshakesKeepTheirKeys) {
         cx.links_mut().keep_for_callers(&previous);
     }
     cx.connections().close_unkeyed();

@@ -122,7 +122,7 @@ pub(crate) fn send_hello(cx: &mut Context, conn: ConnId, has_settled: bool) {
     let mut frame = cx.frame();
     let cluster = cx.config().cluster.clone();
     let name = cx.name().to_string();
-    let reports_settled = !cx.lacks(Rule::DatagramsBeforeJoin);
+    let reports_settled = cx.obeys(Rule::DatagramsBeforeJoin);
 
     let hello = |purpose, stats: &mut Stats| {
         let hello = Hello { cluster, placement: placement::fingerprint(), name, purpose, nonce };
@@ -192,7 +192,7 @@ impl Handshake<'_> {
                 Refused::Source
             }
             Ok(FirstFrame { sender, message: Message::Hello(hello), extra }) => {
-                let is_visit = hello.purpose == Purpose::Examine && !cx.lacks(Rule::DatagramsBeforeJoin);
+                let is_visit = hello.purpose == Purpose::Examine && cx.obeys(Rule::DatagramsBeforeJoin);
                 let call_back = match extra {
                     Some(Message::CallBack(number)) if is_visit => Some(number),
                     _ => None,

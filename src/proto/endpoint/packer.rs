@@ -184,7 +184,7 @@ impl Writer {
         }
         if let Some(scope) = item.scope
             && self.scope != Some(scope)
-            && (self.scope.is_none() || !cx.lacks(Rule::ScopesAreNamed))
+            && (self.scope.is_none() || cx.obeys(Rule::ScopesAreNamed))
         {
             self.scope = Some(scope);
             self.has_lead = false;

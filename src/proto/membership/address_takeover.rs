@@ -14,7 +14,7 @@ impl Membership {
         let me = self.me();
         // Only another process can have had a higher bump. foca may have renewed the identity since, but not far enough.
         let is_predecessor = who.instance == me.instance && bump > me.bump;
-        let is_predecessor = is_predecessor && !self.rules.lacks(Rule::RestartsRaiseNoAlarm);
+        let is_predecessor = is_predecessor && self.rules.obeys(Rule::RestartsRaiseNoAlarm);
         if who != me && !is_predecessor || self.is_muted(now) {
             return;
         }

@@ -127,7 +127,7 @@ impl Membership {
             Message::Ack(number) => {
                 let mut took = self.probes.took(now, header.src, number);
                 // One late member may have been paused. Taking that for overload would slow down the detection of its next pause.
-                if !self.rules.lacks(Rule::OneLateMemberIsNoOverload)
+                if self.rules.obeys(Rule::OneLateMemberIsNoOverload)
                     && let Some(round_trip) = took
                 {
                     let is_pair = self.active.len() == 1;

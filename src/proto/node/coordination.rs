@@ -70,7 +70,7 @@ impl Node {
             lateness = lateness.min(now.since(due));
         }
         // The clock may have jumped. Counting that time could expire the session of a node whose lease is still valid.
-        if lateness >= CLOCK_JUMP_MIN && !self.cx.lacks(Rule::ExpirySkipsPauses) {
+        if lateness >= CLOCK_JUMP_MIN && self.cx.obeys(Rule::ExpirySkipsPauses) {
             for scope in self.scopes.values_mut() {
                 scope.skip_in_leases(lateness);
             }
@@ -86,10 +86,10 @@ impl Node {
         line!(NODE, [lateness], warn!(?lateness, "this process stood still; check the load of its host"));
         // Earlier observations are stale, and no member had a chance to be heard.
         cx.membership_mut().handle_pause(now);
-        if !cx.lacks(Rule::PauseRestartsWait) {
+        if cx.obeys(Rule::PauseRestartsWait) {
             cx.admission_mut().restart(now);
         }
-        if !cx.lacks(Rule::PauseCancelsCrashChecks) {
+        if cx.obeys(Rule::PauseCancelsCrashChecks) {
             self.crashes.cancel_all(cx);
         }
         self.silence.handle_pause(cx);

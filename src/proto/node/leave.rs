@@ -183,7 +183,7 @@ impl Leave {
 
     /// Whether it is too late to accept a connection for calls.
     pub(super) fn refuses_callers(&self, cx: &Context) -> bool {
-        self.calls != CallDrain::NotBegun && !cx.lacks(Rule::LeaveAwaitsWelcomedCallers)
+        self.calls != CallDrain::NotBegun && cx.obeys(Rule::LeaveAwaitsWelcomedCallers)
     }
 
     /// Whether the last child of a leaving node has ended, or the last work for which it lingers. Other events wait for the timer, because
@@ -324,7 +324,7 @@ impl Leaving {
         cx.begin_draining();
         cx.set_lingering(self.may_linger(cx, scopes));
         // A child of a later stage must keep running while those that depend on it are still shutting down.
-        if !cx.lacks(Rule::LeaveInStages) {
+        if cx.obeys(Rule::LeaveInStages) {
             self.stages = Stages::new(self.draining.iter().map(|run| run.stage));
         }
         self.begin_next_stage(cx, scopes);
@@ -358,7 +358,7 @@ impl Leaving {
         let reserve = (self.deadline.since(self.began) / 10).min(STOP_RESERVE_MAX);
         let has_work = scopes.values().any(|scope| scope.stops_state().has_work_in_grace(cx.now()));
         let goes_on = cx.is_lingering() && cx.lacks(Rule::LingeringEnds) && runs_anything(scopes);
-        (has_work || goes_on) && cx.now() + reserve < self.deadline && !cx.lacks(Rule::LeavingNodesLinger)
+        (has_work || goes_on) && cx.now() + reserve < self.deadline && cx.obeys(Rule::LeavingNodesLinger)
     }
 
     fn end_lingering(&mut self, cx: &mut Context, scopes: &mut Scopes) {
@@ -449,7 +449,7 @@ impl Leaving {
     fn discount_pause(&mut self, cx: &Context) {
         let Some(due) = self.next_check.take_if(|due| *due <= cx.now()) else { return };
         if let Some(LastStops { since, .. }) = &mut self.last_stops
-            && !cx.lacks(Rule::PausedChildrenAreNotStuck)
+            && cx.obeys(Rule::PausedChildrenAreNotStuck)
         {
             *since = *since + cx.now().since(due);
         }
@@ -548,8 +548,7 @@ impl CallDrain {
             *self = CallDrain::AwaitingHandshakes;
         }
         // A caller that was welcomed sends requests right after its last handshake frame, and they would be lost.
-        let awaits_caller =
-            || cx.links().awaits_caller(cx.now(), LINGER) && !cx.lacks(Rule::LeaveAwaitsWelcomedCallers);
+        let awaits_caller = || cx.links().awaits_caller(cx.now(), LINGER) && cx.obeys(Rule::LeaveAwaitsWelcomedCallers);
         if *self == CallDrain::AwaitingHandshakes && !awaits_caller() {
             *self = CallDrain::Begun;
             cx.output(Output::DrainCalls);

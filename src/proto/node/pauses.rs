@@ -45,11 +45,11 @@ impl Pauses {
 
         for scope in scopes.values_mut() {
             // A new node heard nothing during the pause, so it could otherwise settle alone beside a settled cluster.
-            if !cx.lacks(Rule::PauseRestartsWait) {
+            if cx.obeys(Rule::PauseRestartsWait) {
                 scope.syncer().restart_settling(cx.now());
             }
             // After a shorter pause, start permissions expire before any member can be declared down.
-            if may_be_down && !cx.lacks(Rule::PauseVoidsRounds) {
+            if may_be_down && cx.obeys(Rule::PauseVoidsRounds) {
                 scope.runner().void_rounds(cx);
             }
         }
@@ -58,7 +58,7 @@ impl Pauses {
         let pause = Pause { from: cx.now() - duration, to: cx.now() };
         let longer = self.last.filter(|earlier| earlier.explains_down(cx) && earlier.duration() > pause.duration());
         self.last = Some(longer.unwrap_or(pause));
-        if may_be_down && !cx.lacks(Rule::PauseAsks) {
+        if may_be_down && cx.obeys(Rule::PauseAsks) {
             // A member that has declared this node down answers any message by saying so, and the others may have newer state.
             // Several are asked, because one may be silent.
             let count = cx.fanout().max() as u32 / cx.membership().stretch();
@@ -75,7 +75,7 @@ impl Pauses {
         for scope in scopes.values_mut() {
             scope.evidence().note_stall(cx);
         }
-        if !cx.lacks(Rule::PauseEndsRuns) {
+        if cx.obeys(Rule::PauseEndsRuns) {
             for scope in scopes.values_mut() {
                 scope.stop_taken_over(cx, pause.from);
             }

@@ -34,7 +34,7 @@ impl RequestHold {
     /// Returns until when runs may get requests, given the next deadline of the node.
     pub(super) fn allowed_until(&self, cx: &Context, deadline: Option<Time>) -> Time {
         // After a long pause the runs here may have been replaced, and must not answer callers on this node or its clients.
-        let may_hold = cx.size() > 1 && !cx.lacks(Rule::PauseHoldsRequests);
+        let may_hold = cx.size() > 1 && cx.obeys(Rule::PauseHoldsRequests);
         let due = match deadline {
             Some(due) if may_hold => due,
             _ => return Time::from_nanos(u64::MAX),

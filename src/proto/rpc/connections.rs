@@ -151,7 +151,7 @@ impl<W> Connections<W> {
     /// Returns the feature that a request needs and the peer lacks.
     fn unsupported(&self, conn: ConnId, request: &Request) -> Option<&'static str> {
         // A child on an older node would read a wake call as a request.
-        if request.is_wake_call() && !self.rules.lacks(Rule::WakeCallsNeedCapability) {
+        if request.is_wake_call() && self.rules.obeys(Rule::WakeCallsNeedCapability) {
             return (!self.can(conn, Capability::WakeCalls)).then_some("durable messages");
         }
         (request.options.is_subscription && !self.can(conn, Capability::Streams)).then_some("streams")

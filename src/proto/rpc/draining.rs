@@ -64,7 +64,7 @@ impl<C, W> Calls<C, W> {
     pub fn member_down(&mut self, now: Time, member: InstanceId, has_left: bool) -> Vec<ConnId> {
         let of_member = self.conns.open.iter().filter(|(_, connection)| connection.peer == member);
         let mut remaining: Vec<_> = of_member.map(|(&conn, _)| conn).collect();
-        if !has_left && !self.rules.lacks(Rule::DownEndsCalls) {
+        if !has_left && self.rules.obeys(Rule::DownEndsCalls) {
             for conn in remaining.extract_if(.., |conn| !conn.is_accepted()) {
                 self.closed(now, conn);
                 self.outputs.push_back(CallOutput::Close(conn));

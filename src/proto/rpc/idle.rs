@@ -90,10 +90,10 @@ impl Usage {
     /// Returns when a run that has no request will have been idle for `timeout`, unless a caller waits for it.
     pub(super) fn idle_at(&self, timeout: Duration, rules: Rules) -> Option<Time> {
         // An open reply may be a stream, and its subscriber would lose it if the child stopped.
-        let is_awaited = self.open > 0 && !rules.lacks(Rule::OpenRepliesPreventIdle);
+        let is_awaited = self.open > 0 && rules.obeys(Rule::OpenRepliesPreventIdle);
         // With a short timeout, every run would otherwise end before its first request arrives.
         let expects_until = if rules.lacks(Rule::FirstRequestIsAwaited) { Time::ZERO } else { self.expects_until };
-        let is_working = self.has_work && !rules.lacks(Rule::WorkPreventsIdle);
+        let is_working = self.has_work && rules.obeys(Rule::WorkPreventsIdle);
         if is_awaited || is_working || self.is_woken || self.has_messages {
             return None;
         }
@@ -143,7 +143,7 @@ impl<C, W> Calls<C, W> {
     /// Passes a wake call on to the mailbox of a run, and notes whether that is busy. Call it before each [`take`](Self::take), and again after
     /// each change of the mailbox. Returns `false` if the inbox is closed, and the run must neither fetch nor take messages.
     pub fn check_mailbox(&mut self, now: Time, to: &Target, run: RunMark, mailbox: &mut Mailbox) -> bool {
-        let is_uncalled = self.inbox_len(to) == Some(0) && !self.rules.lacks(Rule::UncalledRunsFetch);
+        let is_uncalled = self.inbox_len(to) == Some(0) && self.rules.obeys(Rule::UncalledRunsFetch);
         let Some(usage) = self.inboxes.usage_of(to, run) else { return false };
 
         let carried = usage.carried.take();

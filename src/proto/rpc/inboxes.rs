@@ -259,7 +259,7 @@ impl<W> Inboxes<W> {
     /// Returns a request to its caller, and marks later ones to be returned too.
     fn return_request(&mut self, conn: ConnId, call: CallNo, to: &Target, why: Returned, conns: &mut Connections<W>) {
         // Later requests may already be in flight, and would overtake this one while its caller sends it again.
-        if !self.rules.lacks(Rule::ReturnsKeepOrder) {
+        if self.rules.obeys(Rule::ReturnsKeepOrder) {
             let returning = self.returning.entry(conn).or_default();
             returning.insert(to.clone());
             if returning.len() > RETURNING_MAX {
@@ -343,7 +343,7 @@ impl<W> Inboxes<W> {
 
         // A caller that has had a reply from a later run must not reach an older one, whose state may be outdated.
         if let Some(seen) = seen.filter(|seen| *seen != inbox.run)
-            && !self.rules.lacks(Rule::OlderRunsAreSilent)
+            && self.rules.obeys(Rule::OlderRunsAreSilent)
         {
             let is_same_version = seen.is_same_version(&inbox.run);
             let is_older = is_same_version && inbox.run.epoch.run < seen.epoch.run;
@@ -354,7 +354,7 @@ impl<W> Inboxes<W> {
         }
 
         if let Some(kind) = &inbox.kind
-            && !self.rules.lacks(Rule::KindsDoNotMix)
+            && self.rules.obeys(Rule::KindsDoNotMix)
             && let Some(kinds) = self.other_kinds.get(&to.scope())
             && let Some(asked) = waiting.request.options.kind()
             && asked != kind_hash(kind)
@@ -365,7 +365,7 @@ impl<W> Inboxes<W> {
         }
 
         let was_watched = inbox.usage.end_watch();
-        if was_watched && !self.rules.lacks(Rule::UsedActorsMove) {
+        if was_watched && self.rules.obeys(Rule::UsedActorsMove) {
             let run = inbox.run;
             let is_closed = self.watches.are_closed(to.scope());
             self.watches.report(Used { to: to.clone(), epoch: run.epoch, is_closed });
@@ -434,7 +434,7 @@ impl<W> Inboxes<W> {
         }
 
         // A request from a choked connection stays in the inbox, or replies would accumulate without bound.
-        let holds = !self.rules.lacks(Rule::BacklogHoldsRequests);
+        let holds = self.rules.obeys(Rule::BacklogHoldsRequests);
         inbox.shed(now, 1, to, conns);
         while let Some(at) = inbox.waiting.iter().position(|waiting| !(holds && conns.is_choked(waiting.conn)))
             && let Some(next) = inbox.remove(at, to, conns)
@@ -443,7 +443,7 @@ impl<W> Inboxes<W> {
             if !conns.is_open(next.conn) {
                 continue;
             }
-            if next.until <= now && !self.rules.lacks(Rule::WithdrawnIsNotTaken) {
+            if next.until <= now && self.rules.obeys(Rule::WithdrawnIsNotTaken) {
                 inbox.end_untaken(now, &next, to, conns);
                 continue;
             }

@@ -84,7 +84,7 @@ impl Client {
     /// Returns why a request must be returned, if it must.
     fn refusal(&mut self, to: &Target, is_choked: bool, full: Returned, rules: Rules) -> Option<Returned> {
         // This request would overtake an earlier one that the client has yet to send again.
-        if self.returning.contains(to) && !rules.lacks(Rule::ReturnsKeepOrder) {
+        if self.returning.contains(to) && rules.obeys(Rule::ReturnsKeepOrder) {
             return Some(Returned::AfterReturned);
         }
         let has_room = self.load < CLIENT_LOAD_MAX && self.load_of(to) < CHILD_LOAD_MAX;

@@ -141,7 +141,7 @@ impl<C, W> Calls<C, W> {
     pub(super) fn receive_item(&mut self, conn: ConnId, call: CallNo, body: Bytes) {
         let Some(subscription) = self.subscriptions.on(conn, call) else { return };
         // A host that sends without credit violates the protocol, and could fill this node's memory.
-        if subscription.credit <= 0 && !self.rules.lacks(Rule::StreamsNeedCredit) {
+        if subscription.credit <= 0 && self.rules.obeys(Rule::StreamsNeedCredit) {
             self.end_subscription(conn, call, Some(StreamError::Lost));
             self.conns.broken.push(conn);
             return;

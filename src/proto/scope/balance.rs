@@ -93,7 +93,7 @@ impl BalanceState {
             ScopeMessage::Load(load) => self.partners.note_load(cx.now(), roster, from, &load),
             ScopeMessage::LoadDetails(details) => {
                 self.partners.note_unshown(from, details.unshown.get());
-                if !cx.lacks(Rule::VacantPlacesAreTold) {
+                if cx.obeys(Rule::VacantPlacesAreTold) {
                     self.places.merge(cx, &details.vacant_places);
                 }
             }
@@ -174,7 +174,7 @@ impl Balancer<'_> {
 
         // The others leave a node that accepts nothing out of their mean, and so can go on balancing among themselves.
         let stays_full = self.state.update_fullness(now, &standing);
-        let is_failing = now < self.state.accepts_from && !cx.lacks(Rule::FailingNodesAttractNone);
+        let is_failing = now < self.state.accepts_from && cx.obeys(Rule::FailingNodesAttractNone);
         let accepts = !is_failing && !stays_full && now >= self.state.paused_until && now >= self.state.doubted_until;
         let given: f64 = gives.iter().map(|(_, load)| load.get()).sum();
         let load = totals.high - given;
@@ -187,7 +187,7 @@ impl Balancer<'_> {
         self.state.first_turn = Some(cx.now());
         self.state.places.accept_all(self.roster);
         // A process that has crashed sends no old loads, and this one probably replaces it. Its runs may be warming up.
-        if is_after_crash && !cx.lacks(Rule::RestartedNodesAreDoubted) {
+        if is_after_crash && cx.obeys(Rule::RestartedNodesAreDoubted) {
             self.state.doubted_until = cx.now() + YOUNG_FOR;
         }
     }

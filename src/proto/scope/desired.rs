@@ -192,8 +192,7 @@ impl Writer<'_> {
             new.birth == old.birth
                 && (new.value.spec.restart != Restart::Temporary || new.value.spec.is_same(&old.value.spec))
         };
-        if old.birth > 0 && !cx.lacks(Rule::WinnerContinuesRunNumbers) && self.table.record(key).is_some_and(continues)
-        {
+        if old.birth > 0 && cx.obeys(Rule::WinnerContinuesRunNumbers) && self.table.record(key).is_some_and(continues) {
             self.table.raise_run(key, old.value.run);
         }
     }

@@ -145,7 +145,7 @@ pub(crate) struct Evidence<'a> {
 impl Evidence<'_> {
     /// Whether all members try suspects apart. If one did not, it would compute other owners.
     fn has_quarantine(&self, cx: &Context) -> bool {
-        self.roster.capabilities().has(Capability::Quarantine) && !cx.lacks(Rule::KillersAreQuarantined)
+        self.roster.capabilities().has(Capability::Quarantine) && cx.obeys(Rule::KillersAreQuarantined)
     }
 
     /// Whether all members have the rules for trials that came after 0.1.6. Beside an older one they would not agree on the owners.
@@ -171,7 +171,7 @@ impl Evidence<'_> {
     /// Handles a member's ask for a child, before it is answered.
     pub(crate) fn note_ask(&mut self, cx: &mut Context, from: InstanceId, key: &ChildKey) {
         self.send_suspect(cx, from, key);
-        if !cx.lacks(Rule::AsksAreEvidence) {
+        if cx.obeys(Rule::AsksAreEvidence) {
             self.state.asks.push(cx.now(), from, key);
         }
     }

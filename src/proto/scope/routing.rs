@@ -192,7 +192,7 @@ impl Scope {
         if answer.to != self.table.me() {
             return;
         }
-        if !cx.lacks(Rule::AnswersCarryVersionStatus) {
+        if cx.obeys(Rule::AnswersCarryVersionStatus) {
             // This node keeps its version until the winner arrives. Otherwise both would be lost if the winner's node crashed.
             if answer.fate == Fate::Replaced {
                 self.runner().permissions().void_free(from, answer);
@@ -321,7 +321,7 @@ impl Scope {
     /// Whether the claims of other members on a child can matter to this node.
     fn follows_claims_on(&self, cx: &Context, child: &ChildKey) -> bool {
         self.waiters.is_awaited(child)
-            || (self.waiters.is_watched(child) && !cx.lacks(Rule::ClaimsWakeWatchers))
+            || (self.waiters.is_watched(child) && cx.obeys(Rule::ClaimsWakeWatchers))
             || self.delivery.is_sending(child)
             || !self.table.is_idle(child)
             || self.table.is_left_dormant(child)

@@ -98,7 +98,7 @@ impl States {
         // pass for newer than theirs.
         let is_resumed = old.value.spec.is_suspended() && !table.is_suspended(key);
         if is_resumed
-            && !cx.lacks(Rule::ResumedRunsFollowTheirState)
+            && cx.obeys(Rule::ResumedRunsFollowTheirState)
             && let Some(held) = self.held.get(key)
         {
             // The number at which a version begins says that it has had no run yet, so that its first run starts as resumed.
@@ -168,7 +168,7 @@ impl Transfers<'_> {
     fn is_last_run(&self, cx: &Context, key: &ChildKey, epoch: Epoch) -> bool {
         let Some(record) = self.table.live(key) else { return false };
         let is_same_birth = record.birth == epoch.birth;
-        let is_renumbered = (!is_same_birth || record.birth == 0) && !cx.lacks(Rule::StateFollowsRecord);
+        let is_renumbered = (!is_same_birth || record.birth == 0) && cx.obeys(Rule::StateFollowsRecord);
         // A later run may have been on a 0.1.0 node, which hands nothing over. The child must not resume from the state before it.
         let is_last = is_same_birth && record.value.run <= epoch.run || is_renumbered && !has_run(record);
         is_last || cx.lacks(Rule::StateGoesOnlyToNextRun)
@@ -185,7 +185,7 @@ impl Transfers<'_> {
             && record.dot == run.version()
             && record.birth == run.epoch().birth
             && last > run.epoch().run
-            && !cx.lacks(Rule::SurvivorHasNewestState)
+            && cx.obeys(Rule::SurvivorHasNewestState)
             && let Some(run) = self.table.run_mut(key)
         {
             run.history().outlived_run = Some(last);
@@ -259,7 +259,7 @@ impl Transfers<'_> {
         held.source = None;
         held.is_known_elsewhere = false;
         // Copies on other nodes have the earlier epoch, and will be dropped as outdated.
-        if !cx.lacks(Rule::StateIsOfferedAgain) {
+        if cx.obeys(Rule::StateIsOfferedAgain) {
             self.states.routes.cancel(key);
         }
 

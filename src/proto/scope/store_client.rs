@@ -91,7 +91,7 @@ impl StoreState {
         if !self.token_checks.is_store_away(cx.now(), &self.lease.channel) {
             return;
         }
-        let has_doubt = self.splits.has_doubt(cx, &self.saves) && !cx.lacks(Rule::DoubtForbidsWaivers);
+        let has_doubt = self.splits.has_doubt(cx, &self.saves) && cx.obeys(Rule::DoubtForbidsWaivers);
         if has_doubt || cx.lacks(Rule::OutagesWaiveChecks) {
             self.token_checks.expire(cx);
         } else {

@@ -1,7 +1,7 @@
 //! The set of rules that a simulated node has disabled.
 //!
-//! Without the `simulation` feature no rule can be disabled: [`Rules::lacks`] is constantly `false`, and the code that depends on it is
-//! compiled out.
+//! Without the `simulation` feature no rule can be disabled: [`Rules::obeys`] is constantly `true` and [`Rules::lacks`] constantly `false`,
+//! so the code for a missing rule is compiled out.
 
 use crate::proto::simulation::rules::Rule;
 
@@ -52,6 +52,11 @@ impl Rules {
         } else {
             self.release
         }
+    }
+
+    /// Whether a rule is in force.
+    pub(crate) const fn obeys(self, rule: Rule) -> bool {
+        !self.lacks(rule)
     }
 
     /// Whether a rule is disabled.

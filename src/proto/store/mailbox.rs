@@ -141,6 +141,10 @@ impl Mailbox {
         Mailbox { rules, is_woken, last_handling: Some(0), ..Mailbox::default() }
     }
 
+    fn obeys(&self, rule: Rule) -> bool {
+        self.rules.as_ref().is_none_or(|rules| rules.obeys(rule))
+    }
+
     fn lacks(&self, rule: Rule) -> bool {
         self.rules.as_ref().is_some_and(|rules| rules.lacks(rule))
     }
@@ -177,7 +181,7 @@ impl Mailbox {
     /// Whether the run has messages to fetch or to finish, and so is not idle.
     pub fn is_busy(&self) -> bool {
         let has_work = self.is_woken || self.has_more || !self.held.is_empty() || !self.failures.is_empty();
-        self.is_delivering() && (has_work || self.sent.is_some()) && !self.lacks(Rule::MessagesPreventIdle)
+        self.is_delivering() && (has_work || self.sent.is_some()) && self.obeys(Rule::MessagesPreventIdle)
     }
 
     /// Whether the child has taken any message.
@@ -192,7 +196,7 @@ impl Mailbox {
     /// Voids all deliveries and the open commit, because a load is being sent.
     pub fn begin_load(&mut self) {
         // The load discards what the run did with its deliveries, so acknowledging one afterwards would lose its effect.
-        if !self.lacks(Rule::LoadsVoidDeliveries) {
+        if self.obeys(Rule::LoadsVoidDeliveries) {
             self.generation.0 += 1;
         }
         self.is_loaded = false;
@@ -413,7 +417,7 @@ impl Mailbox {
                 !cancels.contain(*id, held.alarm.as_ref()) || fetched.is_none() && !queued.contains(id)
             });
             // Only an empty queue permits a fetch, so cancelled alarms must not stay in it.
-            if !self.lacks(Rule::CancelsReachFetched) {
+            if self.obeys(Rule::CancelsReachFetched) {
                 self.queue.retain(|row| self.held.contains_key(&row.id));
             }
         }
@@ -429,7 +433,7 @@ impl Mailbox {
             self.last_handling = Some(fetched.number);
         }
         let has_had_backlog = self.lookaheads.is_some() || fetched.has_more == Some(true);
-        if exchange.fetch.is_some() && has_had_backlog && !self.lacks(Rule::FetchesLookAhead) {
+        if exchange.fetch.is_some() && has_had_backlog && self.obeys(Rule::FetchesLookAhead) {
             self.lookaheads.get_or_insert_default().note_fetched(exchange.lookahead, &fetched);
         }
 

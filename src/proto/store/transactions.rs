@@ -246,7 +246,7 @@ impl<T: Tables> Transaction<'_, T> {
             }
         }
         // Even a version that the store never held is remembered, or a late write would bring the child back.
-        if !self.rules.lacks(Rule::StoreRemembersRemovals) {
+        if self.rules.obeys(Rule::StoreRemembersRemovals) {
             self.tables.add_seen(&removed)?;
         }
 
@@ -313,7 +313,7 @@ impl<T: Tables> Transaction<'_, T> {
             return Ok(Answer::SessionGone);
         };
         // A late renewal could otherwise release a lock that has been granted again.
-        if own.number >= renewal.number && !self.rules.lacks(Rule::RenewalsAreOrdered) {
+        if own.number >= renewal.number && self.rules.obeys(Rule::RenewalsAreOrdered) {
             return Ok(Answer::Ignored);
         }
         let previous = std::mem::replace(&mut own.number, renewal.number);
@@ -360,12 +360,12 @@ impl<T: Tables> Transaction<'_, T> {
             |holder: &u64| *holder != renewal.session && sessions.iter().any(|session| session.id == *holder);
         let holder = self.tables.slot(key)?.and_then(|slot| slot.session).filter(is_other);
         if let Some(holder) = holder
-            && !self.rules.lacks(Rule::LockIsExclusive)
+            && self.rules.obeys(Rule::LockIsExclusive)
         {
             return Ok(Grant::HeldBy(holder));
         }
         // A node beyond a partition may not know that the version has ended, and would run a finished job again.
-        if self.is_over(key, version)? && !self.rules.lacks(Rule::GrantNeedsLiveVersion) {
+        if self.is_over(key, version)? && self.rules.obeys(Rule::GrantNeedsLiveVersion) {
             return Ok(Grant::Over);
         }
         if self.tables.is_busy(key) {
@@ -432,7 +432,7 @@ impl<T: Tables> Transaction<'_, T> {
                     Some((_, last)) if last == run => slot,
                     Some((_, last)) if last > run => return Ok(Err(Loaded::Superseded)),
                     // A new token would take the state from the exclusive run that holds the lock.
-                    _ if is_locked && !self.rules.lacks(Rule::LoadRespectsLock) => return Ok(Err(Loaded::Locked)),
+                    _ if is_locked && self.rules.obeys(Rule::LoadRespectsLock) => return Ok(Err(Loaded::Locked)),
                     _ => {
                         if let Some(version) = version
                             && self.is_over(key, version)?

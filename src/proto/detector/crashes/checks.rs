@@ -219,7 +219,7 @@ impl Check {
         let is_throttled = self.has_restarted && delay <= THROTTLED_MAX && now.since(self.began) < self.duration_max;
         if delay <= self.timeout() {
             self.ticks += 1;
-        } else if is_throttled && !rules.lacks(Rule::ThrottledChecksContinue) {
+        } else if is_throttled && rules.obeys(Rule::ThrottledChecksContinue) {
             // An answer may be waiting unread, so the member gets one more probe.
             self.ticks = self.ticks.min(PROBES - 1);
         } else {
@@ -265,7 +265,7 @@ impl Check {
             Port::Refuses if is_silent || rules.lacks(Rule::CrashIsSilent) => Some(true),
             // A silent member that accepts is stopped or too slow. That is not proof of a crash.
             Port::Accepts if self.answered || is_silent => Some(false),
-            _ if self.answered && !rules.lacks(Rule::CrashIsSilent) => Some(false),
+            _ if self.answered && rules.obeys(Rule::CrashIsSilent) => Some(false),
             _ => None,
         }
     }
@@ -293,7 +293,7 @@ impl Check {
         // share the fault.
         let has_slow_witness =
             self.witnesses.iter().any(|(by, seen)| seen.is_none() && self.slow_witness == Some(by.instance));
-        let is_waited_for = has_slow_witness && !rules.lacks(Rule::WitnessIsHeard);
+        let is_waited_for = has_slow_witness && rules.obeys(Rule::WitnessIsHeard);
         let ticks = if is_waited_for { TICKS_MAX + 1 } else { 2 * PROBES };
         let are_enough = missing == 0 || missing == 1 && self.witnesses.len() >= 3 && self.ticks >= ticks;
         // Otherwise a few members on a broken network would replace, one by one, all witnesses that could contradict them.
@@ -303,7 +303,7 @@ impl Check {
         // If there are other members, one of them must agree, or a node with a broken network would declare all others down.
         if decides_alone || rules.lacks(Rule::CrashHasTwoWitnesses) {
             Conclusion::Crashed
-        } else if count(Some(false)) > 0 && !rules.lacks(Rule::OneWhoReachesItSuffices) {
+        } else if count(Some(false)) > 0 && rules.obeys(Rule::OneWhoReachesItSuffices) {
             Conclusion::Alive
         } else if count(Some(true)) > 0 && may_conclude {
             Conclusion::Crashed

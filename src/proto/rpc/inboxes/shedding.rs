@@ -74,7 +74,7 @@ impl<W> Inbox<W> {
         let is_missed = has_expired || stay.is_given_up(now, self.waiting.front().map(Waiting::stay));
         // A request from a choked connection has waited for its own caller, and not for the child.
         let has_waited_for_child = to.node().is_none() && !conns.is_choked(untaken.conn);
-        let may_shed = conns.may_shed(to) && !conns.rules.lacks(Rule::OverloadIsShed);
+        let may_shed = conns.may_shed(to) && conns.rules.obeys(Rule::OverloadIsShed);
         let counts = is_missed && has_waited_for_child && may_shed;
         if counts {
             self.overload.take_if(|overload| overload.is_over(now, false));

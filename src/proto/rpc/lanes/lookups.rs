@@ -81,12 +81,12 @@ impl<C, W> Calling<'_, C, W> {
         // The child has ended during the lookup, or an on-demand call has come since that began.
         let starts_again = found.as_ref().is_err_and(|why| *why == Undelivered::NotFound || !may_start)
             && self.state.first_start(to).is_some()
-            && !self.state.rules.lacks(Rule::EndedChildIsStartedAgain);
+            && self.state.rules.obeys(Rule::EndedChildIsStartedAgain);
 
         let Some(lane) = self.state.lanes.get_mut(to) else { return };
         match found {
             // A slow reply from before the move would be rejected as superseded once the next run has replied.
-            Ok(host) if lane.awaits_other_than(host) && !self.state.rules.lacks(Rule::MovesAwaitReplies) => {
+            Ok(host) if lane.awaits_other_than(host) && self.state.rules.obeys(Rule::MovesAwaitReplies) => {
                 lane.route = Route::Unknown;
                 lane.tries += 1;
                 self.advance(now, to);

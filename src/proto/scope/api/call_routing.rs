@@ -40,7 +40,7 @@ impl Listing<'_> {
             let is_up = matches!(claim.state, ClaimState::Starting | ClaimState::Running | ClaimState::Stopping);
             is_up && (claim.epoch, other) > (run.epoch, instance)
         };
-        if claims().any(|(other, claim)| is_later(other, claim)) && !rules.lacks(Rule::CallsAwaitLaterRun) {
+        if claims().any(|(other, claim)| is_later(other, claim)) && rules.obeys(Rule::CallsAwaitLaterRun) {
             return None;
         }
 

@@ -177,7 +177,7 @@ impl Listing<'_> {
                 owner.is_none() || is_up && planned.stays_on(key, *instance, spec)
             };
             let to = match remaining.filter(stays) {
-                Some((instance, _)) if !cx.lacks(Rule::PlansKeepStayingChildren) => Some(instance),
+                Some((instance, _)) if cx.obeys(Rule::PlansKeepStayingChildren) => Some(instance),
                 _ if has_run(record) && spec.restart == Restart::Temporary => None,
                 _ => owner,
             };

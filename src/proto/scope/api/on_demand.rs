@@ -77,7 +77,7 @@ impl Api<'_> {
         let expected = self.expected_version(&key);
         let may_exist = expected.is_some() || self.sync.may_lack_early_starts() && self.table.live(&key).is_none();
         // The child may run although its record has not arrived here. A second version would replace that run.
-        if may_exist && !cx.lacks(Rule::UnmergedAsksCount) {
+        if may_exist && cx.obeys(Rule::UnmergedAsksCount) {
             self.search(cx, request, key, Purpose::Start { spec: spec.clone(), lookup, expected });
             return;
         }

@@ -91,7 +91,7 @@ impl Api<'_> {
 
     fn resume(&mut self, cx: &mut Context, request: RequestId, key: &ChildKey, by: Arc<str>) {
         let is_suspended = self.table.is_suspended(key);
-        if is_suspended && !cx.lacks(Rule::ResumesEndSuspensions) {
+        if is_suspended && cx.obeys(Rule::ResumesEndSuspensions) {
             self.writer().resume(cx, key);
             self.delivery().publish(cx, key);
         }

@@ -64,7 +64,7 @@ impl Api<'_> {
     fn inquire(&mut self, cx: &mut Context, key: &ChildKey) {
         let is_asked = |instance: &InstanceId| {
             self.roster.get(*instance).is_some_and(|member| member.capabilities.takes_calls())
-                && !cx.lacks(Rule::EndsAreAsked)
+                && cx.obeys(Rule::EndsAreAsked)
         };
         // Outcomes are not replicated, and a start may still be in flight, so any settled member may know more than this node.
         let pending = self.roster.settled_others().filter(is_asked).collect();

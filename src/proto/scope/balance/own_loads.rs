@@ -193,7 +193,7 @@ impl OwnLoads {
         let mut totals = self.count_reported(cx, owners, lacks_old_loads);
         for (key, arrival) in self.arrivals.iter_mut() {
             arrival.highest = arrival.highest.max(arrival.latest);
-            if !arrival.has_shown() && owners.table.is_owner(key) && !cx.lacks(Rule::MovesMustShow) {
+            if !arrival.has_shown() && owners.table.is_owner(key) && cx.obeys(Rule::MovesMustShow) {
                 totals.high += arrival.old - arrival.latest;
                 if arrival.is_balanced(owners, key) {
                     totals.unshown += arrival.old;
@@ -211,11 +211,11 @@ impl OwnLoads {
         for child in &self.report.heaviest {
             let key = ChildKey::new(child.id.clone());
             // Its move may wait for minutes, as for the tasks of an actor. Others must not be handed over in its stead.
-            if destination(cx, owners, &key).is_some() && !cx.lacks(Rule::MovedChildrenStopCounting) {
+            if destination(cx, owners, &key).is_some() && cx.obeys(Rule::MovedChildrenStopCounting) {
                 high -= child.load;
                 continue;
             }
-            let is_young = age_of_run(cx.now(), owners, &key) < YOUNG_FOR && !cx.lacks(Rule::YoungRisesAreDoubted);
+            let is_young = age_of_run(cx.now(), owners, &key) < YOUNG_FOR && cx.obeys(Rule::YoungRisesAreDoubted);
             let load = match self.arrivals.get(&key) {
                 Some(arrival) if is_young => child.load.min(arrival.expected(self.mean)),
                 None if is_young && lacks_old_loads => 0.0,

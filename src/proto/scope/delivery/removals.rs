@@ -334,7 +334,7 @@ impl Delivery<'_> {
         let knows_idle = self.roster.supports(to.instance, Capability::OnDemand);
         let is_over = self.table.record(key).is_none() && self.table.has_seen(dot);
         // A node that has missed an idle end would wait for that version until the next exchange, and its calls would fail.
-        if knows_idle && is_over && !cx.lacks(Rule::CallersCheckTheirVersion) {
+        if knows_idle && is_over && cx.obeys(Rule::CallersCheckTheirVersion) {
             let removal = ScopeMessage::DelIdle { key: key.clone(), dot, birth: self.table.desired().top() };
             self.reply(cx, to, cx.via(), &[removal]);
         }
@@ -365,7 +365,7 @@ impl Delivery<'_> {
         // clock shows it.
         let is_concurrent = held.over.is_some() || held.birth <= removal.first_birth;
         let is_own = held.dot.writer == self.table.me();
-        let is_followed = removal.is_terminate() && is_concurrent && !is_own && !cx.lacks(Rule::TerminateFollows);
+        let is_followed = removal.is_terminate() && is_concurrent && !is_own && cx.obeys(Rule::TerminateFollows);
         if !is_gone && !is_followed {
             return None;
         }
@@ -416,7 +416,7 @@ impl Delivery<'_> {
     pub(crate) fn note_indirect_removal(&mut self, cx: &Context, key: &ChildKey, dot: Dot) {
         self.note_maybe_idle(cx, key, dot);
         // This node may start the child again meanwhile, and the late terminate must not remove that new version.
-        if !cx.lacks(Rule::IndirectRemovalsCount) {
+        if cx.obeys(Rule::IndirectRemovalsCount) {
             let removal = SeenRemoval { origin: None, dot };
             self.state.removals.seen.note(cx.now(), key, removal, self.table.desired().next_dot().n);
         }
@@ -427,7 +427,7 @@ impl Delivery<'_> {
         let is_current = self.table.record(key).is_none_or(|record| record.dot == dot);
         if let Some(run) = self.table.run_mut(key)
             && is_current
-            && !cx.lacks(Rule::IdleIsNoTerminate)
+            && cx.obeys(Rule::IdleIsNoTerminate)
         {
             run.note_ambiguous_removal();
         }

@@ -165,7 +165,7 @@ impl Writer<'_> {
     fn note_run(&mut self, cx: &Context, child: &ChildKey, claim: &Claim) {
         let is_higher =
             |record: &Record<Desired>| record.birth == claim.epoch.birth && record.value.run < claim.epoch.run;
-        if self.table.record(child).is_some_and(is_higher) && !cx.lacks(Rule::RunOutlivesClaim) {
+        if self.table.record(child).is_some_and(is_higher) && cx.obeys(Rule::RunOutlivesClaim) {
             self.table.raise_run(child, claim.epoch.run);
         }
     }

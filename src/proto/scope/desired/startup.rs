@@ -140,7 +140,7 @@ impl Writer<'_> {
 
     /// Whether every member supports placeholders and revision records.
     pub(crate) fn follows_lists(&self, cx: &Context) -> bool {
-        !self.is_mixed() && !cx.lacks(Rule::ListsAreFollowed)
+        !self.is_mixed() && cx.obeys(Rule::ListsAreFollowed)
     }
 
     fn was_written(&self, name: EntryName) -> bool {
@@ -152,7 +152,7 @@ impl Writer<'_> {
         self.declarations.startup.agreed_since = cx.now();
         // The last 0.1.0 node may have gone while this one was settling, and could not write yet.
         let has_been_mixed = self.declarations.startup.has_been_mixed;
-        if has_been_mixed && self.follows_lists(cx) && !cx.lacks(Rule::NewcomersWritePlaceholders) {
+        if has_been_mixed && self.follows_lists(cx) && cx.obeys(Rule::NewcomersWritePlaceholders) {
             self.write_placeholders(cx);
         }
         self.restore_placeholders(cx);
@@ -177,7 +177,7 @@ impl Writer<'_> {
         let spec = self.roster.desired_spec(entry.spec.clone());
         let suspension = self.table.live(key).and_then(|record| record.value.spec.suspension());
         let suspension = suspension.map(|suspension| Suspension { is_listed: true, ..suspension });
-        if suspension.is_some() && !cx.lacks(Rule::UpdatesKeepSuspensions) {
+        if suspension.is_some() && cx.obeys(Rule::UpdatesKeepSuspensions) {
             // If there is no room for the suspension, the child gets its new spec when it is resumed.
             if let Ok(spec) = spec.with_suspension(suspension) {
                 self.write(cx, key, Arc::new(spec));
@@ -303,7 +303,7 @@ impl Writer<'_> {
     fn may_have_missed_terminate(&self, cx: &Context) -> bool {
         self.declarations.startup.disappeared.is_some_and(|at| !self.sync.has_synced_after(at))
             && self.roster.settled_others().next().is_some()
-            && !cx.lacks(Rule::RelistAfterSync)
+            && cx.obeys(Rule::RelistAfterSync)
     }
 
     /// Schedules a check for when nothing has changed for a while.

@@ -72,7 +72,7 @@ impl Writer<'_> {
     ) -> Result<Arc<Spec>, SpecError> {
         let suspension = self.table.live(key).and_then(|record| record.value.spec.suspension());
         match suspension {
-            Some(suspension) if !cx.lacks(Rule::UpdatesKeepSuspensions) => {
+            Some(suspension) if cx.obeys(Rule::UpdatesKeepSuspensions) => {
                 spec.with_suspension(Some(Suspension { is_listed: false, ..suspension })).map(Arc::new)
             }
             _ => Ok(spec),

@@ -85,7 +85,7 @@ impl Durability<'_> {
                 Step::Run(parent) => match cx.subcommands().take(|other| other == parent).pop() {
                     None => return Some(apply),
                     // A full stop would lose changes that were acknowledged before their commit.
-                    Some((_, reply @ Reply::Applied(Ok(_)))) if !cx.lacks(Rule::RepliesAwaitCommit) => {
+                    Some((_, reply @ Reply::Applied(Ok(_)))) if cx.obeys(Rule::RepliesAwaitCommit) => {
                         apply.reply = Some(reply);
                         Step::Commit(journal.barrier())
                     }

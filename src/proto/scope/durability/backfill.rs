@@ -39,7 +39,7 @@ impl Backfill {
             }
             // A member without the store journals nothing, so the store may lack its changes until all children are compared.
             let is_new = self.sources.insert(instance);
-            if is_new && !cx.lacks(Rule::DurableAwaitsBackfill) {
+            if is_new && cx.obeys(Rule::DurableAwaitsBackfill) {
                 self.repair = Repair::Due;
             }
         }

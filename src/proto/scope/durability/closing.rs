@@ -58,7 +58,7 @@ impl Durability<'_> {
 
         // This is checked at every step, because members that leave together may learn of each other only after they have deleted their
         // sessions.
-        if self.sync.is_settled() && !state.status.has_successor() && !cx.lacks(Rule::LastNodeRepairsStore) {
+        if self.sync.is_settled() && !state.status.has_successor() && cx.obeys(Rule::LastNodeRepairsStore) {
             closing.repair.get_or_insert(Repair::Due);
         }
 

@@ -392,7 +392,7 @@ impl Durability<'_> {
         let commands = &mut self.state.commands;
         let journal = &mut self.store.journal;
         // A full stop before the commit would lose a child that was reported as started, or bring back one that has ended.
-        let awaits_commits = !cx.lacks(Rule::RepliesAwaitCommit);
+        let awaits_commits = cx.obeys(Rule::RepliesAwaitCommit);
         for (parent, reply) in cx.subcommands().take(|parent| commands.deciding.contains_key(&parent)) {
             let Some((request, key)) = commands.deciding.remove(&parent) else { continue };
             if promises(&reply) && awaits_commits && journal.contains(&key) {

@@ -122,7 +122,7 @@ impl Comparisons {
         // Checksums also differ while changes are in flight. If both stay the same, the difference is unlikely to resolve itself.
         let is_stable = seen.stable_since.is_some_and(|since| now.since(since) >= STABLE_FOR);
         let is_due = self.is_suspicious || is_stable || now.since(seen.since) >= BUSY_INTERVAL;
-        if is_due && self.wanted <= self.finished && !cx.lacks(Rule::StoreIsCompared) {
+        if is_due && self.wanted <= self.finished && cx.obeys(Rule::StoreIsCompared) {
             seen.since = now;
             seen.stable_since = None;
             self.is_suspicious = false;

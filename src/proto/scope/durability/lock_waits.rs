@@ -86,13 +86,13 @@ impl Durability<'_> {
         let silence = &*self.delivery.silence();
         for session in self.store.lease.sessions() {
             let is_silent = cx.is_silent(silence, session.instance);
-            if is_silent && !cx.lacks(Rule::DeletesOutlastYoungSilence) {
+            if is_silent && cx.obeys(Rule::DeletesOutlastYoungSilence) {
                 let silent_for = silence.of(cx.now(), session.instance).unwrap_or_default();
                 let noticed_at = cx.now() + noticed_after(cx).saturating_sub(silent_for);
                 deletion.noticed_at = deletion.noticed_at.max(noticed_at);
             }
             let is_reached = !is_silent && cx.has_been_active_since(session.instance, deletion.began);
-            if !is_reached && session.lease <= LEASE_MAX && !cx.lacks(Rule::DeletesAwaitUnreachedHolders) {
+            if !is_reached && session.lease <= LEASE_MAX && cx.obeys(Rule::DeletesAwaitUnreachedHolders) {
                 deletion.unreached.push(session.id);
             }
         }

@@ -32,7 +32,7 @@ struct Missing {
 impl Missing {
     /// Adds the time since the last check, unless the member may have left without this node's knowledge.
     fn lasted_by_now(&self, cx: &Context) -> Duration {
-        if cx.membership().has_silent_member(cx.now()) && !cx.lacks(Rule::SilenceIsNoOtherServer) {
+        if cx.membership().has_silent_member(cx.now()) && cx.obeys(Rule::SilenceIsNoOtherServer) {
             return self.lasted;
         }
         self.lasted + cx.now().since(self.last_checked)

@@ -39,7 +39,7 @@ impl Durability<'_> {
         let has_lease = self.store.lease.is_valid(cx.now()) || cx.lacks(Rule::OwnersNeedLease);
         self.roster.change_store(cx, self.table, |store| store.has_lease = has_lease);
 
-        let voids = !cx.lacks(Rule::LapsedGrantsAreVoid);
+        let voids = cx.obeys(Rule::LapsedGrantsAreVoid);
         // A leaving node ends its lease on purpose, after its last run, so that does not count as a lost lease.
         if is_ending && self.state.closing.is_none() && voids {
             let children = self.store.locks.children();
@@ -131,7 +131,7 @@ impl Durability<'_> {
 
         let version_of = |key: &ChildKey| self.table.run(key).map(|run| run.version());
         // If the lock were released before the completion is committed, another node could run the finished job again.
-        let must_wait = |key: &ChildKey| journal.contains(key) && !cx.lacks(Rule::ReleaseAwaitsCommit);
+        let must_wait = |key: &ChildKey| journal.contains(key) && cx.obeys(Rule::ReleaseAwaitsCommit);
         // While a renewal is overdue, the next ones change no locks. An acquisition waits for the counter of tokens, which may be what
         // holds up that renewal (L8).
         let is_at_risk = lease.is_at_risk(cx.now());

@@ -162,7 +162,7 @@ impl Durability<'_> {
         match status.trusted.take() {
             // This node has the wrong store. It does not publish that id: it may by now be the member that settled first, and all others
             // would then stop using the right store.
-            Some((node, trusted)) if trusted != id && !cx.lacks(Rule::OneStorePerScope) => {
+            Some((node, trusted)) if trusted != id && cx.obeys(Rule::OneStorePerScope) => {
                 status.other_store = Some(node);
                 status.is_final = true;
             }
@@ -191,7 +191,7 @@ impl Durability<'_> {
         // The store of the member that settled first is the scope's. Until one has settled, any disagreement stops all nodes.
         let first = settled.clone().min_by_key(|(instance, member, _)| (member.record.joined, *instance));
         let other = first.or_else(|| with_store.clone().find(|(.., store)| store.id != status.id));
-        let other = other.filter(|(.., store)| store.id != status.id && !cx.lacks(Rule::OneStorePerScope));
+        let other = other.filter(|(.., store)| store.id != status.id && cx.obeys(Rule::OneStorePerScope));
         if !status.knows_id() {
             if status.trusted.is_none() {
                 status.trusted = first.map(|(_, member, store)| (member.record.name.clone(), store.id));
@@ -223,7 +223,7 @@ impl Durability<'_> {
         let status = &mut self.state.status;
         let lease = &self.store.lease;
         // A live session may belong to a cluster that this node has not reached yet, and settling would start a second one.
-        let is_awaiting = lease.awaited(cx).is_some() && !cx.lacks(Rule::LiveClusterIsAwaited);
+        let is_awaiting = lease.awaited(cx).is_some() && cx.obeys(Rule::LiveClusterIsAwaited);
         if !may_settle || is_awaiting || !lease.is_fresh(cx.now()) {
             // The store may change while this node waits, so it reads the children again when it may go on.
             status.cold_start = None;

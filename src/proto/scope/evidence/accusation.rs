@@ -88,7 +88,7 @@ impl Evidence<'_> {
             self.state.downs.insert(NotedDown { down: crash.down, at: Past::at(cx.now()), had_share });
         }
 
-        if !cx.lacks(Rule::SharedDownsDoNotCount) {
+        if cx.obeys(Rule::SharedDownsDoNotCount) {
             let downs = &self.state.downs;
             let is_unhit = |member: &Member| !downs.has_just_hit(cx.now(), hash(&member.record.name));
             let unhit = self.roster.iter().filter(|(other, member)| !down.contains(other) && is_unhit(member)).count();
@@ -102,14 +102,13 @@ impl Evidence<'_> {
     fn describe(&self, cx: &Context, instance: InstanceId, member: &Member, runs: &[(InstanceId, u64)]) -> Down {
         // A process that is killed at the end of its leave has not failed. The record of a drained member does not change when it begins
         // to leave, and its last one may be lost, so it counts as leaving once it has no run.
-        let is_emptied =
-            || runs.iter().all(|(runner, _)| *runner != instance) && !cx.lacks(Rule::DrainedNodesDoNotFlap);
+        let is_emptied = || runs.iter().all(|(runner, _)| *runner != instance) && cx.obeys(Rule::DrainedNodesDoNotFlap);
         let was_leaving = member.is_leaving() && (!member.is_drained || is_emptied());
         let mut children = Vec::new();
         if !was_leaving && self.may_have_ended(cx, instance) {
             children.extend(runs.iter().filter(|(runner, _)| *runner == instance).map(|(_, child)| *child));
             // If its port does not refuse, or no witness is left, the down comes many seconds after the process has ended.
-            let hung_up = cx.hung_up_at(instance).filter(|_| !cx.lacks(Rule::AsksCountFromHangUp));
+            let hung_up = cx.hung_up_at(instance).filter(|_| cx.obeys(Rule::AsksCountFromHangUp));
             let within = cx.config().profile.ask_ttl() + NOTICED_WITHIN;
             children.extend(self.state.asks.of(instance, hung_up.unwrap_or(cx.now()) - within));
             children.sort_unstable();
@@ -321,7 +320,7 @@ impl Evidence<'_> {
 
         // The culprit has been in every crash. If only one suspect has, halving the others beside it would waste crashes.
         let is_first_ahead = matches!(&accused[..], [(_, first), (_, second), ..] if first.crashes > second.crashes);
-        let is_first_alone = is_first_ahead && self.is_lenient() && !cx.lacks(Rule::LikeliestSuspectIsTriedAlone);
+        let is_first_alone = is_first_ahead && self.is_lenient() && cx.obeys(Rule::LikeliestSuspectIsTriedAlone);
         for (position, (key, mut suspicion)) in accused.into_iter().enumerate() {
             suspicion.crashes = suspicion.crashes.saturating_add(1);
             suspicion.release = Release::None;

@@ -83,7 +83,7 @@ impl Evidence<'_> {
 
     /// Whether more processes of a service version have lately crashed without a suspect than a culprit accounts for.
     pub(super) fn has_other_crashes(&self, cx: &Context, service: u64) -> bool {
-        !cx.lacks(Rule::OtherCrashesAcquit) && self.count_crashes(cx, service, DownCause::Node) > UNCOUNTED_CRASHES
+        cx.obeys(Rule::OtherCrashesAcquit) && self.count_crashes(cx, service, DownCause::Node) > UNCOUNTED_CRASHES
     }
 
     fn count_crashes(&self, cx: &Context, service: u64, cause: DownCause) -> usize {

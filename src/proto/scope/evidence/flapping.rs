@@ -100,15 +100,15 @@ impl Evidence<'_> {
     /// Publishes whether this node is flapping, if that has changed.
     pub(crate) fn review_flapping(&mut self, cx: &mut Context) {
         let downs = self.own_series_len(cx.now());
-        let is_needed = self.has_other_gone_down(cx.now()) && !cx.lacks(Rule::CrashesEndReserves);
+        let is_needed = self.has_other_gone_down(cx.now()) && cx.obeys(Rule::CrashesEndReserves);
         let flapping = &mut self.state.flapping;
-        let is_enabled = flapping.is_enabled && !cx.lacks(Rule::FlappingNodesAreReserves);
+        let is_enabled = flapping.is_enabled && cx.obeys(Rule::FlappingNodesAreReserves);
         let steady_for = STEADY_FOR.nth(downs.saturating_sub(SERIES_MIN));
         let end = flapping.steady_since + steady_for;
         // By then it has taken its share. As a reserve it would move those children away and back, which is what a reserve should avoid.
         let is_too_late = !flapping.is_on()
             && flapping.steady_for(cx.now()) > BEGINS_WITHIN
-            && !cx.lacks(Rule::LateDownsMakeNoReserve);
+            && cx.obeys(Rule::LateDownsMakeNoReserve);
         let is_flapping = is_enabled && downs >= SERIES_MIN && cx.now() < end && !is_too_late && !is_needed;
         let until = is_flapping.then_some(end);
         let before = std::mem::replace(&mut flapping.until, until);

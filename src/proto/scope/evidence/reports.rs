@@ -196,7 +196,7 @@ impl Evidence<'_> {
                 None => self.state.suspects.merge(cx, self.table, report, is_lenient),
             }
         }
-        if !cx.lacks(Rule::OutrankedReportsAreAnswered) {
+        if cx.obeys(Rule::OutrankedReportsAreAnswered) {
             self.send_suspects(cx, from, &answers);
         }
     }

@@ -231,13 +231,13 @@ impl Evidence<'_> {
         let roster = &*self.roster;
         // A joining node gets the evidence before the members' records. If it dropped a trial for that, it would count the trial from its
         // own arrival, and disagree with the others about the owner for as long.
-        let keeps_trials = self.is_joining() && !cx.lacks(Rule::NewcomersKeepTrials);
+        let keeps_trials = self.is_joining() && cx.obeys(Rule::NewcomersKeepTrials);
         self.state.suspects.all.retain(|key, suspect| {
             let run = suspect.run(table, key);
             // Each member times a trial by itself, and the first to end it moves the child to its usual owner. That is no new trial.
             let has_moved_on = |attempt: Attempt| {
                 let has_stopped = run.is_none_or(|(on, _)| on != attempt.on) && roster.get(attempt.on).is_some();
-                attempt.is_nearly_over && has_stopped && !cx.lacks(Rule::TrialsEndTogether)
+                attempt.is_nearly_over && has_stopped && cx.obeys(Rule::TrialsEndTogether)
             };
             if suspect.attempt.is_some_and(has_moved_on) {
                 log_passed(table, key, suspect);
@@ -274,7 +274,7 @@ impl Evidence<'_> {
         let remaining = self.roster.iter().filter(|(_, member)| stays(member));
         let batches: OrdMap<_, _> = remaining.map(|(instance, _)| (instance, OrdSet::new())).collect();
         let has_several_versions = self.roster.newest_version().is_some();
-        let is_lenient = self.is_lenient() && !cx.lacks(Rule::DeploysHoldNoSuspect);
+        let is_lenient = self.is_lenient() && cx.obeys(Rule::DeploysHoldNoSuspect);
         let mut plan = Plan { free: batches.len(), batches, has_several_versions, is_lenient };
         for key in self.suspects() {
             let suspect = &self.state.suspects.all[key];
@@ -311,7 +311,7 @@ impl Evidence<'_> {
         let is_quarantined = is_quarantined(suspicion, record, member);
         let pause = if is_quarantined { suspect.pause() } else { Duration::ZERO };
         let age = suspect.crashed.age(cx.now());
-        let is_alone = plan.batches.len() < 2 && !cx.lacks(Rule::LoneSurvivorsWait);
+        let is_alone = plan.batches.len() < 2 && cx.obeys(Rule::LoneSurvivorsWait);
         // An actor's caller is waiting, and the store keeps everything through the end of the last process.
         let is_first_trial_of_actor = suspicion.crashes <= 2 && self.roster.kinds().is_actor(&record.value.spec.kind);
         let hold = if runner.is_some() || suspicion.release != Release::None || is_first_trial_of_actor {
@@ -341,7 +341,7 @@ impl Evidence<'_> {
         // The suspect may have waited for its turn since its own crash, and the second member may only just have gone.
         let alone_since = self.state.downs.latest(cx.now(), |_| true).map_or(suspect.crashed, |noted| noted.at);
         // A join shows that an orchestrator restarts the processes. Its delay may grow with each crash, as that of Kubernetes does.
-        let expects_restart = self.state.last_join > suspect.earliest_clock && !cx.lacks(Rule::JoinsProlongLoneWaits);
+        let expects_restart = self.state.last_join > suspect.earliest_clock && cx.obeys(Rule::JoinsProlongLoneWaits);
         let is_worth_waiting = expects_restart || cx.would_lose_children();
         let wait = if is_worth_waiting { SECOND_NODE_WAIT } else { SECOND_NODE_WAIT_WITHOUT_LOSS };
         alone_since.after(wait).min(latest)

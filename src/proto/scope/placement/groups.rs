@@ -125,7 +125,7 @@ impl Placement {
         others.retain(|key| !group.spread.contains(key));
 
         let count = group.children.len() - group.spread.len();
-        let has_misfits = count > 0 && !self.rules.lacks(Rule::GroupsAreSpread);
+        let has_misfits = count > 0 && self.rules.obeys(Rule::GroupsAreSpread);
         let was_logged = std::mem::replace(&mut group.is_misfit_logged, has_misfits);
         if has_misfits && !was_logged {
             line!(
@@ -209,7 +209,7 @@ impl Owners<'_> {
         let is_barred = |child: usize, member: usize| decliners[child].contains(instances[member]);
         // Older members spread the group around its declines, which moves other children too. All must compute the same owners.
         let keeps_siblings = self.roster.capabilities().has(Capability::Evidence)
-            && !self.placement.rules.lacks(Rule::DeclinesMoveNoSibling);
+            && self.placement.rules.obeys(Rule::DeclinesMoveNoSibling);
         let members = if keeps_siblings {
             spread_and_pass_on(&hashes, &candidates, is_barred)
         } else {

@@ -138,7 +138,7 @@ impl<'a> Owners<'a> {
         let since = waits.held.get(key).map_or(now, |held| held.since);
         let leaving = |member: &'a Member| {
             // A drained node is not about to restart.
-            let is_drained = member.is_drained && !self.placement.rules.lacks(Rule::DrainedNodesAreNotAwaited);
+            let is_drained = member.is_drained && self.placement.rules.obeys(Rule::DrainedNodesAreNotAwaited);
             let is_leaving = member.record.settled && member.is_leaving() && !is_drained;
             let until = since + wait;
             if !is_leaving || until <= now {

@@ -168,7 +168,7 @@ impl<'a> Owners<'a> {
     pub(crate) fn preference(self, mover: Mover, key: &ChildKey) -> Option<&'a Preference> {
         let preference = self.placement.preferences.get(mover, key)?;
         let is_followed = self.roster.capabilities().has(Capability::Overrides)
-            && !self.placement.rules.lacks(Rule::PreferencesAreFollowed);
+            && self.placement.rules.obeys(Rule::PreferencesAreFollowed);
         is_followed.then_some(preference)
     }
 
@@ -176,7 +176,7 @@ impl<'a> Owners<'a> {
     pub(crate) fn moves_by_name(self, spec: &Spec) -> bool {
         spec.node_wait().is_some()
             && self.roster.capabilities().has(Capability::MovesByName)
-            && !self.placement.rules.lacks(Rule::WaitingChildrenMoveByName)
+            && self.placement.rules.obeys(Rule::WaitingChildrenMoveByName)
     }
 
     /// Returns the member that a preference for this place means, unless that is a fallback.
@@ -266,7 +266,7 @@ impl Placement {
         }
 
         let now = cx.now();
-        let is_over = has_ended(table, &key, preference.version) && !cx.lacks(Rule::PreferencesEndWithTheirChild);
+        let is_over = has_ended(table, &key, preference.version) && cx.obeys(Rule::PreferencesEndWithTheirChild);
         let unused_for = unused_for.or(preference.place.is_none().then_some(Duration::ZERO));
         let unused_since = unused_for.map(|unused_for| Past::ago(now, unused_for));
         let entry = Entry { preference, written: Past::ago(now, age), unused_since };

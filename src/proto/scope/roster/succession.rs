@@ -101,7 +101,7 @@ impl Member {
     }
 
     fn waits_for_place(&self, cx: &Context) -> bool {
-        self.record.place() == Some("") && !cx.lacks(Rule::SuccessorsAreOfAnotherVersion)
+        self.record.place() == Some("") && cx.obeys(Rule::SuccessorsAreOfAnotherVersion)
     }
 
     fn place(&self) -> Arc<str> {
@@ -200,7 +200,7 @@ impl Roster {
             return None;
         }
         // Taking the place of an older node lets each child move only once during a rolling update.
-        if self.has_older(cx) && !cx.lacks(Rule::PlacesAreTaken) {
+        if self.has_older(cx) && cx.obeys(Rule::PlacesAreTaken) {
             self.succession.waits_until = Some(cx.now() + WAIT_MAX);
             cx.set_scope_timer(self.scope, CHECK_INTERVAL, Wakeup::Settle, ScopeTimer::Place);
             line!(

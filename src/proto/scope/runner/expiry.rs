@@ -157,7 +157,7 @@ impl Expiry<'_> {
 
     fn schedule_expiry(&mut self, cx: &mut Context, time: Time) {
         let time = time.min(cx.now() + PAUSE_MAX);
-        if self.state.due.is_none_or(|due| time < due) && !cx.lacks(Rule::DormantActorsExpire) {
+        if self.state.due.is_none_or(|due| time < due) && cx.obeys(Rule::DormantActorsExpire) {
             self.state.due = Some(time);
             cx.set_scope_timer(self.table.scope(), time.since(cx.now()), Wakeup::Ask, ScopeTimer::Expiry);
         }

@@ -84,7 +84,7 @@ impl Offers<'_> {
     pub(super) fn offer_after(&mut self, cx: &mut Context, key: &ChildKey, run: &Run) {
         // With no member left to take the offer, it would only hold up the leave. A node that becomes ready later scans for tasks.
         let is_last_node = cx.is_draining() && self.table.owner(key).is_none();
-        if run.may_leave_work() && !is_last_node && !cx.lacks(Rule::EndedActorsAreOffered) {
+        if run.may_leave_work() && !is_last_node && cx.obeys(Rule::EndedActorsAreOffered) {
             self.offer(cx, key);
         }
     }

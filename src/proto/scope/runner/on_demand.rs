@@ -31,7 +31,7 @@ impl Runner<'_> {
         self.stops.note_idle_stop(run);
         cx.count().stops_idle += 1;
         // A leaving node keeps the record, and still owns it if all members leave. Calls that the run has served must not wake it again.
-        if cx.is_draining() && !cx.lacks(Rule::ServedCallsWakeNoActor) {
+        if cx.is_draining() && cx.obeys(Rule::ServedCallsWakeNoActor) {
             self.waiters.note_served(key);
         }
         self.stop_to_save(cx, key, StopReason::Idle);
@@ -131,7 +131,7 @@ impl Runner<'_> {
             has_admitted = true;
         }
         // The timer for the next search may be half a second away, if it was set while all children were busy.
-        if has_admitted && !cx.lacks(Rule::AdmissionsSeekRoom) {
+        if has_admitted && cx.obeys(Rule::AdmissionsSeekRoom) {
             self.stops().make_room(cx, kind);
         }
     }

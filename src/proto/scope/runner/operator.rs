@@ -79,7 +79,7 @@ impl Runner<'_> {
             return Err("it is temporary, so it would not run again: terminate it, and start it anew");
         } else if run.start_wait().is_some() {
             return Err("it has no run to restart, because it waits for its lock or for room");
-        } else if self.table.owner(key).is_none() && !cx.lacks(Rule::RestartNeedsOwner) {
+        } else if self.table.owner(key).is_none() && cx.obeys(Rule::RestartNeedsOwner) {
             return Err("no member may own it now, so it would not start again");
         }
         self.stop_run(cx, key, StopReason::Restart);

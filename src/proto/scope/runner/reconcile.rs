@@ -185,7 +185,7 @@ impl Runner<'_> {
         let phase = run.phase();
         // Only the owner can have the other run stopped, and it may never ask: for example, if its own starts fail.
         let awaits_foreign_lock =
-            phase == Phase::Waiting(StartCondition::Store) && !is_owner && !cx.lacks(Rule::OnlyOwnersAwaitHeldLocks);
+            phase == Phase::Waiting(StartCondition::Store) && !is_owner && cx.obeys(Rule::OnlyOwnersAwaitHeldLocks);
         let waits_in_vain = is_waiting_temporary || awaits_foreign_lock;
         let restart = run.spec().restart;
         let mine = (run.epoch(), self.table.me());
@@ -195,7 +195,7 @@ impl Runner<'_> {
         let later = running().find(is_later).map(|(instance, _)| instance);
         if let Some(later) = later
             && !phase.is_waiting()
-            && !cx.lacks(Rule::YieldToLaterRun)
+            && cx.obeys(Rule::YieldToLaterRun)
         {
             // The epoch of this run may be fenced off already, so the later run stays until the owner starts a still later one. Even a
             // temporary child yields to a run that exists, or both would stay.
@@ -204,7 +204,7 @@ impl Runner<'_> {
         } else if running().next().is_some() && (decisions.would_fail_again(key) || waits_in_vain) {
             // The child is up elsewhere and not here, so giving it up interrupts nothing.
             self.end_run(cx, key);
-        } else if is_owner && restart != Restart::Temporary && !cx.lacks(Rule::Challenge) {
+        } else if is_owner && restart != Restart::Temporary && cx.obeys(Rule::Challenge) {
             self.challenge(cx, key);
         }
     }
@@ -218,7 +218,7 @@ impl Decisions<'_> {
             (None, Local::Active(run)) if run.may_have_ended_elsewhere() => {
                 // A node without a run may also have removed it as dormant, so a stop keeps waiting for its save. If a duplicate has
                 // loaded the state, the store refuses that save.
-                if run.phase() == Phase::Stopping && !cx.lacks(Rule::IdleEndsKeepLastSaves) {
+                if run.phase() == Phase::Stopping && cx.obeys(Rule::IdleEndsKeepLastSaves) {
                     return Action::Wait;
                 }
                 return Action::Stop(StopReason::Superseded { by: None });
@@ -234,11 +234,11 @@ impl Decisions<'_> {
         let is_owner = child.owner() == Some(self.table.me());
         // A racing call with other arguments is not an update, so a stop keeps waiting for its save.
         let may_save = |run: &Run| run.phase() == Phase::Stopping && spec.is_on_demand();
-        let is_suspended = spec.is_suspended() && !cx.lacks(Rule::SuspendedChildrenDoNotRun);
+        let is_suspended = spec.is_suspended() && cx.obeys(Rule::SuspendedChildrenDoNotRun);
         match (run, child.local()) {
             (Some(_), _) if is_suspended => Action::Stop(StopReason::Suspended),
             (None, _) if is_suspended => Action::Yield(Yield::Suspended),
-            (Some(run), _) if !spec.is_same(run.spec()) && !may_save(run) && !cx.lacks(Rule::UpdateEndsRun) => {
+            (Some(run), _) if !spec.is_same(run.spec()) && !may_save(run) && cx.obeys(Rule::UpdateEndsRun) => {
                 Action::Stop(if record.is_ended() { StopReason::Terminated } else { StopReason::Updated })
             }
             (Some(run), _) if run.phase() == Phase::Stopping && self.stops.is_save_outdated(self.table, key, run) => {
@@ -276,7 +276,7 @@ impl Decisions<'_> {
     /// A member that has permitted this run had ended its own by then. Gossip may bring any claim of that earlier run only afterwards, and
     /// before its release.
     pub(super) fn duplicate_claims(&self, cx: &Context, key: &ChildKey) -> impl Iterator<Item = (InstanceId, &Claim)> {
-        let run = self.table.run(key).filter(|_| !cx.lacks(Rule::EndedRunsAreNoDuplicates));
+        let run = self.table.run(key).filter(|_| cx.obeys(Rule::EndedRunsAreNoDuplicates));
         let confirmation = run.and_then(Run::confirmation);
         self.table.foreign_claims(key).filter(move |(instance, claim)| {
             let Some(confirmation) = confirmation else { return true };
@@ -292,7 +292,7 @@ impl Decisions<'_> {
         self.owners().awaits_demand(record)
             && (self.waiters.demand().wanted_level(cx.now(), key).is_none() || cx.lacks(Rule::CallsWakeDormantActors))
             && !self.state.is_offered(cx.now(), key)
-            && !cx.lacks(Rule::IdleActorsStayDormant)
+            && cx.obeys(Rule::IdleActorsStayDormant)
     }
 
     /// Checks up to `count` entries of the table from a position on. Returns how many there were, and the children in a wrong state.
@@ -339,6 +339,6 @@ impl Decisions<'_> {
             matches!(reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. });
         let was_in_use = run.predecessor().is_some() || self.state.is_offered(cx.now(), key);
         let is_passed_on = was_stopped && was_in_use;
-        self.owners().may_be_dormant(run.spec()) && !is_passed_on && !cx.lacks(Rule::DormantActorsWaitForRoom)
+        self.owners().may_be_dormant(run.spec()) && !is_passed_on && cx.obeys(Rule::DormantActorsWaitForRoom)
     }
 }

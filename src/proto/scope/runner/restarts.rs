@@ -24,7 +24,7 @@ impl Runner<'_> {
     pub(super) fn restart(&mut self, cx: &mut Context, key: &ChildKey, outcome: &Outcome) {
         // When the run of an actor fails, that says more about the request that it was handling than about this node.
         let is_actor = self.table.run(key).is_some_and(|run| self.roster.kinds().is_actor(&run.spec().kind));
-        let has_failed = outcome.error().is_some() && !is_actor && !cx.lacks(Rule::FailingRunsMove);
+        let has_failed = outcome.error().is_some() && !is_actor && cx.obeys(Rule::FailingRunsMove);
         let is_declined = if has_failed { self.decline_if_failing(cx, key) } else { self.decline_if_unfit(cx, key) };
         if is_declined {
             return;
@@ -48,7 +48,7 @@ impl Runner<'_> {
         // After a backoff, a child gets one try per backoff until a run has outlasted the window.
         let is_too_often = history.backoffs > 0 || history.recent.len() >= max_restarts as usize;
         // After a rejoin, another member may have taken the child over, so it must not restart before the states are compared.
-        if self.sync.is_resyncing() || (is_too_often && !cx.lacks(Rule::IntensityIsLimited)) {
+        if self.sync.is_resyncing() || (is_too_often && cx.obeys(Rule::IntensityIsLimited)) {
             self.back_off(cx, key);
             return;
         }

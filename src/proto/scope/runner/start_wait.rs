@@ -17,7 +17,7 @@ impl Runner<'_> {
         let has_expired = |wait: &StartWait| match &wait.permission {
             Some(permission) => permission.until <= cx.now(),
             // A restart in place needs no permission, unless another node has run the child meanwhile: a third may be running it now.
-            None => wait.previous.is_some() && !cx.lacks(Rule::OvertakenRestartsAsk),
+            None => wait.previous.is_some() && cx.obeys(Rule::OvertakenRestartsAsk),
         };
         let is_expired =
             self.table.run(key).and_then(Run::start_wait).is_some_and(has_expired) && self.table.record(key).is_some();
@@ -37,7 +37,7 @@ impl Runner<'_> {
         let waiting_run = self.table.round_mut(key).and_then(|round| round.waiting_run.as_mut());
         let expired = waiting_run.and_then(|run| run.start_wait_mut()?.permission.take());
         let silent = match expired {
-            Some(permission) if !cx.lacks(Rule::RecordedStartsStayUnconfirmed) => permission.silent,
+            Some(permission) if cx.obeys(Rule::RecordedStartsStayUnconfirmed) => permission.silent,
             _ => Vec::new(),
         };
         self.start_run(cx, key, silent);
@@ -85,7 +85,7 @@ impl Decisions<'_> {
         let is_taken_over = run.room().is_some() && run.epoch().run > 0;
         is_taken_over
             && self.table.record(key).is_some_and(|record| !has_run(record))
-            && !cx.lacks(Rule::RoomIsNotInherited)
+            && cx.obeys(Rule::RoomIsNotInherited)
     }
 }
 

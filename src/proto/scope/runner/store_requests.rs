@@ -37,7 +37,7 @@ impl Runner<'_> {
     pub(crate) fn stop_for_lease(&mut self, cx: &mut Context, key: &ChildKey, left: Duration) {
         // A run that is stopping keeps waiting for its save, because a renewal may still succeed. It is aborted if the lease does end.
         let is_stopping = self.table.run(key).is_some_and(|run| run.phase() == Phase::Stopping);
-        if is_stopping && !cx.lacks(Rule::SavesOutlastLateRenewals) {
+        if is_stopping && cx.obeys(Rule::SavesOutlastLateRenewals) {
             return;
         }
         let shutdown = match self.table.run(key).map(|run| run.spec().shutdown) {
@@ -114,7 +114,7 @@ impl StoreRequests<'_> {
         let spec = &record.value.spec;
         let version = record.dot;
         // Only the store can keep a temporary child from running a second time after a full stop.
-        let needs_record = spec.restart == Restart::Temporary && !cx.lacks(Rule::TemporaryRunsAreRecorded);
+        let needs_record = spec.restart == Restart::Temporary && cx.obeys(Rule::TemporaryRunsAreRecorded);
 
         // The lock comes first, because a temporary child that is recorded can start nowhere else.
         let mut may_start = true;
@@ -157,8 +157,7 @@ impl StoreRequests<'_> {
             store.loading_kinds.insert(spec.kind.clone());
         }
         // The first load checks which kind has saved the state, so that a child of another type does not overwrite it.
-        let is_checked =
-            spec.is_on_demand() && store.saves.state_bytes(run).is_none() && !cx.lacks(Rule::KindsDoNotMix);
+        let is_checked = spec.is_on_demand() && store.saves.state_bytes(run).is_none() && cx.obeys(Rule::KindsDoNotMix);
         let other_kinds = if is_checked { self.roster.kinds().others().get(&spec.kind).cloned() } else { None };
         let load = Action::Load(other_kinds.unwrap_or_default());
         store.saves.push(cx, self.table, run, key, store.locks.token_of(key, run), load);

@@ -113,7 +113,7 @@ impl Runner<'_> {
         });
         let id = prepared.unwrap_or_else(|| cx.next_run());
         // Each run gets a higher epoch, or watchers and callers would miss a restart.
-        run.launch(id, version, last, cx.now(), !cx.lacks(Rule::RestartRaisesEpoch));
+        run.launch(id, version, last, cx.now(), cx.obeys(Rule::RestartRaisesEpoch));
         let id = key.id().clone();
         let spec = run.spec().clone();
         let epoch = run.epoch();

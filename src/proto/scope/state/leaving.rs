@@ -25,7 +25,7 @@ impl Transfers<'_> {
     /// the owner may ignore it, which would stall the states behind it.
     fn runs_elsewhere(&self, cx: &Context, key: &ChildKey) -> bool {
         self.table.foreign_claims(key).any(|(_, claim)| claim.state == ClaimState::Running)
-            && !cx.lacks(Rule::LeaveSkipsLeftoverStates)
+            && cx.obeys(Rule::LeaveSkipsLeftoverStates)
     }
 
     fn is_remaining(&self, member: InstanceId) -> bool {

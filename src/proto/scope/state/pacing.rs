@@ -85,7 +85,7 @@ impl States {
     /// Whether a child of this kind that moves to a member has to keep running for now. If all children stopped at once, the last one
     /// would be down until every state has been sent.
     pub(crate) fn is_link_full(&self, cx: &Context, kind: &Kind, to: InstanceId) -> bool {
-        let is_paced = self.sizes.expected(kind).is_some() && !cx.lacks(Rule::StopsArePaced);
+        let is_paced = self.sizes.expected(kind).is_some() && cx.obeys(Rule::StopsArePaced);
         is_paced && self.routes.get(to).is_some_and(|route| !route.has_room(cx))
     }
 }

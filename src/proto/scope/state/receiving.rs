@@ -28,7 +28,7 @@ impl States {
     pub(crate) fn awaits_state_from(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> bool {
         let partial = self.partials.get(key).and_then(|partials| partials.get(&member));
         partial.is_some_and(|partial| cx.now().since(partial.heard) < cx.membership().stretched(cx.state_timeout()))
-            && !cx.lacks(Rule::StateSenderIsAwaited)
+            && cx.obeys(Rule::StateSenderIsAwaited)
     }
 }
 

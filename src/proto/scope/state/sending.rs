@@ -62,7 +62,7 @@ impl Route {
         let waiting = self.waiting.entry(key.clone()).or_insert_with(first);
         let progress = self.outgoing.last_progress();
         // The timeout is for a stalled transfer, so a large state may take longer as long as it makes progress.
-        if progress > waiting.asked && !cx.lacks(Rule::ProgressResetsStateTimeout) {
+        if progress > waiting.asked && cx.obeys(Rule::ProgressResetsStateTimeout) {
             waiting.asked = progress;
             waiting.waited = Duration::ZERO;
         }
@@ -179,7 +179,7 @@ impl Transfers<'_> {
         let route = self.states.routes.to(cx, asker.instance);
         let has_timed_out = route.note_ask(cx, key, asker);
         if !has_timed_out {
-            return !cx.lacks(Rule::StateGoesFirst);
+            return cx.obeys(Rule::StateGoesFirst);
         }
         route.outgoing.abandon(key);
         line!(
@@ -208,7 +208,7 @@ impl Transfers<'_> {
         let stage = outgoing.stage(key);
         // A receiver that knows of the state can report its loss. Otherwise the next run would see no state at all.
         if let Some(announcement) = outgoing.announcement(cx.now(), key)
-            && !cx.lacks(Rule::StateIsAnnounced)
+            && cx.obeys(Rule::StateIsAnnounced)
         {
             self.send_chunk(cx, to, key, announcement);
         }

@@ -130,14 +130,14 @@ impl Stops<'_> {
         let has_later_stage = cx.is_draining() && cx.leave_stage() < i8::MAX;
         // An owner that lingers holds back the tasks of an actor that moves to it, although the task of a caller may wait for them.
         let may_owner_linger = cx.is_draining() && self.roster.lingering().any(|(member, _)| member != self.table.me());
-        is_agreed && !has_later_stage && !may_owner_linger && !cx.is_drained() && !cx.lacks(Rule::ParkedActorsStay)
+        is_agreed && !has_later_stage && !may_owner_linger && !cx.is_drained() && cx.obeys(Rule::ParkedActorsStay)
     }
 
     /// Whether a run that only waits for a request may stay here, and end without a stop.
     fn may_park(&self, cx: &Context, key: &ChildKey, run: &Run) -> bool {
         // An exclusive run has to end before its session does. The end of a run without a saved state deletes its empty slot.
         let has_empty_slot = self.store.as_ref().is_some_and(|store| store.saves.has_empty_slot(run.id()));
-        let needs_stop = (run.spec().is_exclusive() || has_empty_slot) && !cx.lacks(Rule::OnlyFinishedActorsAreParked);
+        let needs_stop = (run.spec().is_exclusive() || has_empty_slot) && cx.obeys(Rule::OnlyFinishedActorsAreParked);
         // An operator who has moved the actor waits until it has gone.
         let is_moved = self.waits().owners.placed_owner(key).is_some();
         self.keeps_parked(cx) && !needs_stop && !is_moved
@@ -153,7 +153,7 @@ impl Stops<'_> {
         if self.state.is_queued_actor(id) {
             return Passage::Queued;
         }
-        if self.may_be_unused(run) && !cx.lacks(Rule::UnusedActorsDoNotMove) {
+        if self.may_be_unused(run) && cx.obeys(Rule::UnusedActorsDoNotMove) {
             let scope = self.table.scope();
             cx.output(Output::WatchUse {
                 scope,
@@ -251,7 +251,7 @@ impl Stops<'_> {
     /// Whether the leave has run out of time, and the queue still keeps its pace. Stopping all its actors at once would hold up the calls
     /// of every member for seconds, and their owners would have to start them all, because any might have work.
     pub(super) fn keeps_pace_when_overdue(&self, cx: &Context) -> bool {
-        self.state.is_overdue() && !cx.lacks(Rule::LateLeavesKeepActorsDormant)
+        self.state.is_overdue() && cx.obeys(Rule::LateLeavesKeepActorsDormant)
     }
 
     /// Queues a misplaced actor that has not been offered and may be unused, if the leave has run out of time. Returns whether it is

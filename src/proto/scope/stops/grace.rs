@@ -101,7 +101,7 @@ impl Stops<'_> {
         }
         self.state.work.periods.insert(run, period);
         // A run that starts during a leave must not begin work that the leave would cut off.
-        if self.state.leave.began.is_some() && !cx.lacks(Rule::LeavesHoldWork) {
+        if self.state.leave.began.is_some() && cx.obeys(Rule::LeavesHoldWork) {
             cx.output(Output::HoldWork { run });
         }
     }
@@ -113,7 +113,7 @@ impl Stops<'_> {
         let run = run.id();
         // If each period began with its own stage, those of the stages would add up, and outlast the leave.
         let began = match self.state.leave.began {
-            Some(began) if !cx.lacks(Rule::LeavesShareDeadline) => began,
+            Some(began) if cx.obeys(Rule::LeavesShareDeadline) => began,
             _ => cx.now(),
         };
         let before = self.state.apply(run, Input::GraceBegan { purpose, began, period });
@@ -134,13 +134,13 @@ impl Stops<'_> {
     pub(in super::super) fn check_grace(&mut self, cx: &mut Context, run: RunId) -> Option<Due> {
         let purpose = self.state.stops.get(&run)?.purpose()?;
         // A run begins no attempts during its grace period, so its tasks would be stuck if the move never came.
-        if self.is_called_off(cx, run, purpose) && !cx.lacks(Rule::UnwantedGracesEnd) {
+        if self.is_called_off(cx, run, purpose) && cx.obeys(Rule::UnwantedGracesEnd) {
             self.state.apply(run, Input::GraceCancelled);
             cx.output(Output::CancelGrace { run });
             return None;
         }
         let is_over = self.waits().deadline(run, Wait::Work).is_some_and(|deadline| deadline <= cx.now());
-        if is_over && !cx.lacks(Rule::GracesAreLimited) { self.end_grace(cx, run) } else { None }
+        if is_over && cx.obeys(Rule::GracesAreLimited) { self.end_grace(cx, run) } else { None }
     }
 
     /// Whether the owner has stopped asking for the child of a run, or this leaving node has no other owner for it any more.

@@ -119,7 +119,7 @@ impl Stops<'_> {
         }
         // A child usually ends when a save fails, so it would lose that change while its stop is still waiting for the store (P4).
         if let Some(store) = &mut self.store
-            && !cx.lacks(Rule::LeavesAwaitCommits)
+            && cx.obeys(Rule::LeavesAwaitCommits)
         {
             store.saves.begin_leave(self.state.leave.actors.clone());
         }
@@ -128,7 +128,7 @@ impl Stops<'_> {
             let delay = (began + ACTORS_AWAIT_STORE_FOR).since(cx.now());
             cx.set_scope_timer(self.table.scope(), delay, Wakeup::Store, ScopeTimer::Stops);
         }
-        if !cx.lacks(Rule::LeavesHoldWork) {
+        if cx.obeys(Rule::LeavesHoldWork) {
             self.state.leave.to_hold = self.state.work.runs().rev().collect();
             self.hold_more_work(cx);
         }

@@ -70,7 +70,7 @@ impl Stops<'_> {
         };
         let run = run.id();
         let signal = Signal::new(cx.now(), timeout);
-        let awaits_saves = !self.state.is_overdue() && !cx.lacks(Rule::StopsAwaitSaves);
+        let awaits_saves = !self.state.is_overdue() && cx.obeys(Rule::StopsAwaitSaves);
         self.state.apply(run, Input::Signalled { signal, awaits_saves });
         store.saves.set_patient(run, awaits_saves);
 

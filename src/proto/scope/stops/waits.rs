@@ -247,7 +247,7 @@ impl Waits<'_> {
         let is_full = match purpose {
             // Nothing waits for such a stop, so it leaves half of the window to the others.
             Purpose::Unused => window.is_half_full(),
-            _ => window.is_full() && !cx.lacks(Rule::SavingStopsArePaced),
+            _ => window.is_full() && cx.obeys(Rule::SavingStopsArePaced),
         };
         if is_full {
             return Some(Wait::OtherSaves);
@@ -261,7 +261,7 @@ impl Waits<'_> {
             return None;
         }
         let is_over = self.deadline(run, Wait::Store).is_some_and(|deadline| deadline <= cx.now());
-        if is_over && !cx.lacks(Rule::SavedActorsLeave) { None } else { Some(Wait::Store) }
+        if is_over && cx.obeys(Rule::SavedActorsLeave) { None } else { Some(Wait::Store) }
     }
 
     /// Whether a save would be committed now, as far as this node can know.

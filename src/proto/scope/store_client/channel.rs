@@ -113,7 +113,7 @@ impl Channel {
         // A large state may take longer than any timeout, and would otherwise never load.
         if let Some(request) = &mut self.in_flight
             && request.ticket == ticket
-            && !cx.lacks(Rule::ProgressIsNoTimeout)
+            && cx.obeys(Rule::ProgressIsNoTimeout)
         {
             request.progressed = cx.now();
         }

@@ -137,7 +137,7 @@ impl Lease {
         // The answer to a renewal that is a whole lease old could not extend anything.
         self.late.retain(|(request, _)| cx.now().since(request.sent) < self.length);
         // Its answer may still extend the lease. Otherwise slow commits would end every lease, although each renewal succeeds.
-        if !cx.lacks(Rule::LateRenewalsCount)
+        if cx.obeys(Rule::LateRenewalsCount)
             && let Some(request) = self.channel.in_flight()
             && let Some(own) = self.own
         {

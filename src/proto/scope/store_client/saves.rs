@@ -598,7 +598,7 @@ impl Saves {
         let lane = &mut lanes[lane];
         // A load overwrites the token and number of its slot, which are the only evidence of lost commits. So a child that waits for
         // verification has its slot read first (V3).
-        if !cx.lacks(Rule::LoadsAwaitVerification) {
+        if cx.obeys(Rule::LoadsAwaitVerification) {
             lane.verifying = self.verification.before(&lane.batch, &mut self.users);
         }
         if !lane.verifying.is_empty() {

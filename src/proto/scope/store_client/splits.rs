@@ -70,9 +70,9 @@ impl Splits {
     /// Whether this node has a reason to doubt that its runs still have their tokens (V6).
     pub(crate) fn has_doubt(&self, cx: &Context, saves: &Saves) -> bool {
         let is_pass_pending = self.over_at.is_some() || (self.is_passing && saves.is_verifying());
-        let was_paused = cx.now() < self.unsure_until && !cx.lacks(Rule::PausesRaiseDoubt);
+        let was_paused = cx.now() < self.unsure_until && cx.obeys(Rule::PausesRaiseDoubt);
         // The other members may declare this node down before it declares any of them down.
-        let may_be_cut_off = || cx.membership().has_silent_member(cx.now()) && !cx.lacks(Rule::SilenceRaisesDoubt);
+        let may_be_cut_off = || cx.membership().has_silent_member(cx.now()) && cx.obeys(Rule::SilenceRaisesDoubt);
         is_pass_pending || was_paused || may_be_cut_off()
     }
 
@@ -106,7 +106,7 @@ impl Splits {
         if !self.has_stranger && self.over_at.is_some_and(|over_at| over_at <= cx.now()) {
             self.over_at = None;
         }
-        if !cx.lacks(Rule::SplitsAreVerified) {
+        if cx.obeys(Rule::SplitsAreVerified) {
             saves.verify_tokens(cx, table);
             self.is_passing = saves.is_verifying();
         }

@@ -258,7 +258,7 @@ impl Wakes {
     /// Returns how many children the next poll may take, and which rows it reads, according to its purpose.
     fn begin_scan(&mut self, cx: &Context) -> (usize, Scan) {
         // A row can be committed behind the cursor, where only a sweep from the start finds it.
-        let may_sweep = !cx.lacks(Rule::PollsRescanFromStart);
+        let may_sweep = cx.obeys(Rule::PollsRescanFromStart);
         if let Purpose::Behind(group) = &self.purpose
             && let Some(Behind { cursor, polled }) = self.behind.get_mut(group)
         {
@@ -283,7 +283,7 @@ impl Wakes {
     /// answer.
     fn end_scan(&mut self, cx: &Context, sent: Time, scanned: Scanned, clock: u64) {
         // A store with an older schema ignores groups and cursors, and returns the earliest rows of any group.
-        self.wake_calls.has_groups = scanned != Scanned::Unsupported && !cx.lacks(Rule::WakeCallLimitIsPerKind);
+        self.wake_calls.has_groups = scanned != Scanned::Unsupported && cx.obeys(Rule::WakeCallLimitIsPerKind);
         if !self.wake_calls.has_groups {
             self.behind.clear();
         }

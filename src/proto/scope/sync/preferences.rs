@@ -17,7 +17,7 @@ impl Syncer<'_> {
     fn exchanges_preferences_with(&self, cx: &Context, member: Identity) -> bool {
         !self.placement.preferences().is_empty()
             && self.roster.supports(member.instance, Capability::Overrides)
-            && !cx.lacks(Rule::PreferencesAreCompared)
+            && cx.obeys(Rule::PreferencesAreCompared)
     }
 
     /// Begins a comparison with a random member.

@@ -146,7 +146,7 @@ impl Syncer<'_> {
     ) -> bool {
         let scope = self.table.scope();
         // A node that has missed a death would otherwise detect it only by its own probes.
-        if members != cx.membership().hash() && !cx.lacks(Rule::ExchangeTable) {
+        if members != cx.membership().hash() && cx.obeys(Rule::ExchangeTable) {
             cx.send(from, &Message::Table(cx.membership().table()));
         }
 

@@ -96,10 +96,10 @@ fn misses_seed(cx: &Context, has_store: bool) -> bool {
     let is_replaced = |seed: Identity| {
         has_store
             && cx.membership().active().values().any(|member| member.addr == seed.addr)
-            && !cx.lacks(Rule::GoneSeedsAreNotAwaited)
+            && cx.obeys(Rule::GoneSeedsAreNotAwaited)
     };
     let mut acceptors = cx.admission().recent_acceptors(cx.now());
-    acceptors.any(|seed| is_unknown(seed) && !is_replaced(seed)) && !cx.lacks(Rule::AcceptingSeedsAreAwaited)
+    acceptors.any(|seed| is_unknown(seed) && !is_replaced(seed)) && cx.obeys(Rule::AcceptingSeedsAreAwaited)
 }
 
 impl SyncState {
@@ -265,7 +265,7 @@ impl Syncer<'_> {
             self.state.queue.clear();
             // A node that replaces a process at its address takes a new identity while it joins. It has no run that a member could have
             // taken over, so its starts must not wait for the pulls that were just dropped.
-            if !cx.lacks(Rule::SettlingEndsResync) {
+            if cx.obeys(Rule::SettlingEndsResync) {
                 self.state.resync.clear();
             }
         }

@@ -216,7 +216,7 @@ impl Waiters {
         let lookups = waiters.iter().filter_map(|request| self.lookups.get(request));
         match dependency {
             // A dependency is wanted at a higher level than its callers, so that they can't use up the extra slots that it needs.
-            Some((dependency, _)) if !cx.lacks(Rule::DependenciesGoFirst) => Some(dependency.level),
+            Some((dependency, _)) if cx.obeys(Rule::DependenciesGoFirst) => Some(dependency.level),
             _ => {
                 let levels = lookups.map(|lookup| u8::from(!lookup.is_wake_call || cx.lacks(Rule::CallersGoFirst)));
                 let is_on_demand = || table.live(key).is_some_and(|record| record.value.spec.is_on_demand());
@@ -235,7 +235,7 @@ impl Waiters {
     pub(crate) fn begin_reminders(&mut self, cx: &mut Context, table: &Table, key: &ChildKey) {
         let is_soon = self.demand.reminders.get(key).is_some_and(|next| next.due <= cx.now() + REMINDER_PAUSE_MIN);
         // Children whose `init` calls this one may hold all start slots, so it must be able to start in an extra one.
-        if !is_soon && self.level_of(cx, table, key).is_some() && !cx.lacks(Rule::CalledChildrenStart) {
+        if !is_soon && self.level_of(cx, table, key).is_some() && cx.obeys(Rule::CalledChildrenStart) {
             self.remind_after(cx, table, key, REMINDER_PAUSE_MIN);
         }
     }
@@ -276,7 +276,7 @@ impl Waiters {
         let holders = table.claims(key).filter(|(_, claim)| claim.is_live()).map(|(instance, _)| instance);
         let hosts: InstanceSet = holders.chain(table.owner(key)).collect();
         // A child that another one waits for has to start in any case, because its caller holds room or a slot.
-        let until = self.last_deadline(key).filter(|_| level == 1 && !cx.lacks(Rule::FirstCallsAreShed));
+        let until = self.last_deadline(key).filter(|_| level == 1 && cx.obeys(Rule::FirstCallsAreShed));
         for host in hosts.iter() {
             let message = match until {
                 Some(until) if host == table.me() => {
@@ -300,7 +300,7 @@ impl Waiters {
         }
 
         // A long wait may mean that this node has missed the idle end of the version that it waits for.
-        if reminder.pause >= DOUBT_PAUSE && self.is_awaited(key) && !cx.lacks(Rule::CallersCheckTheirVersion) {
+        if reminder.pause >= DOUBT_PAUSE && self.is_awaited(key) && cx.obeys(Rule::CallersCheckTheirVersion) {
             send_version(cx, table, key);
         }
         self.remind_after(cx, table, key, (reminder.pause * 4).min(REMINDER_PAUSE_MAX));

@@ -75,7 +75,7 @@ impl Selection {
     /// Adds a message if it fits, and returns whether it has (A7).
     fn offer(&mut self, row: MessageRow, rules: Rules) -> bool {
         // An attempt without a result may have ended its run, so that message must not take others down with it again.
-        let is_alone = |row: &MessageRow| row.fetched.is_some() && !rules.lacks(Rule::InterruptedAreFetchedAlone);
+        let is_alone = |row: &MessageRow| row.fetched.is_some() && rules.obeys(Rule::InterruptedAreFetchedAlone);
         let is_full = self.rows.len() >= FETCH_MAX || self.bytes >= FETCH_BYTES_TARGET;
         self.has_more = is_full || self.rows.first().is_some_and(|first| is_alone(first) || is_alone(&row));
         if !self.has_more {
@@ -163,7 +163,7 @@ impl<T: Tables> Transaction<'_, T> {
         // A message can be missing after a restore or an operator's delete, and its effect must then not be saved.
         if is_new {
             for id in &exchange.changes.done {
-                if self.tables.message(*id)?.is_none() && !self.rules.lacks(Rule::AcksNeedTheirMessage) {
+                if self.tables.message(*id)?.is_none() && self.rules.obeys(Rule::AcksNeedTheirMessage) {
                     return Ok((Saved::Superseded, false));
                 }
             }
@@ -208,7 +208,7 @@ impl<T: Tables> Transaction<'_, T> {
         }
 
         // These messages never reached the handler. If their fetch counted, two moves would put them into backoff and reorder them.
-        if !self.rules.lacks(Rule::StopsGiveBack) {
+        if self.rules.obeys(Rule::StopsGiveBack) {
             for id in &exchange.returns {
                 let Some(row) = self.tables.message(*id)? else { continue };
                 if row.fetched.is_some_and(|(token, _)| token == save.token) {
@@ -258,7 +258,7 @@ impl<T: Tables> Transaction<'_, T> {
         let rules = self.rules;
         let mut own = Vec::new();
         self.tables.positions(key, (0, MessageId::MIN), &mut |((_, id), is_alarm)| {
-            if id.is_own() && !is_alarm && !rules.lacks(Rule::ErasuresTakeOwnMessages) {
+            if id.is_own() && !is_alarm && rules.obeys(Rule::ErasuresTakeOwnMessages) {
                 own.push(id);
             }
             true
@@ -355,10 +355,10 @@ impl<T: Tables> Transaction<'_, T> {
         let now = self.tables.now();
         let rules = self.rules;
         self.tables.queue(key, cursor, &mut |row| {
-            if row.next_at > now && !(row.attempts == 0 && rules.lacks(Rule::OnlyDueAreFetched)) {
+            if row.next_at > now && (row.attempts != 0 || rules.obeys(Rule::OnlyDueAreFetched)) {
                 return false;
             }
-            if held.contains(&row.id) && !rules.lacks(Rule::HeldAreNotFetched) {
+            if held.contains(&row.id) && rules.obeys(Rule::HeldAreNotFetched) {
                 return true;
             }
             selection.offer(row, rules)
@@ -442,7 +442,7 @@ impl<T: Tables> Transaction<'_, T> {
         let next = if has_due { self.first_from(key, now + 1)? } else { first };
         let wake_call_at = next.filter(|at| *at <= soon);
 
-        let covers_due = has_due && !(is_fetch && self.rules.lacks(Rule::WakesCoverFetched));
+        let covers_due = has_due && (!is_fetch || self.rules.obeys(Rule::WakesCoverFetched));
         let is_covered = wake_call_at.is_some() || covers_due;
         let earliest = if has_due && !is_fetch { 0 } else { wake_call_at.unwrap_or(now) + micros(SLACK) };
         let kept = old.as_ref().map(|old| old.at).filter(|at| (earliest..=latest).contains(at));

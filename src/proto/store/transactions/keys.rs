@@ -79,7 +79,7 @@ impl<T: Tables> Transaction<'_, T> {
             let is_linked = || KeyLink::leading_to(row).iter().any(|link| links.contains(link));
             row.key.is_generated() || row.key.is_of_message() && is_linked()
         };
-        let spares = !self.rules.lacks(Rule::DeletesSpareRetries);
+        let spares = self.rules.obeys(Rule::DeletesSpareRetries);
         let mut chosen = Vec::new();
         self.tables.request_keys(of.id().as_bytes(), &[], &mut |row| {
             if row.to != *of {
@@ -101,7 +101,7 @@ impl<T: Tables> Transaction<'_, T> {
     pub(super) fn remove_expired_keys(&mut self) -> Result<usize> {
         let horizon = self.tables.now().saturating_sub(micros(EXPIRY_MARGIN));
         // A repeat that was sent in time has to be recognised, however long it waits to be moved (O3).
-        let spares_repeated = !self.rules.lacks(Rule::KeysOutlastCopies);
+        let spares_repeated = self.rules.obeys(Rule::KeysOutlastCopies);
         self.tables.remove_expired_keys(horizon, SWEPT_MAX, spares_repeated)
     }
 

@@ -56,7 +56,7 @@ impl<T: Tables> Transaction<'_, T> {
             return Ok(OutsideStatus::Closed);
         }
         let waiting = first(|visit| self.tables.outside_rows(0, visit))?;
-        let is_waiting = waiting.is_some() && !self.rules.lacks(Rule::PollsReportOutsideMessages);
+        let is_waiting = waiting.is_some() && self.rules.obeys(Rule::PollsReportOutsideMessages);
         Ok(if is_waiting { OutsideStatus::Waiting } else { OutsideStatus::Empty })
     }
 
@@ -81,7 +81,7 @@ impl<T: Tables> Transaction<'_, T> {
 
         let sent = row.sent.unwrap_or(now);
         // The key may have been swept after the deadline, so a late copy would no longer be recognised as a repetition.
-        if row.deadline.is_some_and(|deadline| deadline < sent) && !self.rules.lacks(Rule::LateSendsAreRefused) {
+        if row.deadline.is_some_and(|deadline| deadline < sent) && self.rules.obeys(Rule::LateSendsAreRefused) {
             return Ok(Sent::Late);
         }
         self.tables.append_outside(&OutsideRow { spec, sent: Some(sent), ..row.clone() })?;
@@ -120,7 +120,7 @@ impl<T: Tables> Transaction<'_, T> {
 
             // A sender repeats a message whose outcome is in doubt, and only the key keeps it from being delivered twice.
             if let Some(key) = &row.key
-                && !self.rules.lacks(Rule::KeysStopRepeats)
+                && self.rules.obeys(Rule::KeysStopRepeats)
             {
                 let call = RecordedCall { digest: row.digest, reply: Bytes::copy_from_slice(row.name.as_bytes()) };
                 let new = KeyRow { to: row.to.clone(), key: RequestKey::of_message(key), call, expires };

@@ -84,7 +84,7 @@ impl StartupList {
     /// Whether a member may be missing whose singletons should not be removed or replaced.
     fn misses_members(&self, cx: &Context, store_has_strangers: bool) -> bool {
         let is_missing = store_has_strangers || cx.now() < self.singletons_kept_until;
-        is_missing && !cx.lacks(Rule::LostMembersKeepSingletons)
+        is_missing && cx.obeys(Rule::LostMembersKeepSingletons)
     }
 
     /// Whether a record is the child of a row, and this list lacks its lister.
@@ -111,7 +111,7 @@ impl StartupList {
 /// a leave: that member is meant to stay.
 fn is_lost(cx: &Context, member: &Member) -> bool {
     let was_leaving = member.record.draining && !member.record.is_drained();
-    let is_excused = was_leaving && !cx.lacks(Rule::LeavingMembersAreNotLost);
+    let is_excused = was_leaving && cx.obeys(Rule::LeavingMembersAreNotLost);
     !member.record.left && !is_excused
 }
 

@@ -149,7 +149,7 @@ impl Kinds<'_> {
                 .record(key)
                 .is_none_or(|record| !self.owners().has_other_owner(key, &record.value.spec, record.dot))
         };
-        if has_declined && is_last() && self.table.up_elsewhere(key).is_none() && !cx.lacks(Rule::LastTakesBack) {
+        if has_declined && is_last() && self.table.up_elsewhere(key).is_none() && cx.obeys(Rule::LastTakesBack) {
             self.withdraw_decline(cx, key);
         }
     }

@@ -218,7 +218,7 @@ impl Kinds<'_> {
     fn lacks_evidence(&mut self, cx: &Context, kind: &Kind) -> bool {
         self.state.fitness.of(kind).witnesses.are_lacking()
             && !self.works_here(cx.now(), kind)
-            && !cx.lacks(Rule::LoneChildrenAreTried)
+            && cx.obeys(Rule::LoneChildrenAreTried)
     }
 
     /// Whether several children of a kind keep failing here, and none works. One alone may be faulty itself.

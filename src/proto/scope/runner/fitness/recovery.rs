@@ -52,7 +52,7 @@ impl Runner<'_> {
         for kind in self.state.fitness.kinds_where(needs_review) {
             // The failed children of this kind that wait for their next run have had nowhere to go so far, but another member may have
             // joined.
-            if self.state.fitness.cause(&kind).is_some() && !cx.lacks(Rule::FailingIsDeclined) {
+            if self.state.fitness.cause(&kind).is_some() && cx.obeys(Rule::FailingIsDeclined) {
                 self.pass_on_waiting(cx, &kind);
             }
             if !self.state.fitness.of(&kind).needs_tests() {
@@ -146,7 +146,7 @@ impl Kinds<'_> {
         let now = cx.now();
         let tests = &mut self.state.fitness.of(kind).tests;
         let Some(key) = tests.subject.clone() else {
-            if tests.is_move_due(now) && !cx.lacks(Rule::HostsTestThemselves) {
+            if tests.is_move_due(now) && cx.obeys(Rule::HostsTestThemselves) {
                 self.move_for_test(cx, kind);
             }
             return;
@@ -180,7 +180,7 @@ impl Kinds<'_> {
         if self.review_stalled(cx, kind) {
             return;
         }
-        if self.halts_rollout(kind) && !cx.lacks(Rule::DeclinesOutlastRollouts) {
+        if self.halts_rollout(kind) && cx.obeys(Rule::DeclinesOutlastRollouts) {
             let tests = &mut self.state.fitness.of(kind).tests;
             tests.end_in_vain(now);
             tests.lacks_subject = true;
@@ -210,7 +210,7 @@ impl Kinds<'_> {
             }
         }
         // A child that has failed on two nodes makes a poor test, but without any test a repaired host would stay blamed.
-        if suited.is_empty() && record.blame.is_some() && !cx.lacks(Rule::OnceFaultyChildrenAreTests) {
+        if suited.is_empty() && record.blame.is_some() && cx.obeys(Rule::OnceFaultyChildrenAreTests) {
             suited = once_faulty;
         }
         // Each test takes another child, in case one of them fails here for a reason of its own.

@@ -75,7 +75,7 @@ impl Runner<'_> {
 
     /// Acts on a change of this node's requests, or of what the members say about theirs.
     pub(crate) fn review_store(&mut self, cx: &mut Context) {
-        if !cx.lacks(Rule::StoreFailuresAreDeclined) {
+        if cx.obeys(Rule::StoreFailuresAreDeclined) {
             self.kinds().update_standing(cx);
         }
         self.kinds().review_work(cx);
@@ -151,7 +151,7 @@ impl Kinds<'_> {
     /// Decides whether the saves and reads of a run are repeated for as long as the store is away (T5).
     pub(in super::super) fn update_patience(&mut self, cx: &Context, run: RunId) {
         let is_given_up = self.state.fitness.store.gives_up_work && self.can_restart_elsewhere(run);
-        let outlasts_outages = self.stops.has_work(run) && !is_given_up && !cx.lacks(Rule::WorkOutlastsOutages);
+        let outlasts_outages = self.stops.has_work(run) && !is_given_up && cx.obeys(Rule::WorkOutlastsOutages);
         if let Some(store) = &mut self.store {
             store.saves.set_outlasts_outages(run, outlasts_outages);
         }
@@ -178,7 +178,7 @@ impl Kinds<'_> {
         let fitness = &mut self.state.fitness.store;
         let gives_up = match fitness.standing {
             Standing::Unfit { since, healthy_since: None, .. } => {
-                cx.now().since(since) >= store.lease.length() && !cx.lacks(Rule::CutOffWorkEnds)
+                cx.now().since(since) >= store.lease.length() && cx.obeys(Rule::CutOffWorkEnds)
             }
             _ => false,
         };
@@ -206,7 +206,7 @@ impl Kinds<'_> {
     pub(super) fn doubts_store_for(&self, cx: &Context, kind: &Kind) -> bool {
         self.health().is_some_and(|health| !health.is_confirmed(cx.now()) || self.state.is_unfit_for_store())
             && self.roster.kinds().uses_store(kind)
-            && !cx.lacks(Rule::MovesAwaitStore)
+            && cx.obeys(Rule::MovesAwaitStore)
     }
 
     /// Leaves a child where it is until a request to the store has succeeded.

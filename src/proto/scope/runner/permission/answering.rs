@@ -27,8 +27,8 @@ impl Runner<'_> {
                 && self.table.live(key).is_some_and(|held| held.value.spec.is_on_demand() && wins(held))
         };
         let verdict = match self.table.local(key) {
-            _ if is_contested() && !cx.lacks(Rule::UnmergedAsksCount) => Verdict::Busy,
-            _ if has_uncounted_runs(self.table, ask) && !cx.lacks(Rule::AnswersAwaitRunNumbers) => Verdict::Busy,
+            _ if is_contested() && cx.obeys(Rule::UnmergedAsksCount) => Verdict::Busy,
+            _ if has_uncounted_runs(self.table, ask) && cx.obeys(Rule::AnswersAwaitRunNumbers) => Verdict::Busy,
             Local::Idle(_) => Verdict::Free,
             // Two members ask for one child. Unless this node regards itself as the owner, it gives way.
             Local::Waiting(_) if self.table.is_owner(key) => Verdict::Busy,
@@ -132,7 +132,7 @@ impl Permissions<'_> {
         // An asker that is told `Gone` drops its version at once. If the winner's node then crashed, both versions would be lost.
         let fate = if !is_over {
             Fate::Fine
-        } else if has_won && !cx.lacks(Rule::ReplacedIsNotGone) {
+        } else if has_won && cx.obeys(Rule::ReplacedIsNotGone) {
             Fate::Replaced
         } else {
             Fate::Gone(self.table.desired().top())
@@ -169,7 +169,7 @@ impl Permissions<'_> {
     ) {
         if other.value.spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX {
             self.delivery().reply(cx, to, asker.via, &[ScopeMessage::Put(key.clone(), other)]);
-        } else if other.dot.writer == self.table.me() && !cx.lacks(Rule::LargeWinnersAreSent) {
+        } else if other.dot.writer == self.table.me() && cx.obeys(Rule::LargeWinnersAreSent) {
             cx.send_scoped(to, self.table.scope(), ScopeMessage::Put(key.clone(), other));
         }
     }

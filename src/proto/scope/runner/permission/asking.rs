@@ -104,7 +104,7 @@ impl Runner<'_> {
         for key in self.table.waiting() {
             let Some(round) = self.table.any_round_mut(&key) else { continue };
             let is_void = down.iter().any(|instance| round.free_until(*instance).is_none());
-            if is_void && !cx.lacks(Rule::DownVoidsRound) {
+            if is_void && cx.obeys(Rule::DownVoidsRound) {
                 self.begin_round(cx, &key);
             } else {
                 self.try_to_start(cx, &key, false);
@@ -180,7 +180,7 @@ impl Runner<'_> {
         round.are_claimers_asked = false;
         let attempt = round.attempt;
         // An Ask or its answer may be lost, and without a retry the child would never start.
-        let needs_timer = !cx.lacks(Rule::RetryAsks) && !round.has_timer;
+        let needs_timer = cx.obeys(Rule::RetryAsks) && !round.has_timer;
         if needs_timer {
             round.has_timer = true;
         }
@@ -396,7 +396,7 @@ impl Permissions<'_> {
         let is_unspread = !is_inline && !cx.is_small() && record.value.spec.is_on_demand();
         let put = is_unspread.then(|| ScopeMessage::Put(key.clone(), record.clone()));
 
-        let expects_to_skip = self.expects_to_skip(cx, key) && !cx.lacks(Rule::SkipsBeginNoSilence);
+        let expects_to_skip = self.expects_to_skip(cx, key) && cx.obeys(Rule::SkipsBeginNoSilence);
         let scope = self.table.scope();
         let Some(round) = self.table.any_round_mut(key) else { return };
         if let Some(put) = put
@@ -428,7 +428,7 @@ impl Permissions<'_> {
             };
             cx.ask(target, self.table.scope(), ask(target));
             // A member that answers other asks is reachable, and only busy.
-            let is_busy = || silent_for < cx.ask_retry(1) && !cx.lacks(Rule::BusyAreAskedOnce);
+            let is_busy = || silent_for < cx.ask_retry(1) && cx.obeys(Rule::BusyAreAskedOnce);
             let is_silent = || !is_busy() && permitted.binary_search(&target.instance).is_err();
             if (attempt >= RELAY_FROM_ATTEMPT && is_silent()) || (attempt == 1 && cx.fires(Site::RelayAtOnce)) {
                 let relays = self.delivery().relay(cx, target, &[ask(target)]);
@@ -472,7 +472,7 @@ impl Permissions<'_> {
     /// Adds a Free to its round. Returns `false` if the round is over or the answer has expired.
     fn add_free(&mut self, cx: &mut Context, from: InstanceId, answer: &Answer) -> bool {
         // A Free from an earlier round says nothing about a run that has started since.
-        let is_bound = !cx.lacks(Rule::AnswersBoundToRound);
+        let is_bound = cx.obeys(Rule::AnswersBoundToRound);
         let Some(round) = self.table.any_round_mut(&answer.key) else { return false };
         if is_bound && round.number != answer.round {
             return false;
@@ -484,12 +484,12 @@ impl Permissions<'_> {
         };
 
         // A Free expires before this node can be declared down, so that it can't permit a child that others have taken over.
-        let expires = !cx.lacks(Rule::FreeExpires);
+        let expires = cx.obeys(Rule::FreeExpires);
         let until = if expires { sent + cx.config().profile.ask_ttl() } else { Time::from_nanos(u64::MAX) };
         let is_late = until <= cx.now();
         // A late answer is measured too, or Asks would be repeated faster than the members can answer them. But if others have
         // answered in time, the load is not the cause, and their permissions must be renewed before they expire.
-        if !is_late || round.frees_len() == 0 && !cx.lacks(Rule::LateAnswersUpdateRoundTrip) {
+        if !is_late || round.frees_len() == 0 && cx.obeys(Rule::LateAnswersUpdateRoundTrip) {
             cx.note_round_trip(sent);
         }
         if is_late {

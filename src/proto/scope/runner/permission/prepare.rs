@@ -109,11 +109,11 @@ impl Runner<'_> {
         let is_elsewhere = || self.table.foreign_claims(key).any(|(_, claim)| claim.state != ClaimState::Stopping);
         // Both preparations precede the Asks, which stop the old run. The child then stays up during its `init`,
         // and is not stopped for a node that can't decode its arguments.
-        if replaces_run && !cx.lacks(Rule::InitFirst) {
+        if replaces_run && cx.obeys(Rule::InitFirst) {
             self.state.preparations.set(key, version, Stage::Queued);
             self.state.preparations.queue.push_back(key.clone());
             self.permissions().prepare_more(cx);
-        } else if !spec.args.is_empty() && is_elsewhere() && !cx.lacks(Rule::ReadBeforeAsked) {
+        } else if !spec.args.is_empty() && is_elsewhere() && cx.obeys(Rule::ReadBeforeAsked) {
             let run = cx.next_run();
             self.table.add_run_id(run, key);
             self.state.preparations.set(key, version, Stage::Decoding(run));

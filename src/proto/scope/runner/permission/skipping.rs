@@ -121,7 +121,7 @@ impl Permissions<'_> {
     pub(crate) fn note_objection(&mut self, cx: &Context, answer: &Answer) {
         if let Some(round) = self.table.round_mut(&answer.key)
             && round.version == answer.asked
-            && !cx.lacks(Rule::ObjectionsPreventSkips)
+            && cx.obeys(Rule::ObjectionsPreventSkips)
         {
             round.skip = Skip::Never;
         }
@@ -198,13 +198,13 @@ impl Permissions<'_> {
         }
         let skipping = &self.state.skipping;
         let is_steady = cx.now() >= skipping.steady_from || cx.lacks(Rule::SkipsNeedSteadyMembers);
-        let is_claimed = self.table.is_claimed_elsewhere(key) && !cx.lacks(Rule::ClaimsPreventSkips);
+        let is_claimed = self.table.is_claimed_elsewhere(key) && cx.obeys(Rule::ClaimsPreventSkips);
         is_steady && !is_claimed && !skipping.asked.contains_key(&key.hash())
     }
 
     /// Whether a round that skips slow members may skip this one.
     pub(super) fn may_skip(&self, cx: &Context, key: &ChildKey, instance: InstanceId) -> bool {
-        if self.state.skipping.deferred.contains(&instance) && !cx.lacks(Rule::ObjectionsPreventSkips) {
+        if self.state.skipping.deferred.contains(&instance) && cx.obeys(Rule::ObjectionsPreventSkips) {
             return false;
         }
         let Some(member) = self.roster.get(instance) else {
