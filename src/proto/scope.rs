@@ -105,7 +105,7 @@ use placement::Placement;
 pub(crate) use roster::RolloutPatience;
 use roster::Roster;
 pub(crate) use routing::Arrival;
-use runner::{Runner, RunnerState};
+use runner::{Decisions, Runner, RunnerState};
 use state::{States, Transfers};
 pub(crate) use stops::{LeavePhase, Wait};
 use stops::{Stops, StopsState, UNUSED_AFTER, Waits};
@@ -171,6 +171,11 @@ impl Scope {
     pub(crate) fn waits(&self) -> Waits<'_> {
         let owners = self.placement.owners(&self.table, &self.roster);
         Waits { state: &self.stops, owners, states: &self.states, store: self.store.as_deref() }
+    }
+
+    fn decisions(&self) -> Decisions<'_> {
+        let Scope { runner, stops, store, table, roster, placement, sync, waiters, .. } = self;
+        Decisions { state: runner, stops, store: store.as_deref(), table, roster, placement, sync, waiters }
     }
 
     pub(crate) fn runner_state(&self) -> &RunnerState {
@@ -732,7 +737,7 @@ impl Scope {
 
     /// Explains why a child runs where it does, or nowhere.
     pub(crate) fn explanation(&self, cx: &Context, key: &ChildKey) -> Option<Explanation> {
-        let wait = self.runner.wait_of(cx, &self.table, &self.roster, key);
+        let wait = self.decisions().local_wait(cx, key);
         let mut explanation = self.listing().explanation(cx, key, wait)?;
         if let Some(stop) = self.waits().describe(cx, key) {
             explanation.summary = format!("{}; {stop}", explanation.summary);

@@ -7,7 +7,7 @@ use super::table::Table;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement as rendezvous;
-use crate::proto::{Dot, InstanceId, Rules};
+use crate::proto::{Dot, InstanceId, Rules, Time};
 use crate::spec::{Restart, Spec};
 use crate::status::Unplaced;
 
@@ -102,6 +102,11 @@ impl Owners<'_> {
                 may_own,
             )
         })
+    }
+
+    /// Whether a child must not start yet, because it waits for its node or may end its process.
+    pub(super) fn holds_back(self, now: Time, key: &ChildKey) -> bool {
+        self.awaited(now, key).is_some() || self.placement.is_held_as_suspect(key)
     }
 
     /// Whether another member may own this version of a child.

@@ -1,14 +1,16 @@
 //! Starts, stops and restarts the children of this node.
 //!
 //! The replicated state says which children should exist and which member owns each. [`Runner`] makes this node's runs follow that: it
-//! compares the two for one child at a time (`reconcile`), and follows each run until it ends (`supervision`).
+//! compares the two for one child at a time (`reconcile`), asks the members (`permission`), starts a run (`starting`), and follows the run
+//! until it ends (`supervision`). Those steps meet the policies only in two files: `waits` says whether a start has to wait, and `updates`
+//! lets other features follow a child.
 //!
 //! These steps call each other in a circle, because the end of one run can start the next within the same input. `Runner` has only what is
 //! part of that circle. The rest is in narrower views, which borrow less and can't call back:
 //!
 //! | view | subject |
 //! |---|---|
-//! | [`Decisions`] | what should happen to a child; it can change nothing |
+//! | [`Decisions`] | what should happen to a child, and what its start waits for; it can change nothing |
 //! | [`Permissions`] | asks and answers, and the slots of starts |
 //! | [`Kinds`] | which kinds this node can run |
 //! | [`Claims`] | what this node tells the others about its runs |
@@ -37,6 +39,7 @@ use crate::proto::stats::nanos;
 use crate::spec::Kind;
 
 mod claims;
+mod duplicates;
 mod expiry;
 mod fitness;
 mod offers;
@@ -48,12 +51,15 @@ mod reconcile;
 mod restarts;
 mod shedding;
 mod start_reason;
-mod start_wait;
+mod starting;
 mod stopping;
 mod store_requests;
 mod supervision;
 #[cfg(test)]
 mod tests;
+mod updates;
+mod waiting_start;
+mod waits;
 
 use claims::DelayedClaims;
 use expiry::ExpiryState;
@@ -143,14 +149,14 @@ pub(crate) struct Runner<'a> {
 /// Decides what should happen to a child. It only reads, so the audit can ask it again without an effect.
 #[derive(Clone, Copy)]
 pub(crate) struct Decisions<'a> {
-    state: &'a RunnerState,
-    stops: &'a StopsState,
-    store: Option<&'a StoreState>,
-    table: &'a Table,
-    roster: &'a Roster,
-    placement: &'a Placement,
-    sync: &'a SyncState,
-    waiters: &'a Waiters,
+    pub(super) state: &'a RunnerState,
+    pub(super) stops: &'a StopsState,
+    pub(super) store: Option<&'a StoreState>,
+    pub(super) table: &'a Table,
+    pub(super) roster: &'a Roster,
+    pub(super) placement: &'a Placement,
+    pub(super) sync: &'a SyncState,
+    pub(super) waiters: &'a Waiters,
 }
 
 /// Asks members for the permission to start and answers their asks, paces the rounds, and holds their start slots. It starts and stops

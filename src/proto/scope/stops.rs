@@ -50,7 +50,6 @@ pub(super) use dormancy::{Passage, UNUSED_AFTER, UnusedTurn};
 use grace::Work;
 use leaving::Leave;
 pub(crate) use leaving::LeavePhase;
-pub(super) use room::Admission;
 use room::Limits;
 use saving::Losses;
 use state::Stop;
@@ -162,6 +161,11 @@ impl Stops<'_> {
             Wait::Record | Wait::Stage | Wait::Ask | Wait::OwnersStore => {}
             Wait::OtherSaves | Wait::Lingering | Wait::Successor | Wait::Save | Wait::Exit => {}
         }
+    }
+
+    /// Whether it is safe to remove a child that has no run at the moment. It is not while the store is failing.
+    pub(super) fn may_remove_unused(&self, cx: &Context, key: &ChildKey) -> bool {
+        self.may_remove(cx, key) && self.store.as_ref().is_none_or(|store| store.lease.is_fresh(cx.now()))
     }
 
     /// Handles a run that has been idle for `timeout`. It repeats the report for as long as that holds.

@@ -19,6 +19,7 @@ mod local;
 mod replication;
 mod round;
 mod specs;
+mod start_waits;
 mod storage;
 mod suspensions;
 #[cfg(test)]
@@ -28,11 +29,11 @@ use children::Counts;
 pub(crate) use children::{Activity, Child};
 pub(crate) use downtime::{Downtime, Downtimes};
 pub(crate) use local::{
-    Asker, Confirmation, Local, Permission, Phase, PreviousRun, Run, RunEnd, Stall, StartCondition, StartWait,
-    WaitingFor,
+    Asker, Confirmation, Local, Permission, Phase, PreviousRun, PublishedWait, Run, RunEnd, Stall, WaitingStart,
 };
 pub(crate) use replication::{OwnChange, Replicas, is_unawaited};
 pub(crate) use round::{Attempts, Round, Skip, Slot};
+pub(crate) use start_waits::StartWait;
 pub(crate) use storage::Entry;
 use storage::Storage;
 use suspensions::Suspensions;

@@ -14,7 +14,7 @@ impl Scope {
                 }
             }
             ScopeTimer::PermitWaiters => {
-                let count = self.runner().count_permit_waiters(cx);
+                let count = self.runner().permissions().count_permit_waiters(cx);
                 self.roster.publish_permit_waiters(cx, &mut self.table, count);
                 self.reconcile_dirty(cx);
             }

@@ -24,7 +24,7 @@ impl Scope {
     pub(super) fn audit(&mut self, cx: &mut Context) {
         let count = (AUDIT_SCORES_MAX / self.roster.len().max(1)).clamp(1, AUDIT_CHILDREN_MAX);
         let position = self.audited;
-        let (checked, mut wrong) = self.runner().decisions().find_wrong(cx, position, count);
+        let (checked, mut wrong) = self.decisions().find_wrong(cx, position, count);
         self.audited = if checked < count { 0 } else { position + count };
         cx.count().audited += checked as u64;
         wrong.extend(self.placement.audit_group(&mut self.table, &self.roster));

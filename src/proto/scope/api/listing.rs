@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::proto::crdt::{ChildKey, Claim, ClaimState, ClaimWait};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, ClaimWait, Desired, Record};
 use crate::proto::scope::placement::Owners;
 use crate::proto::scope::roster::Member;
-use crate::proto::scope::table::{Entry, Run};
+use crate::proto::scope::table::{Entry, Run, StartWait};
 use crate::proto::{Dot, Epoch, InstanceId, Page, Time};
 use crate::spec::{ChildId, ChildSpec, Spec};
 use crate::status::{ChildInfo, ChildState, Location, NotRunning, Unplaced, Which};
@@ -198,19 +198,11 @@ impl<'a> Listing<'a> {
     pub(crate) fn why_not_running(self, now: Time, key: &ChildKey) -> Option<NotRunning> {
         let Owners { table, roster, .. } = self.0;
         let record = table.live(key)?;
-        if let Some(suspension) = record.value.spec.suspension() {
-            return Some(NotRunning::Suspended { by: suspension.by.into() });
-        }
-        let Some((instance, claim)) = best(table.claims(key)) else {
-            if let Some((owner, reason)) = self.held_suspect(key) {
-                let node = roster.display_name(owner);
-                return Some(NotRunning::Backoff { node, restarts: 0, last_error: Some(reason) });
-            }
-            return Some(match (self.0.awaited(now, key), table.owner(key)) {
-                (Some((node, until)), _) => NotRunning::WaitingForNode { node, left: until.since(now) },
-                (None, Some(owner)) => NotRunning::Pending { node: roster.display_name(owner) },
-                (None, None) => NotRunning::Unplaced(self.0.unplaced_reason(key, record)),
-            });
+        // A suspended child is reported as such even while its run is stopping.
+        let claim = best(table.claims(key)).filter(|_| !record.value.spec.is_suspended());
+        let Some((instance, claim)) = claim else {
+            let wait = StartWait::BEFORE_TAKING.iter().find_map(|wait| self.report(now, key, record, *wait));
+            return wait.or_else(|| Some(NotRunning::Pending { node: roster.display_name(table.owner(key)?) }));
         };
 
         let node = roster.display_name(instance);
@@ -222,6 +214,27 @@ impl<'a> Listing<'a> {
             ClaimState::Backoff => Some(NotRunning::Backoff { node, restarts: claim.restarts, last_error }),
             ClaimState::Stopping => Some(NotRunning::Stopping { node }),
             ClaimState::Declined => Some(NotRunning::Pending { node }),
+        }
+    }
+
+    /// Returns the public form of a wait, if the wait holds a child. Every node can tell these waits from the replicated state.
+    fn report(self, now: Time, key: &ChildKey, record: &Record<Desired>, wait: StartWait) -> Option<NotRunning> {
+        match wait {
+            StartWait::Suspension => Some(NotRunning::Suspended { by: record.value.spec.suspension()?.by.into() }),
+            StartWait::Trial => {
+                let (owner, reason) = self.held_suspect(key)?;
+                let node = self.0.roster.display_name(owner);
+                Some(NotRunning::Backoff { node, restarts: 0, last_error: Some(reason) })
+            }
+            StartWait::Node => {
+                let (node, until) = self.0.awaited(now, key)?;
+                Some(NotRunning::WaitingForNode { node, left: until.since(now) })
+            }
+            StartWait::Owner if self.0.table.owner(key).is_none() => {
+                Some(NotRunning::Unplaced(self.0.unplaced_reason(key, record)))
+            }
+            // Any other wait is reported as `Pending`, to which `explain` adds the clause of the wait.
+            _ => None,
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimWait};
 use crate::proto::scope::store_client::{Strangers, unexpected};
-use crate::proto::scope::table::WaitingFor;
+use crate::proto::scope::table::PublishedWait;
 use crate::proto::store::{Answer, Grant, LEASE_RANGE, Operation, Renewal, Renewed, Session, TOKEN_MAX};
 use crate::proto::{Output, Rule, Time};
 use crate::status::Event;
@@ -314,7 +314,7 @@ impl Durability<'_> {
                 }
                 Grant::HeldBy(session) => {
                     if is_slow && let Some(holder) = self.store.lease.peer(session) {
-                        let waiting_for = WaitingFor::Lock(holder.name.clone());
+                        let waiting_for = PublishedWait::Lock(holder.name.clone());
                         self.runner().claims().note_wait(cx, &change.key, waiting_for);
                     }
                 }

@@ -7,12 +7,13 @@
 //! starting or stopping, and the next record names the one that was skipped. Gossip has the same effect.
 
 use std::collections::VecDeque;
+use std::mem::discriminant;
 use std::time::Duration;
 
 use super::Claims;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, ClaimWait, Owned, OwnedKey};
-use crate::proto::scope::table::{Stall, WaitingFor};
+use crate::proto::scope::table::{PublishedWait, Stall};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Identity, Wakeup};
 
@@ -45,10 +46,10 @@ impl Claims<'_> {
         let Some(run) = self.table.run(key) else { return };
         // A start that waits for room or for the store has not failed.
         let state =
-            if run.start_wait().is_some() && state == ClaimState::Backoff { ClaimState::Starting } else { state };
-        let wait = match run.start_wait().and_then(|wait| wait.published.as_ref()) {
-            Some(WaitingFor::Lock(holder)) => Some(ClaimWait::Lock(holder)),
-            Some(WaitingFor::Room) => Some(ClaimWait::Room),
+            if run.waiting_start().is_some() && state == ClaimState::Backoff { ClaimState::Starting } else { state };
+        let wait = match run.waiting_start().and_then(|wait| wait.published.as_ref()) {
+            Some(PublishedWait::Lock(holder)) => Some(ClaimWait::Lock(holder)),
+            Some(PublishedWait::Room) => Some(ClaimWait::Room),
             None if self.stops.is_waiting_for_save(run.id()) => Some(ClaimWait::Save),
             None if state == ClaimState::Running => match run.stall() {
                 Some(Stall::Unproven) => Some(ClaimWait::FirstAttempt),
@@ -59,7 +60,7 @@ impl Claims<'_> {
         };
         // A start that waits writes no first claim until it has a reason to give. Other members would take its removal for the end of a
         // run.
-        if run.start_wait().is_some() && wait.is_none() && self.table.claim(key, self.table.me()).is_none() {
+        if run.waiting_start().is_some() && wait.is_none() && self.table.claim(key, self.table.me()).is_none() {
             return;
         }
 
@@ -100,6 +101,16 @@ impl Claims<'_> {
             self.delayed.stops.push((key.clone(), record.dot));
         }
         self.waiters.mark_if_awaited(self.table, key);
+    }
+
+    /// Records whether a run is stalled, and publishes a change.
+    pub(super) fn set_stall(&mut self, cx: &mut Context, key: &ChildKey, stall: Option<Stall>) {
+        let Some(run) = self.table.run_mut(key) else { return };
+        // The text of an error may differ at each attempt, and is not worth a message to all members.
+        if run.stall().map(discriminant) != stall.as_ref().map(discriminant) {
+            run.history().stall = stall;
+            self.write_claim(cx, key, ClaimState::Running);
+        }
     }
 
     /// Sends the record and the claim of an on-demand child that runs here to a member whose call still waits for them.

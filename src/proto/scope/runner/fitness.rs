@@ -53,7 +53,7 @@ pub(super) struct Fitness {
 
 /// What to do with an idle child that this node owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Course {
+enum Course {
     /// Start it as soon as all members permit that.
     Take,
     /// Leave it where it runs for now. That needs no message, because a child is stopped only when its owner asks.

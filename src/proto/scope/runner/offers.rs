@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Offers, RunnerState};
+use super::{Decisions, Offers, RunnerState};
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
@@ -15,6 +15,7 @@ use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
 use crate::proto::scope::table::Run;
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Epoch, InstanceId, Rule, Time, Wakeup};
+use crate::status::reasons::StartReason;
 
 /// The pause before an offer is repeated.
 const RETRY: Backoff = Backoff { min: Duration::from_millis(100), max: Duration::from_secs(1) };
@@ -187,5 +188,26 @@ impl Offers<'_> {
             }
             *until > now
         });
+    }
+}
+
+impl Decisions<'_> {
+    /// Whether a child is an actor that has run before, and that no call waits for and no member has offered.
+    pub(super) fn lacks_demand(&self, cx: &Context, key: &ChildKey, record: &Record<Desired>) -> bool {
+        self.owners().awaits_demand(record)
+            && (self.waiters.demand().wanted_level(cx.now(), key).is_none() || cx.lacks(Rule::CallsWakeDormantActors))
+            && !self.state.is_offered(cx.now(), key)
+            && cx.obeys(Rule::IdleActorsStayDormant)
+    }
+
+    /// Whether a start is that of an actor which no run passes on to this node.
+    pub(super) fn wakes_from_dormancy(&self, cx: &Context, key: &ChildKey, reason: &StartReason) -> bool {
+        let Some(run) = self.table.run(key) else { return false };
+        // Neither sign is enough alone: an unused actor has been stopped too, and one that only waits for room is offered too.
+        let was_stopped =
+            matches!(reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. });
+        let was_in_use = run.predecessor().is_some() || self.state.is_offered(cx.now(), key);
+        let is_passed_on = was_stopped && was_in_use;
+        self.owners().may_be_dormant(run.spec()) && !is_passed_on && cx.obeys(Rule::DormantActorsWaitForRoom)
     }
 }

@@ -10,11 +10,10 @@ use super::Runner;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
-use crate::proto::scope::stops::Admission;
-use crate::proto::scope::table::{Phase, Run, StartCondition, WaitingFor};
+use crate::proto::scope::table::{Phase, PublishedWait, Run};
 use crate::proto::{Epoch, Loss, Rule};
 use crate::spec::Kind;
-use crate::status::reasons::{StartReason, StopReason};
+use crate::status::reasons::StopReason;
 
 /// After this many consecutive backoffs, about 15 s by default, an on-demand child is removed. A call that still waits starts it again.
 const BACKOFFS_MAX: u32 = 5;
@@ -52,7 +51,7 @@ impl Runner<'_> {
     pub(super) fn remove_if_failing(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let keeps_failing = self.table.run(key).is_some_and(|run| {
             let backoffs = run.past().map_or(0, |history| history.backoffs);
-            backoffs >= BACKOFFS_MAX && run.start_wait().is_none() && run.spec().is_on_demand()
+            backoffs >= BACKOFFS_MAX && run.waiting_start().is_none() && run.spec().is_on_demand()
         });
         if !keeps_failing {
             return false;
@@ -65,45 +64,15 @@ impl Runner<'_> {
         is_removed
     }
 
-    /// Whether it is safe to remove a child that has no run at the moment. It is not while the store is failing.
-    pub(super) fn may_remove_unused(&mut self, cx: &Context, key: &ChildKey) -> bool {
-        self.stops().may_remove(cx, key) && self.store.as_ref().is_none_or(|store| store.lease.is_fresh(cx.now()))
-    }
-
     /// Removes a child that has no run at the moment, if that is safe. Returns whether it has.
     pub(super) fn remove_unused(&mut self, cx: &mut Context, key: &ChildKey, reason: &'static str) -> bool {
-        let is_removed = self.may_remove_unused(cx, key);
+        let is_removed = self.stops().may_remove_unused(cx, key);
         if is_removed {
             cx.note_loss(self.table.scope(), key.id(), Loss::Child(reason.into()));
             self.writer().remove(cx, key, Some(Notice::Idle));
             self.end_run(cx, key);
         }
         is_removed
-    }
-
-    /// Whether the next run of a child has to wait for room. If so, [`continue_start`](Self::continue_start) follows.
-    pub(super) fn waits_for_room(
-        &mut self,
-        cx: &mut Context,
-        key: &ChildKey,
-        reason: &StartReason,
-        is_woken: bool,
-    ) -> bool {
-        let admission = self.stops().admit(cx, key, is_woken);
-        if admission == Admission::Queued {
-            self.claims().begin_wait(cx, key, reason, StartCondition::Room);
-            // Reconciliation finds the callers that already wait, and lets the child go ahead for them.
-            if self.waiters.demand().follows(key) {
-                self.table.mark(key);
-            }
-        }
-        if admission != Admission::Unneeded
-            && let Some(run) = self.table.run(key)
-        {
-            let kind = run.spec().kind.clone();
-            self.stops().make_room(cx, &kind);
-        }
-        admission == Admission::Queued
     }
 
     /// Lets a child that waits for room go ahead, if a caller waits for it.
@@ -143,7 +112,7 @@ impl Runner<'_> {
             if has_timed_out && self.remove_unused(cx, &key, "no room within on_demand_max") {
                 self.stops().report_full(cx, kind);
             } else {
-                self.claims().note_wait(cx, &key, WaitingFor::Room);
+                self.claims().note_wait(cx, &key, PublishedWait::Room);
             }
         }
         self.stops().evict(cx, kind);

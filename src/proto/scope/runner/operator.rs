@@ -1,13 +1,12 @@
 //! What an operator can ask of the runner: to restart a child, and why a child has not started on this node.
 //!
-//! A start that waits for permission has no claim, so no other member knows of it. This file puts what the round knows into words.
+//! A start that waits for permission has no claim, so no other member knows of it. This file puts its [`StartWait`] into words.
 
-use super::{Runner, RunnerState};
+use super::{Decisions, Runner};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::roster::Roster;
-use crate::proto::scope::table::{Slot, Table};
+use crate::proto::scope::table::StartWait;
 use crate::proto::{Rule, Time};
 use crate::spec::Restart;
 use crate::status::reasons::StopReason;
@@ -27,6 +26,10 @@ impl UnplacedSince {
             self.0.remove(key);
         }
     }
+
+    pub(super) fn contains(&self, key: &ChildKey) -> bool {
+        self.0.contains_key(key)
+    }
 }
 
 /// What this node knows about the wait of a child that has no run.
@@ -38,29 +41,34 @@ pub(crate) struct LocalWait {
     pub(crate) since_ms: Option<u64>,
 }
 
-impl RunnerState {
-    /// Returns what a child without a run waits for on this node, and since when.
-    pub(crate) fn wait_of(&self, cx: &Context, table: &Table, roster: &Roster, key: &ChildKey) -> LocalWait {
-        let wall = |since: Time| cx.wall_ms().saturating_sub(cx.now().since(since).as_millis() as u64);
-        let Some(round) = table.round(key) else {
-            let since = self.unplaced_since.0.get(key).copied();
-            return LocalWait { detail: None, since_ms: since.map(wall) };
+impl Decisions<'_> {
+    /// Returns what the start of a child waits for on this node, and since when.
+    pub(crate) fn local_wait(self, cx: &Context, key: &ChildKey) -> LocalWait {
+        let round = self.table.round(key);
+        let since = match round {
+            Some(round) => round.downtime.since(),
+            None => self.state.unplaced_since.0.get(key).copied(),
         };
+        let since_ms = since.map(|since| cx.wall_ms().saturating_sub(cx.now().since(since).as_millis() as u64));
 
-        let is_missing = |instance: &_| round.free_until(*instance).is_none_or(|until| until <= cx.now());
-        let missing: Vec<_> =
-            cx.membership().active().values().map(|member| member.instance).filter(is_missing).collect();
-        let detail = if round.slot == Slot::Awaited || round.is_queued() || missing.is_empty() {
-            "which starts other children first".into()
-        } else {
-            let names: Vec<_> = missing.iter().take(NAMED_MAX).map(|member| roster.display_name(*member)).collect();
-            let more = match missing.len().saturating_sub(NAMED_MAX) {
-                0 => String::new(),
-                more => format!(" and {more} more"),
-            };
-            format!("which needs the permission of {}{more}", names.join(", "))
+        // A round that nothing holds any more goes on at its next attempt.
+        let wait = self.current_wait(cx, key).or(round.map(|_| StartWait::Turn));
+        let detail = wait.and_then(|wait| self.describe(cx, key, wait));
+        LocalWait { detail, since_ms }
+    }
+
+    fn describe(self, cx: &Context, key: &ChildKey, wait: StartWait) -> Option<String> {
+        let clause = wait.clause()?;
+        if wait != StartWait::Permission {
+            return Some(clause.into());
+        }
+        let missing: Vec<_> = self.unpermitting(cx, key).collect();
+        let names: Vec<_> = missing.iter().take(NAMED_MAX).map(|member| self.roster.display_name(*member)).collect();
+        let more = match missing.len().saturating_sub(NAMED_MAX) {
+            0 => String::new(),
+            more => format!(" and {more} more"),
         };
-        LocalWait { detail: Some(detail), since_ms: round.downtime.since().map(wall) }
+        Some(format!("{clause} {}{more}", names.join(", ")))
     }
 }
 
@@ -77,7 +85,7 @@ impl Runner<'_> {
         let run = self.table.run(key).ok_or("it has just left its node: try again")?;
         if run.spec().restart == Restart::Temporary {
             return Err("it is temporary, so it would not run again: terminate it, and start it anew");
-        } else if run.start_wait().is_some() {
+        } else if run.waiting_start().is_some() {
             return Err("it has no run to restart, because it waits for its lock or for room");
         } else if self.table.owner(key).is_none() && cx.obeys(Rule::RestartNeedsOwner) {
             return Err("no member may own it now, so it would not start again");

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::Runner;
+use super::Permissions;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
@@ -30,7 +30,7 @@ impl PermitWaits {
     }
 }
 
-impl Runner<'_> {
+impl Permissions<'_> {
     pub(super) fn begin_permit_wait(&mut self, cx: &mut Context, key: &ChildKey, id: RunId) {
         // A child without a run is being prepared, which happens only for a move.
         if let Some(run) = self.table.run_mut(key) {

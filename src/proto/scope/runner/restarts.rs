@@ -11,7 +11,7 @@ use crate::proto::base::backoff::Backoff;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::table::{Phase, StartCondition};
+use crate::proto::scope::table::{Phase, StartWait};
 use crate::proto::{Rule, RunId, Wakeup};
 use crate::status::reasons::StartReason;
 use crate::status::{Event, Outcome};
@@ -62,7 +62,7 @@ impl Runner<'_> {
         cx.count().start_failures += 1;
         // A failure because of unreadable state says nothing about this node or the next start.
         if has_dropped_state && !self.sync.is_resyncing() {
-            self.table.set_phase(key, Phase::Waiting(StartCondition::Launch), cx.budget_mut());
+            self.table.set_phase(key, Phase::Waiting(None), cx.budget_mut());
             self.launch_again(cx, key);
         } else if !self.decline_if_failing(cx, key) {
             self.back_off(cx, key);
@@ -81,7 +81,7 @@ impl Runner<'_> {
         };
         if has_slot || self.waiters.demand().is_admitted(key) {
             // A start that has only waited for room or for the store is not a restart, and is not counted as one.
-            if let Some(wait) = run.start_wait_mut() {
+            if let Some(wait) = run.waiting_start_mut() {
                 let permission = wait.permission.take();
                 if let Some(reason) = reason_after_wait(self.table, self.roster, key) {
                     self.launch(cx, key, reason, permission);
@@ -99,7 +99,7 @@ impl Runner<'_> {
 
         // The run has just exited and gets no slot, so its claim must stop saying that it is up.
         if !run.phase().is_waiting() {
-            self.table.set_phase(key, Phase::Waiting(StartCondition::Launch), cx.budget_mut());
+            self.table.set_phase(key, Phase::Waiting(None), cx.budget_mut());
             self.claims().write_claim(cx, key, ClaimState::Backoff);
         }
         self.permissions().wait_for_slot(cx, key);
@@ -119,7 +119,7 @@ impl Runner<'_> {
 
         let timer = ScopeTimer::Backoff(key.clone(), run.id());
         cx.count().backoffs += 1;
-        self.table.set_phase(key, Phase::Waiting(StartCondition::Backoff), cx.budget_mut());
+        self.table.set_phase(key, Phase::Waiting(Some(StartWait::Backoff)), cx.budget_mut());
         cx.event(self.table.scope(), Event::ChildBackoff { id: key.id().clone(), delay });
         cx.set_scope_timer(self.table.scope(), delay, Wakeup::Backoff, timer);
         self.claims().write_claim(cx, key, ClaimState::Backoff);
@@ -131,12 +131,12 @@ impl Runner<'_> {
     /// Continues with the start that follows the run `of`, unless it has happened or is queued for room or for a slot.
     pub(crate) fn end_backoff(&mut self, cx: &mut Context, key: &ChildKey, of: RunId) {
         let run = self.table.run(key).filter(|run| run.id() == of && run.phase().is_waiting());
-        if run.is_none_or(|run| run.lacks_room() || run.phase() == Phase::Waiting(StartCondition::Slot)) {
+        if run.is_none_or(|run| run.lacks_room() || run.phase() == Phase::Waiting(Some(StartWait::RestartSlot))) {
             return;
         }
         // This node was declared down, and another member may have taken the child over. It waits until the states are compared.
         if self.sync.is_resyncing() {
-            self.table.set_phase(key, Phase::Waiting(StartCondition::Resync), cx.budget_mut());
+            self.table.set_phase(key, Phase::Waiting(Some(StartWait::Resync)), cx.budget_mut());
             cx.set_scope_timer(self.table.scope(), RESYNC_RETRY, Wakeup::Backoff, ScopeTimer::Backoff(key.clone(), of));
             return;
         }

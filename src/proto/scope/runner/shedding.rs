@@ -26,7 +26,7 @@ impl Runner<'_> {
             return;
         };
         let Some(version) = self.table.live(key).map(|record| record.dot) else { return };
-        if !self.may_remove_unused(cx, key) {
+        if !self.stops().may_remove_unused(cx, key) {
             return;
         }
 

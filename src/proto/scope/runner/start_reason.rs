@@ -26,7 +26,7 @@ pub(super) fn start_reason(table: &Table, roster: &Roster, key: &ChildKey) -> St
 
 /// Returns the start reason of a run that has waited, or `None` if it has not. Another node may have run the child meanwhile.
 pub(super) fn reason_after_wait(table: &Table, roster: &Roster, key: &ChildKey) -> Option<StartReason> {
-    let wait = table.run(key)?.start_wait()?;
+    let wait = table.run(key)?.waiting_start()?;
     let is_outdated = wait.previous.is_some() || wait.reason == StartReason::FirstKnown;
     Some(if is_outdated { start_reason(table, roster, key) } else { wait.reason.clone() })
 }

@@ -25,7 +25,7 @@ const REPORTED_MAX: usize = 100;
 impl Runner<'_> {
     /// Removes a temporary child whose only run the store has recorded for another node.
     pub(crate) fn end_temporary(&mut self, cx: &mut Context, key: &ChildKey) {
-        if self.table.run(key).is_some_and(|run| run.start_wait().is_some()) {
+        if self.table.run(key).is_some_and(|run| run.waiting_start().is_some()) {
             cx.count().temporaries_ended += 1;
             cx.note_loss(self.table.scope(), key.id(), Loss::Child("temporary, and has run on another node".into()));
             self.writer().remove(cx, key, None);
@@ -52,15 +52,6 @@ impl Runner<'_> {
             Some(Shutdown::Infinity) => Shutdown::Timeout(left),
         };
         self.stop_run_within(cx, key, StopReason::LeaseEnding, Some(shutdown));
-    }
-
-    /// Passes a run's check of its token to the store (V5).
-    pub(super) fn check_token(&mut self, cx: &mut Context, key: &ChildKey, run: RunId) {
-        let may_fail = self.kinds().is_better_off_elsewhere(run);
-        match &mut self.store {
-            Some(store) => store.token_checks.push(cx, &store.saves, run, key, may_fail),
-            None => cx.output(Output::TokenChecked { run, result: Err(SaveError::NotLoaded) }),
-        }
     }
 
     /// Stops a run whose token is outdated (S3).
@@ -137,6 +128,14 @@ impl StoreRequests<'_> {
         if let Some(store) = &mut self.store {
             store.locks.release(cx.now(), key);
             store.journal.forget_runner(key);
+        }
+    }
+
+    /// Passes a run's check of its token to the store (V5). With `may_fail`, the check does not wait for a store that is away.
+    pub(super) fn check_token(&mut self, cx: &mut Context, key: &ChildKey, run: RunId, may_fail: bool) {
+        match &mut self.store {
+            Some(store) => store.token_checks.push(cx, &store.saves, run, key, may_fail),
+            None => cx.output(Output::TokenChecked { run, result: Err(SaveError::NotLoaded) }),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Follows a run from its start to its end.
+//! Follows a run from its launch to its end.
 //!
 //! The state machine runs no user code. It tells the runtime to start or stop a run, and learns from `ChildEvent`s what has become of it.
 //! Each step here keeps three things in line: the run's phase in the table, this node's claim, and what the run holds, such as its lock and
@@ -7,21 +7,18 @@
 use std::sync::Arc;
 
 use super::Runner;
-use super::start_reason::{reason_after_wait, start_reason};
 use super::store_requests::restarts_after_superseded;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::store_client::Action;
-use crate::proto::scope::table::{
-    Confirmation, Permission, Phase, PreviousRun, Run, RunEnd, StartCondition, WaitingFor,
-};
+use crate::proto::scope::table::{Phase, PreviousRun, Run, RunEnd};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
-use crate::proto::{ChildEvent, Epoch, InstanceId, Loss, Output, Rule, RunId, StartChild, Time};
+use crate::proto::{ChildEvent, Epoch, Output, Rule, RunId, Time};
 use crate::spec::{Restart, Shutdown};
-use crate::status::reasons::{StartReason, StopReason};
+use crate::status::reasons::StopReason;
 use crate::status::{Event, Outcome};
 
 /// After how many consecutive `Ok` returns a permanent child is reported. Once may be a deliberate restart.
@@ -32,114 +29,7 @@ pub(super) fn start_error(error: Option<&Arc<str>>) -> Arc<str> {
     error.cloned().unwrap_or_else(|| Arc::from("ended before it had started"))
 }
 
-/// Returns why a temporary child is removed, given the reason for which another child would start again.
-fn end_of_temporary(reason: &StartReason) -> String {
-    match reason {
-        StartReason::Moved { from } => format!("temporary, and {from} stopped it, as in a deploy"),
-        StartReason::TakenOver { from, crashed: true } => format!("temporary, and {from} crashed"),
-        StartReason::TakenOver { from, crashed: false } => format!("temporary, and {from} stopped responding"),
-        _ => "temporary, and its only run has ended".into(),
-    }
-}
-
 impl Runner<'_> {
-    /// Starts a child for which all members have given permission, except the `silent` ones.
-    pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, silent: Vec<InstanceId>) {
-        let Some(record) = self.table.record(key) else { return };
-        let epoch = Epoch { birth: record.birth, run: record.value.run };
-        // A temporary child gets one run. Its node may have crashed or stopped it, so it is the next owner that removes it.
-        if record.value.spec.restart == Restart::Temporary && epoch.run > 0 {
-            cx.count().temporaries_ended += 1;
-            let why = end_of_temporary(&start_reason(self.table, self.roster, key));
-            cx.note_loss(self.table.scope(), key.id(), Loss::Child(why.into()));
-            self.stop_waiting(cx, key);
-            self.writer().remove(cx, key, None);
-            return;
-        }
-
-        let spec = record.value.spec.clone();
-        let version = record.dot;
-        self.permissions().end_round(cx, key);
-        let reason = start_reason(self.table, self.roster, key);
-        let Some(round) = self.table.round_mut(key) else { return };
-        // Without other members there is no answer that could expire, and the permission lasts as long as one would.
-        let until = round.first_expiry().unwrap_or(cx.now() + cx.config().profile.ask_ttl());
-        // A start that has had to ask again continues as the same run, which may hold room or a lock already.
-        let mut run = round.waiting_run.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
-        // The run remembers which member has sent its state. If that one is leaving, it waits for the claim of this run.
-        run.take_over(round, self.states.source(key), !silent.is_empty());
-        // A recorded temporary child starts without asking again, so more answers may be missing than those of the silent members.
-        let active = cx.membership().active().keys().copied();
-        let missing = active.filter(|member| round.free_until(*member).is_none()).collect();
-        run.confirm(Confirmation { at: cx.now(), last_epoch: epoch, missing });
-        self.state.downtimes.begin(run.downtime_mut(), cx.now());
-        self.table.set_run(key, run);
-
-        let reason = reason_after_wait(self.table, self.roster, key).unwrap_or(reason);
-        self.launch(cx, key, reason, Some(Permission { until, silent }));
-    }
-
-    /// Starts the next run of a child that is active here, unless it has to wait. A restart in place has no `permission`.
-    pub(super) fn launch(
-        &mut self,
-        cx: &mut Context,
-        key: &ChildKey,
-        reason: StartReason,
-        permission: Option<Permission>,
-    ) {
-        // Room comes before the store, so that a start does not hold a lock while it waits for room.
-        let is_woken = permission.is_some() && self.decisions().wakes_from_dormancy(cx, key, &reason);
-        let mut must_wait = self.waits_for_room(cx, key, &reason, is_woken);
-        if !must_wait && self.store_requests().waits_for_store(cx, key) {
-            self.claims().begin_wait(cx, key, &reason, StartCondition::Store);
-            must_wait = true;
-        }
-        if must_wait {
-            // The permission may expire during the wait, and the start then has to ask again.
-            if let Some(wait) = self.table.run_mut(key).and_then(Run::start_wait_mut) {
-                wait.permission = permission;
-            }
-            return;
-        }
-
-        let Some(record) = self.table.record(key) else { return };
-        let version = record.dot;
-        let last = Epoch { birth: record.birth, run: record.value.run };
-        let prepared = self.permissions().take_prepared(cx, key, version);
-        let Some(run) = self.table.run_mut(key) else { return };
-        let waited_for = run.start_wait().and_then(|wait| match &wait.published {
-            Some(WaitingFor::Lock(holder)) => Some(holder.clone()),
-            _ => None,
-        });
-        let id = prepared.unwrap_or_else(|| cx.next_run());
-        // Each run gets a higher epoch, or watchers and callers would miss a restart.
-        run.launch(id, version, last, cx.now(), cx.obeys(Rule::RestartRaisesEpoch));
-        let id = key.id().clone();
-        let spec = run.spec().clone();
-        let epoch = run.epoch();
-        let run = run.id();
-
-        let (inherited, state_status) = self.transfers().state_for_run(cx, key, epoch, &reason);
-        self.table.raise_run(key, epoch.run);
-        self.table.add_run_id(run, key);
-        self.table.set_phase(key, Phase::Starting, cx.budget_mut());
-        if self.waiters.demand().is_admitted(key) {
-            // A child that was admitted for a waiting call holds an extra start slot, and must not take an ordinary one as well.
-            let now = cx.now();
-            cx.budget_mut().started(now, run);
-        }
-
-        cx.count().starts += 1;
-        let token = self.store.as_mut().and_then(|store| store.locks.assign(cx.now(), key, run));
-        let scope = self.table.scope();
-        let start = StartChild { scope, run, id, spec, epoch, reason, inherited, state_status, token, waited_for };
-        cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
-        self.claims().write_claim(cx, key, ClaimState::Starting);
-        if let Some(permission) = &permission {
-            self.permissions().report_unconfirmed(cx, key, &permission.silent);
-        }
-    }
-
     /// Tells a run to stop now. If it is stopping already, its stop no longer waits for its save. A run whose code is not running, such as
     /// one in a backoff, ends at once.
     pub(super) fn stop_run(&mut self, cx: &mut Context, key: &ChildKey, reason: StopReason) {
@@ -250,7 +140,10 @@ impl Runner<'_> {
                 Some(store) => store.reads.push(cx.now(), run, key, number, queries),
                 None => cx.output(Output::Found { run, number, result: Err(crate::error::LoadError::NoStore) }),
             },
-            ChildEvent::CheckToken => self.check_token(cx, key, run),
+            ChildEvent::CheckToken => {
+                let may_fail = self.kinds().is_better_off_elsewhere(run);
+                self.store_requests().check_token(cx, key, run, may_fail);
+            }
             ChildEvent::HasGrace(period) => self.stops().add_grace(cx, run, period),
             ChildEvent::Work(workload) => {
                 self.stops.set_workload(run, workload);
@@ -261,7 +154,7 @@ impl Runner<'_> {
                     self.continue_stop(cx, due);
                 }
             }
-            ChildEvent::AwaitsPermit(true) => self.begin_permit_wait(cx, key, run),
+            ChildEvent::AwaitsPermit(true) => self.permissions().begin_permit_wait(cx, key, run),
             ChildEvent::AwaitsPermit(false) => self.state.permit_waits.end(run),
             // A preparation has no run in the table, so the arms below would take its events for those of another run.
             _ if self.handle_preparing(cx, key, run, &event) => {}

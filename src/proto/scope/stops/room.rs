@@ -47,7 +47,7 @@ pub(super) struct Limits(OrdMap<Kind, Limit>);
 
 /// What the limit of its kind means for the next run of a child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Admission {
+enum Admission {
     /// The child has no limit, or has its room already.
     Unneeded,
     /// It has taken room, possibly beyond the limit.
@@ -182,8 +182,19 @@ impl StopsState {
 }
 
 impl Stops<'_> {
-    /// Gives the next run of a child room, or queues it. [`make_room`](Self::make_room) has to follow, unless it needs none.
-    pub(in super::super) fn admit(&mut self, cx: &Context, key: &ChildKey, is_woken: bool) -> Admission {
+    /// Gives the next run of a child room, or queues it. Returns whether it is queued. A dormant actor that `is_woken` counts as new.
+    pub(in super::super) fn waits_for_room(&mut self, cx: &mut Context, key: &ChildKey, is_woken: bool) -> bool {
+        let admission = self.admit(cx, key, is_woken);
+        if admission != Admission::Unneeded
+            && let Some(run) = self.table.run(key)
+        {
+            let kind = run.spec().kind.clone();
+            self.make_room(cx, &kind);
+        }
+        admission == Admission::Queued
+    }
+
+    fn admit(&mut self, cx: &Context, key: &ChildKey, is_woken: bool) -> Admission {
         if self.state.limits.0.is_empty() || cx.lacks(Rule::OnDemandIsLimited) {
             return Admission::Unneeded;
         }

@@ -300,7 +300,7 @@ impl Table {
         match self.local(key) {
             Local::Idle(previous) => *previous,
             Local::Waiting(round) => round.previous,
-            Local::Active(run) => run.start_wait()?.previous,
+            Local::Active(run) => run.waiting_start()?.previous,
         }
     }
 
@@ -315,7 +315,7 @@ impl Table {
             Local::Idle(previous) => *previous = Some(ended),
             Local::Waiting(round) => round.previous = Some(ended),
             Local::Active(run) => {
-                if let Some(wait) = run.start_wait_mut() {
+                if let Some(wait) = run.waiting_start_mut() {
                     wait.previous = Some(ended);
                 }
             }

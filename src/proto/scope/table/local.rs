@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::{Downtime, Round};
+use super::{Downtime, Round, StartWait};
 use crate::proto::base::start_budget::{Attempt, StartBudget};
 use crate::proto::crdt::ClaimState;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
@@ -53,24 +53,9 @@ pub(crate) enum Phase {
     Running,
     Stopping,
     /// The child's code is not running. The run holds no start slot, and ends at once if it is stopped.
-    Waiting(StartCondition),
-}
-
-/// What the next start of a run waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StartCondition {
-    /// Nothing: it is launched, or begins another wait, within this input.
-    Launch,
-    /// The end of the delay after a failure.
-    Backoff,
-    /// A slot of the start budget.
-    Slot,
-    /// The end of the resynchronisation after this node was declared down.
-    Resync,
-    /// Room under the limit of on-demand children.
-    Room,
-    /// The lock of an exclusive child, or the record of a temporary child's run.
-    Store,
+    ///
+    /// `None` lasts only within one input, until the run is launched or begins its next wait.
+    Waiting(Option<StartWait>),
 }
 
 impl Phase {
@@ -151,9 +136,9 @@ pub(crate) struct Run {
     may_have_ended_elsewhere: bool,
 }
 
-/// What a start waits for.
+/// What the claim of a waiting start tells the other members. Short waits are not published.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum WaitingFor {
+pub(crate) enum PublishedWait {
     /// The child's lock, which this node holds.
     Lock(Arc<str>),
     Room,
@@ -180,12 +165,12 @@ pub(crate) struct Confirmation {
 
 /// A start that waits for room or for the store.
 #[derive(Debug)]
-pub(crate) struct StartWait {
+pub(crate) struct WaitingStart {
     pub(crate) reason: StartReason,
     /// A run that has ended on another node during the wait.
     pub(crate) previous: Option<PreviousRun>,
     /// What this node's claim says about the wait.
-    pub(crate) published: Option<WaitingFor>,
+    pub(crate) published: Option<PublishedWait>,
     /// `None` for a restart in place, which needs none.
     pub(crate) permission: Option<Permission>,
 }
@@ -212,7 +197,7 @@ pub(crate) struct History {
     pub(crate) is_return_reported: bool,
     /// Since when a run on another node may have existed beside this one.
     pub(crate) duplicate_since: Option<Time>,
-    pub(crate) start_wait: Option<Box<StartWait>>,
+    pub(crate) waiting_start: Option<Box<WaitingStart>>,
     /// Whether the current run was told to stop because a newer one has loaded its state.
     pub(crate) is_superseded: bool,
     /// Why the current run makes no progress, although it is up.
@@ -228,7 +213,7 @@ impl Run {
     pub(crate) fn new(spec: Arc<Spec>, version: Dot, epoch: Epoch, now: Time) -> Self {
         Run {
             id: RunId(0),
-            phase: Phase::Waiting(StartCondition::Launch),
+            phase: Phase::Waiting(None),
             may_idle: spec.is_on_demand(),
             spec,
             version,
@@ -336,17 +321,17 @@ impl Run {
         self.history.as_deref_mut()
     }
 
-    pub(crate) fn start_wait(&self) -> Option<&StartWait> {
-        self.history.as_ref()?.start_wait.as_deref()
+    pub(crate) fn waiting_start(&self) -> Option<&WaitingStart> {
+        self.history.as_ref()?.waiting_start.as_deref()
     }
 
-    pub(crate) fn start_wait_mut(&mut self) -> Option<&mut StartWait> {
-        self.history.as_mut()?.start_wait.as_deref_mut()
+    pub(crate) fn waiting_start_mut(&mut self) -> Option<&mut WaitingStart> {
+        self.history.as_mut()?.waiting_start.as_deref_mut()
     }
 
     /// Whether it waits for room, and has not been given any.
     pub(crate) fn lacks_room(&self) -> bool {
-        self.phase == Phase::Waiting(StartCondition::Room) && self.room.is_none()
+        self.phase == Phase::Waiting(Some(StartWait::Room)) && self.room.is_none()
     }
 
     pub(crate) fn last_error(&self) -> Option<&Arc<str>> {
@@ -398,7 +383,7 @@ impl Run {
     pub(crate) fn take_over(&mut self, round: &mut Round, source: Option<InstanceId>, is_unconfirmed: bool) {
         self.predecessor = round.predecessor.or(source);
         self.downtime = std::mem::take(&mut round.downtime);
-        if let Some(wait) = self.start_wait_mut() {
+        if let Some(wait) = self.waiting_start_mut() {
             wait.previous = round.previous.or(wait.previous);
         }
         self.may_lack_state |= is_unconfirmed;
@@ -417,7 +402,7 @@ impl Run {
         self.is_replaced_without_work = false;
         if let Some(history) = &mut self.history {
             history.outlived_run = None;
-            history.start_wait = None;
+            history.waiting_start = None;
             history.stall = None;
             history.is_given_up = false;
         }

@@ -22,7 +22,7 @@ use crate::proto::base::start_budget::{LEVELS, SLOW_START};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{Capability, ChildKey, ClaimState};
 use crate::proto::scope::roster::Roster;
-use crate::proto::scope::table::{Phase, Slot, StartCondition, Table, has_run};
+use crate::proto::scope::table::{Phase, Slot, StartWait, Table, has_run};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
 use crate::spec::Spec;
@@ -379,7 +379,7 @@ pub(crate) fn blocked_spec<'t>(table: &'t Table, key: &ChildKey) -> Option<&'t S
 /// Whether only the start budget delays a child.
 fn lacks_slot(table: &Table, key: &ChildKey) -> bool {
     let is_queued = table.round(key).is_some_and(|round| round.is_queued() || round.slot == Slot::Awaited);
-    is_queued || table.run(key).is_some_and(|run| run.phase() == Phase::Waiting(StartCondition::Slot))
+    is_queued || table.run(key).is_some_and(|run| run.phase() == Phase::Waiting(Some(StartWait::RestartSlot)))
 }
 
 /// Sends the owner the version of an on-demand child that a call waits for, unless it is known to be starting. The owner either lacks it

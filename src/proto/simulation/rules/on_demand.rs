@@ -149,7 +149,7 @@ subject! {
     /// Without it: A takeover that waits for the store learns of a new child with its id, and starts that beyond the limit.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/start_wait.rs` `has_inherited_room`
+    /// - Code: `src/proto/scope/runner/waiting_start.rs` `has_inherited_room`
     /// - Scenario: `sim/regressions/on-demand-takeover-finds-a-new-child.toml`
     /// - Invariant: `nodes-keep-their-limit`
     /// - Profile: `on-demand`
@@ -161,7 +161,7 @@ subject! {
     /// survived.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/start_wait.rs` `renews_permission`
+    /// - Code: `src/proto/scope/runner/waiting_start.rs` `renews_permission`
     /// - Scenario: `sim/regressions/restart-waits-while-the-child-runs-elsewhere.toml`
     /// - Invariant: `no-overlap`
     /// - Profile: `on-demand`
@@ -214,7 +214,7 @@ subject! {
     /// Without it: A crash loads every actor of that node again.
     ///
     /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `lacks_demand`
+    /// - Code: `src/proto/scope/runner/offers.rs` `lacks_demand`
     /// - Scenario: `sim/regressions/actors-meet-a-crash.toml`
     /// - Invariant: `idle-actors-stay-dormant`
     /// - Profile: `on-demand`
@@ -225,7 +225,7 @@ subject! {
     /// Without it: Calls to a dormant actor time out.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `lacks_demand`
+    /// - Code: `src/proto/scope/runner/offers.rs` `lacks_demand`
     /// - Scenario: `sim/regressions/actors-meet-a-leave.toml`
     /// - Invariant: `ends-go-unnoticed`
     /// - Profile: `on-demand`
@@ -349,7 +349,7 @@ subject! {
     /// Without it: Each crash lets more actors run beyond `on_demand_max`.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `wakes_from_dormancy`
+    /// - Code: `src/proto/scope/runner/offers.rs` `wakes_from_dormancy`
     /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `a_dormant_actor_waits_for_room`
     /// - Scenario: `sim/regressions/actors-wake-on-a-full-node.toml`
     /// - Invariant: `nodes-keep-their-limit`
@@ -504,7 +504,7 @@ subject! {
     /// Without it: Long after such an ask was lost, a plain child starts without waiting for `confirm_timeout`.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `send_asks`
+    /// - Code: `src/proto/scope/runner/permission/sending.rs` `send_asks`
     /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_plain_child_waits_for_a_member_that_was_skipped`
     /// - Profile: `on-demand`
     /// - Unnoticed in random runs: that start is reported as unconfirmed

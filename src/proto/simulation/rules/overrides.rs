@@ -20,7 +20,7 @@ subject! {
     /// Without it: A suspended child runs.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `decide`
+    /// - Code: `src/proto/scope/runner/reconcile.rs` `decide_on_run`; `src/proto/scope/runner/waits.rs` `holds`
     /// - Test: `sim/tests/rules/moves/overrides.rs` `a_suspended_child_does_not_run`
     /// - Profile: `overrides`
     SuspendedChildrenDoNotRun,

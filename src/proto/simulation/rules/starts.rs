@@ -9,7 +9,7 @@ subject! {
     /// Without it: A child that moves runs twice.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `begin_round_for`
+    /// - Code: `src/proto/scope/runner/permission/asking.rs` `begin_round`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `the_owner_asks_before_it_starts`
     /// - Profile: `swarm`, within a few seeds
     Ask,
@@ -19,7 +19,7 @@ subject! {
     /// Without it: A draining runner is not asked, and the child runs twice.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `choose_targets`
+    /// - Code: `src/proto/scope/runner/permission/sending.rs` `choose_targets`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `every_member_is_asked_even_one_that_drains`
     /// - Profile: `swarm`, within a few seeds
     AskAll,
@@ -29,7 +29,7 @@ subject! {
     /// Without it: A lost Ask counts as permission.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `try_to_start`
+    /// - Code: `src/proto/scope/runner/permission/asking.rs` `check_answers`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `only_answers_count`
     /// - Profile: `swarm`, within a few seeds
     OnlyAnswersCount,
@@ -49,7 +49,7 @@ subject! {
     /// Without it: The runner stops too early, and the child runs nowhere for a while.
     ///
     /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `decide`
+    /// - Code: `src/proto/scope/runner/reconcile.rs` `decide_on_run`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_runner_stops_only_when_it_is_asked`
     /// - Profile: `swarm`
     /// - Unnoticed in random runs: a child that moves stops before its successor may start, so it is down for longer
@@ -137,7 +137,7 @@ subject! {
     /// Without it: After one lost answer the child never runs.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `ask`
+    /// - Code: `src/proto/scope/runner/permission/sending.rs` `plan_next_attempt`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_lost_answer_is_asked_for_again`
     /// - Profile: `swarm`
     RetryAsks,
@@ -159,7 +159,7 @@ subject! {
     /// Without it: Members that are busy with a batch of starts receive every Ask three times, and the batch takes minutes.
     ///
     /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `send_asks`
+    /// - Code: `src/proto/scope/runner/permission/sending.rs` `send_asks`
     /// - Test: `sim/tests/rules/cluster/overload.rs` `a_batch_starts_although_members_are_busy`
     /// - Profile: `swarm`
     /// - Unnoticed in random runs: a batch of starts takes longer under CPU contention
@@ -262,7 +262,7 @@ subject! {
     /// Without it: If the release of a claim is lost, the child never starts.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `try_to_start`
+    /// - Code: `src/proto/scope/runner/permission/asking.rs` `check_answers`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_lost_release_blocks_nobody`
     /// - Profile: `swarm`
     /// - Unnoticed in random runs: a lost release blocks the start until the next exchange, so the child is down for longer
@@ -273,7 +273,7 @@ subject! {
     /// Without it: After a partition, both runs continue, or one side tries to start the child forever.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `challenge`
+    /// - Code: `src/proto/scope/runner/duplicates.rs` `challenge`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `the_owner_asks_others_that_have_its_child_to_stop`
     /// - Profile: `swarm`
     /// - Covered by: `Rule::YieldToLaterRun`, because the earlier of two runs yields as soon as its node learns of the other
@@ -284,7 +284,7 @@ subject! {
     /// Without it: After a partition, the run with the lower epoch may survive.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `resolve_duplicate`
+    /// - Code: `src/proto/scope/runner/duplicates.rs` `resolve_duplicate`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_run_yields_to_a_later_one`
     /// - Profile: `swarm`
     /// - Covered by: `Rule::Challenge`, because the owner asks any other node that runs its child to stop it
@@ -296,7 +296,7 @@ subject! {
     /// A temporary child that waits for the store may never run.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `duplicate_claims`
+    /// - Code: `src/proto/scope/runner/duplicates.rs` `duplicate_claims`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_late_claim_does_not_end_a_recorded_start`
     /// - Scenario: `sim/regressions/late-claim-meets-a-temporary-start.toml`
     /// - Profile: `on-demand`
@@ -327,7 +327,7 @@ subject! {
     /// Without it: A moving child is down during its `init`, although that `init` may overlap the old run.
     ///
     /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/prepare.rs` `prepare`
+    /// - Code: `src/proto/scope/runner/permission/prepare.rs` `waits_for_preparation`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_slow_init_runs_first`
     /// - Profile: `swarm`
     InitFirst,
@@ -347,7 +347,7 @@ subject! {
     /// Without it: The child keeps running with the old spec.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `decide`
+    /// - Code: `src/proto/scope/runner/reconcile.rs` `decide_on_run`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `an_update_ends_the_run_of_the_old_spec`
     /// - Profile: `swarm`, within a few seeds
     UpdateEndsRun,
@@ -357,7 +357,7 @@ subject! {
     /// Without it: Two runs have the same epoch, so watchers and callers miss the restart.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/supervision.rs` `launch`
+    /// - Code: `src/proto/scope/runner/starting.rs` `launch`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `restarts_raise_the_epoch_and_are_limited`
     /// - Profile: `swarm`, within a few seeds
     RestartRaisesEpoch,
@@ -401,7 +401,7 @@ subject! {
     /// Without it: During a deployment, children are stopped for nodes that cannot run them, and then restart on their old nodes.
     ///
     /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/prepare.rs` `prepare`
+    /// - Code: `src/proto/scope/runner/permission/prepare.rs` `waits_for_preparation`
     /// - Test: `sim/tests/rules/starts/argument_decoding.rs` `arguments_are_read_before_a_child_is_stopped`
     /// - Profile: `swarm`
     ReadBeforeAsked,

@@ -78,7 +78,7 @@ subject! {
     /// Without it: If the store records the node late, a start beside a silent member is not reported as `StartedUnconfirmed`.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/start_wait.rs` `start_recorded`
+    /// - Code: `src/proto/scope/runner/waiting_start.rs` `take_expired_permission`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_recorded_start_reports_the_silent_members`
     /// - Scenario: `sim/regressions/temporary-start-waits-into-a-leave.toml`
     /// - Profile: `store`
@@ -292,7 +292,7 @@ subject! {
     /// Without it: A former owner waits for ever for the lock of a child that runs elsewhere.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `resolve_duplicate`
+    /// - Code: `src/proto/scope/runner/duplicates.rs` `resolve_duplicate`
     /// - Test: `sim/tests/rules/store/locks.rs` `only_the_owner_waits_for_a_held_lock`
     /// - Scenario: `sim/regressions/lock-is-awaited-beside-a-failing-owner.toml`
     /// - Profile: `store`

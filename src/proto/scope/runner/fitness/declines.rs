@@ -18,19 +18,11 @@ use crate::status::Event;
 const UNREADABLE_FOR: Duration = Duration::from_secs(15);
 
 impl Runner<'_> {
-    /// Declines a child until its kind works here.
-    pub(in super::super) fn decline_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
-        let Some(record) = self.table.record(key) else { return };
-        let record = self.state.fitness.of(&record.value.spec.kind);
-        if !record.needs_tests() {
-            // The pause before the first test counts from here.
-            record.tests = Tests { last: cx.now(), ..Tests::default() };
-        }
-        record.declined.insert(key.clone());
-        self.kinds().set_review_timer(cx);
-        match self.table.run(key) {
-            Some(_) => self.decline_run(cx, key, error),
-            None => self.kinds().decline_idle(cx, key, &error),
+    /// Declines a child that is active here, until its kind works here.
+    pub(super) fn decline_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+        if self.table.record(key).is_some() {
+            self.kinds().note_decline(cx, key);
+            self.decline_run(cx, key, error);
         }
     }
 
@@ -54,7 +46,7 @@ impl Runner<'_> {
     fn decline_run(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
         let Some(run) = self.table.run_mut(key) else { return };
         run.history().last_error = Some(error.clone());
-        if run.start_wait().is_some() {
+        if run.waiting_start().is_some() {
             // A decline that replaces a claim says that a run has ended, and this one has not begun.
             self.claims().release_claim(cx, key);
         }
@@ -71,6 +63,24 @@ impl Runner<'_> {
 }
 
 impl Kinds<'_> {
+    /// Declines a child that is idle here, until its kind works here.
+    pub(super) fn decline_idle_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
+        self.note_decline(cx, key);
+        self.decline_idle(cx, key, error);
+    }
+
+    /// Remembers a decline, so that a later test of the kind can end it.
+    fn note_decline(&mut self, cx: &mut Context, key: &ChildKey) {
+        let Some(record) = self.table.record(key) else { return };
+        let record = self.state.fitness.of(&record.value.spec.kind);
+        if !record.needs_tests() {
+            // The pause before the first test counts from here.
+            record.tests = Tests { last: cx.now(), ..Tests::default() };
+        }
+        record.declined.insert(key.clone());
+        self.set_review_timer(cx);
+    }
+
     /// Remembers a child whose saved state can't be read here, if it is on demand.
     pub(in super::super) fn note_unreadable_state(&mut self, now: Time, key: &ChildKey) {
         if self.table.run(key).is_some_and(|run| run.spec().is_on_demand()) {

@@ -144,9 +144,11 @@ impl Runner<'_> {
         self.state.fitness.of(&spec.kind).set_verdict(key, version, Attribution::Open(None));
         true
     }
+}
 
+impl Kinds<'_> {
     /// Declines a child whose `init` has failed here while it runs on another member.
-    pub(in super::super) fn decline_unprepared(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
+    pub(in super::super) fn decline_unprepared(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
         let Some(desired) = self.table.record(key) else { return };
         let version = desired.dot;
         let kind = desired.value.spec.kind.clone();
@@ -154,12 +156,10 @@ impl Runner<'_> {
         if tests.subject.as_ref() == Some(key) {
             tests.end_in_vain(cx.now());
         }
-        self.decline_for_now(cx, key, error);
+        self.decline_idle_for_now(cx, key, error);
         self.state.fitness.of(&kind).set_verdict(key, version, Attribution::Node);
     }
-}
 
-impl Kinds<'_> {
     fn count_failure(&mut self, now: Time, key: &ChildKey) -> Option<Failure> {
         let run = self.table.run_mut(key)?;
         let has_worked = run.phase() == Phase::Running && now.since(run.started()) >= WORKS_AFTER;

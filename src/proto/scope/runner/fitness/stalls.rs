@@ -6,12 +6,11 @@
 //! The child goes to one member after another, and stays on the last one that has not declined it. Unlike failed runs, that never leads
 //! to blame on a host: an outage of a few seconds would be blamed on every member that the child has passed meanwhile.
 
-use std::mem::discriminant;
 use std::sync::Arc;
 
 use super::record::{Attribution, FAILURES_MAX};
 use crate::proto::context::Context;
-use crate::proto::crdt::{ChildKey, ClaimState};
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Kinds, Runner};
 use crate::proto::scope::table::{Phase, Stall};
 use crate::proto::{Progress, Rule};
@@ -26,23 +25,14 @@ impl Runner<'_> {
         match progress {
             Progress::Made => {
                 run.end_failures();
-                self.set_stall(cx, key, None);
+                self.claims().set_stall(cx, key, None);
             }
-            Progress::Unproven => self.set_stall(cx, key, Some(Stall::Unproven)),
+            Progress::Unproven => self.claims().set_stall(cx, key, Some(Stall::Unproven)),
             Progress::Failed(error) => {
                 run.count_failure(cx.now(), false);
-                self.set_stall(cx, key, Some(Stall::Failed(error.clone())));
+                self.claims().set_stall(cx, key, Some(Stall::Failed(error.clone())));
                 self.give_up_if_failing(cx, key, error);
             }
-        }
-    }
-
-    fn set_stall(&mut self, cx: &mut Context, key: &ChildKey, stall: Option<Stall>) {
-        let Some(run) = self.table.run_mut(key) else { return };
-        // The text of an error may differ at each attempt, and is not worth a message to all members.
-        if run.stall().map(discriminant) != stall.as_ref().map(discriminant) {
-            run.history().stall = stall;
-            self.claims().write_claim(cx, key, ClaimState::Running);
         }
     }
 

@@ -16,13 +16,14 @@ use crate::spec::{Kind, Restart, Spec};
 pub(in super::super) const TRIED_MAX: usize = 3;
 
 impl Decisions<'_> {
-    /// Whether this node may leave a child that it owns on another member.
-    pub(in super::super) fn may_defer(&self, key: &ChildKey, spec: &Spec) -> bool {
+    /// Whether this node may have left a child that it owns on another member.
+    pub(in super::super) fn may_have_deferred(&self, key: &ChildKey, spec: &Spec) -> bool {
         let fitness = &self.state.fitness;
         let record = fitness.kinds.get(&spec.kind);
-        spec.restart == Restart::Temporary
+        let may_defer = spec.restart == Restart::Temporary
             || record.is_none_or(|record| !record.has_started || record.cases.contains_key(key))
-            || fitness.store.has_deferred
+            || fitness.store.has_deferred;
+        may_defer && self.table.is_claimed_elsewhere(key)
     }
 
     /// Whether a child waits for its next start here, and none of its kind has been up here.
@@ -33,8 +34,24 @@ impl Decisions<'_> {
 }
 
 impl Kinds<'_> {
+    /// Leaves an idle child that this node owns to another member, if its kind may fail here. Returns whether it has.
+    pub(in super::super) fn defers_or_declines(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let Some(record) = self.table.record(key) else { return false };
+        let version = record.dot;
+        let spec = record.value.spec.clone();
+        match self.course(cx, key, &spec, version) {
+            Course::Take => false,
+            Course::Defer => true,
+            Course::Decline(error) => {
+                cx.count().failing_declined += 1;
+                self.decline_idle_for_now(cx, key, &error);
+                true
+            }
+        }
+    }
+
     /// Decides what to do with an idle child that this node owns.
-    pub(in super::super) fn course(&mut self, cx: &Context, key: &ChildKey, spec: &Spec, version: Dot) -> Course {
+    fn course(&mut self, cx: &Context, key: &ChildKey, spec: &Spec, version: Dot) -> Course {
         let doubts_store = self.doubts_store_for(cx, &spec.kind);
         let record = self.state.fitness.kinds.get(&spec.kind);
         let is_kept_away =

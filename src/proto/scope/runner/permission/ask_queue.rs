@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::runner::{Permissions, Runner, RunnerState};
+use crate::proto::scope::runner::{Decisions, Permissions, Runner, RunnerState};
 use crate::proto::scope::table::Slot;
 use crate::proto::{InstanceId, Rule, Time, Wakeup};
 
@@ -87,26 +87,43 @@ fn tick(cx: &Context) -> Duration {
 impl Runner<'_> {
     /// Lets queued rounds ask, as far as the limits allow.
     pub(crate) fn ask_more(&mut self, cx: &mut Context) {
-        if !self.state.ask_queue.has_timer && !self.state.ask_queue.is_empty() {
-            self.dequeue_rounds(cx, IMMEDIATE_PER_TICK);
+        let queue = &mut self.state.ask_queue;
+        if queue.has_timer || queue.is_empty() {
+            return;
+        }
+        if cx.now().since(queue.tick_began) >= tick(cx) {
+            queue.begin_tick(cx.now());
+        }
+        while let Some((key, number)) = self.permissions().dequeue_round(cx, IMMEDIATE_PER_TICK) {
+            self.ask(cx, &key, number);
         }
     }
 
     /// Lets the rounds ask that have queued up during a tick.
     pub(crate) fn end_ask_tick(&mut self, cx: &mut Context) {
         self.state.ask_queue.begin_tick(cx.now());
-        self.dequeue_rounds(cx, BATCHED_PER_TICK);
-    }
-
-    fn dequeue_rounds(&mut self, cx: &mut Context, per_tick: u32) {
-        if cx.now().since(self.state.ask_queue.tick_began) >= tick(cx) {
-            self.state.ask_queue.begin_tick(cx.now());
+        while let Some((key, number)) = self.permissions().dequeue_round(cx, BATCHED_PER_TICK) {
+            self.ask(cx, &key, number);
         }
+    }
+}
 
-        let asking_max = asking_max(cx);
-        while self.state.ask_queue.asking < asking_max.min(cx.budget().rounds_max()) {
-            let asks = &mut self.state.ask_queue;
-            let Some(key) = asks.queue.pop_front() else { return };
+impl Decisions<'_> {
+    /// Whether a round is queued, is parked, or waits for a start slot.
+    pub(in super::super) fn awaits_turn(self, key: &ChildKey) -> bool {
+        self.table.round(key).is_some_and(|round| round.is_queued() || round.slot == Slot::Awaited)
+    }
+}
+
+impl Permissions<'_> {
+    /// Takes the next round from the queue, if the limits let it ask. Returns its child and its number.
+    fn dequeue_round(&mut self, cx: &mut Context, per_tick: u32) -> Option<(ChildKey, u32)> {
+        let asks = &mut self.state.ask_queue;
+        if asks.asking >= asking_max(cx).min(cx.budget().rounds_max()) {
+            return None;
+        }
+        loop {
+            let key = asks.queue.pop_front()?;
             shrink(&mut asks.queue);
             let Some(round) = self.table.round_mut(&key).filter(|round| round.is_queued()) else { continue };
             // A small cluster needs no pacing: what does not fit into two datagrams goes over TCP.
@@ -114,7 +131,7 @@ impl Runner<'_> {
                 asks.queue.push_front(key);
                 asks.has_timer = true;
                 cx.set_scope_timer(self.table.scope(), tick(cx), Wakeup::Ask, ScopeTimer::AskTick);
-                return;
+                return None;
             }
 
             round.is_counted = true;
@@ -122,12 +139,10 @@ impl Runner<'_> {
             asks.asking += 1;
             asks.began_in_tick += 1;
             let number = round.number;
-            self.ask(cx, &key, number);
+            return Some((key, number));
         }
     }
-}
 
-impl Permissions<'_> {
     /// Puts a round back at the head of the queue if the limit has fallen below the number that are asking. Returns whether it has.
     pub(in super::super) fn requeue_if_crowded(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let is_crowded = self.state.ask_queue.asking > asking_max(cx);

@@ -5,7 +5,6 @@
 //! Both run the user's code, so the result arrives later as an event. The rest is a normal start. A preparation may be dropped at any time.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use crate::logging::line;
 use crate::proto::context::Context;
@@ -13,7 +12,7 @@ use crate::proto::crdt::{BucketMap, ChildKey, ClaimState};
 use crate::proto::scope::runner::supervision::start_error;
 use crate::proto::scope::runner::{Permissions, Runner};
 use crate::proto::{ChildEvent, Dot, Epoch, Output, Rule, RunId, StartChild};
-use crate::spec::{Shutdown, Spec};
+use crate::spec::Shutdown;
 use crate::status::Event;
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
 
@@ -88,41 +87,6 @@ impl Preparations {
 }
 
 impl Runner<'_> {
-    /// Begins to start a child that this node owns, after the preparation that it needs.
-    pub(in super::super) fn prepare(&mut self, cx: &mut Context, key: &ChildKey, version: Dot, spec: &Arc<Spec>) {
-        let from = if spec.inits_first() { self.table.up_elsewhere(key) } else { None };
-        match self.state.preparations.get(key) {
-            // With no run left to replace, it starts like any other child and need not queue.
-            Some((_, Stage::Queued)) if from.is_none() => {
-                self.state.preparations.remove(key);
-            }
-            Some((_, Stage::Ready(_))) => {
-                self.begin_round(cx, key);
-                return;
-            }
-            Some(_) => return,
-            None => {}
-        }
-
-        // A child that will wait for its node is only stopped there.
-        let replaces_run = from.is_some() && self.owners().awaited_after(cx.now(), key, from).is_none();
-        let is_elsewhere = || self.table.foreign_claims(key).any(|(_, claim)| claim.state != ClaimState::Stopping);
-        // Both preparations precede the Asks, which stop the old run. The child then stays up during its `init`,
-        // and is not stopped for a node that can't decode its arguments.
-        if replaces_run && cx.obeys(Rule::InitFirst) {
-            self.state.preparations.set(key, version, Stage::Queued);
-            self.state.preparations.queue.push_back(key.clone());
-            self.permissions().prepare_more(cx);
-        } else if !spec.args.is_empty() && is_elsewhere() && cx.obeys(Rule::ReadBeforeAsked) {
-            let run = cx.next_run();
-            self.table.add_run_id(run, key);
-            self.state.preparations.set(key, version, Stage::Decoding(run));
-            cx.output(Output::ReadArguments { scope: self.table.scope(), run, spec: spec.clone() });
-        } else {
-            self.begin_round(cx, key);
-        }
-    }
-
     /// Handles an event if it is from a preparation. Returns whether it has.
     pub(in super::super) fn handle_preparing(
         &mut self,
@@ -156,7 +120,7 @@ impl Runner<'_> {
         let is_due = current.is_some_and(|record| !self.owners().awaits_stage(key, &record.value.spec));
         match error {
             _ if !is_due || !self.table.is_idle(key) || !self.table.is_owner(key) => self.table.mark(key),
-            None => self.begin_round(cx, key),
+            None => self.begin_round(cx, key, None),
             Some(error) if stage == Stage::Decoding(run) => self.decline_unreadable(cx, key, error),
             Some(error) if self.table.is_claimed_elsewhere(key) => {
                 line!(
@@ -164,7 +128,7 @@ impl Runner<'_> {
                     [id = key.id().clone(), error = error.clone()],
                     warn!(child = %id, %error, "child can't start here, so it stays where it runs; see its error")
                 );
-                self.decline_unprepared(cx, key, error.clone());
+                self.kinds().decline_unprepared(cx, key, &error);
                 cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
             }
             Some(_) => self.table.mark(key),
@@ -175,6 +139,44 @@ impl Runner<'_> {
 }
 
 impl Permissions<'_> {
+    /// Begins the preparation that a child needs before its round. Returns whether the round has to wait for a preparation.
+    pub(in super::super) fn waits_for_preparation(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let Some(record) = self.table.record(key) else { return false };
+        let version = record.dot;
+        let spec = record.value.spec.clone();
+        let from = if spec.inits_first() { self.table.up_elsewhere(key) } else { None };
+        match self.state.preparations.get(key) {
+            // With no run left to replace, it starts like any other child and need not queue.
+            Some((_, Stage::Queued)) if from.is_none() => {
+                self.state.preparations.remove(key);
+            }
+            Some((_, Stage::Ready(_))) => return false,
+            Some(_) => return true,
+            None => {}
+        }
+
+        // A child that will wait for its node is only stopped there.
+        let owners = self.placement.owners(self.table, self.roster);
+        let replaces_run = from.is_some() && owners.awaited_after(cx.now(), key, from).is_none();
+        let is_elsewhere = || self.table.foreign_claims(key).any(|(_, claim)| claim.state != ClaimState::Stopping);
+        // Both preparations precede the Asks, which stop the old run. The child then stays up during its `init`,
+        // and is not stopped for a node that can't decode its arguments.
+        if replaces_run && cx.obeys(Rule::InitFirst) {
+            self.state.preparations.set(key, version, Stage::Queued);
+            self.state.preparations.queue.push_back(key.clone());
+            self.prepare_more(cx);
+            true
+        } else if !spec.args.is_empty() && is_elsewhere() && cx.obeys(Rule::ReadBeforeAsked) {
+            let run = cx.next_run();
+            self.table.add_run_id(run, key);
+            self.state.preparations.set(key, version, Stage::Decoding(run));
+            cx.output(Output::ReadArguments { scope: self.table.scope(), run, spec });
+            true
+        } else {
+            false
+        }
+    }
+
     /// Prepares as many children at once as may start at once.
     fn prepare_more(&mut self, cx: &mut Context) {
         while self.state.preparations.in_init < cx.budget().max()

@@ -11,8 +11,8 @@ use crate::proto::Time;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::runner::{Permissions, Runner, RunnerState};
-use crate::proto::scope::table::{Phase, Slot, StartCondition};
+use crate::proto::scope::runner::{Decisions, Permissions, Runner, RunnerState};
+use crate::proto::scope::table::{Phase, Slot, StartWait};
 
 /// One queue for each kind of [`Attempt`], with the time since which each child has waited.
 #[derive(Debug, Default)]
@@ -52,7 +52,7 @@ impl Runner<'_> {
                 self.permissions().take_slot(cx, &key);
                 self.ask(cx, &key, number);
             }
-        } else if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Waiting(StartCondition::Slot)) {
+        } else if self.table.run(&key).is_some_and(|run| run.phase() == Phase::Waiting(Some(StartWait::RestartSlot))) {
             self.restart_held(cx, &key);
         }
         cx.budget_mut().granted();
@@ -75,7 +75,7 @@ impl Runner<'_> {
     /// Continues the restart of a run that has got its slot.
     fn restart_held(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(id) = self.table.run(key).map(|run| run.id()) else { return };
-        self.table.set_phase(key, Phase::Waiting(StartCondition::Launch), cx.budget_mut());
+        self.table.set_phase(key, Phase::Waiting(None), cx.budget_mut());
         self.end_backoff(cx, key, id);
     }
 }
@@ -119,9 +119,9 @@ impl Permissions<'_> {
             attempt = Attempt::First;
             round.slot = Slot::Awaited;
         } else if let Some(run) = self.table.run(key) {
-            was_queued = run.phase() == Phase::Waiting(StartCondition::Slot);
+            was_queued = run.phase() == Phase::Waiting(Some(StartWait::RestartSlot));
             attempt = run.attempt();
-            self.table.set_phase(key, Phase::Waiting(StartCondition::Slot), cx.budget_mut());
+            self.table.set_phase(key, Phase::Waiting(Some(StartWait::RestartSlot)), cx.budget_mut());
         } else {
             return;
         }
@@ -139,5 +139,12 @@ impl Permissions<'_> {
 
     pub(in super::super) fn waits_for_slot(&self, key: &ChildKey) -> bool {
         self.table.round(key).is_some_and(|round| round.slot == Slot::Awaited)
+    }
+}
+
+impl Decisions<'_> {
+    /// Whether a round has no start slot, and can't take one now.
+    pub(in super::super) fn lacks_slot(self, cx: &Context, key: &ChildKey) -> bool {
+        self.table.round(key).is_some_and(|round| !round.slot.was_granted()) && !cx.budget().may_take()
     }
 }

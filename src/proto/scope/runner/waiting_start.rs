@@ -7,40 +7,26 @@
 use super::{Claims, Decisions, Permissions, Runner};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::table::{Phase, Run, StartCondition, StartWait, WaitingFor, has_run};
-use crate::proto::{Rule, Time};
+use crate::proto::scope::table::{Phase, PublishedWait, Run, StartWait, WaitingStart, has_run};
+use crate::proto::{InstanceId, Rule, Time};
 use crate::status::reasons::StartReason;
 
 impl Runner<'_> {
     /// Begins a new round for a start whose permission has expired. Returns whether it has.
     pub(super) fn renews_permission(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let has_expired = |wait: &StartWait| match &wait.permission {
+        let has_expired = |wait: &WaitingStart| match &wait.permission {
             Some(permission) => permission.until <= cx.now(),
             // A restart in place needs no permission, unless another node has run the child meanwhile: a third may be running it now.
             None => wait.previous.is_some() && cx.obeys(Rule::OvertakenRestartsAsk),
         };
-        let is_expired =
-            self.table.run(key).and_then(Run::start_wait).is_some_and(has_expired) && self.table.record(key).is_some();
+        let is_expired = self.table.run(key).and_then(Run::waiting_start).is_some_and(has_expired)
+            && self.table.record(key).is_some();
         if is_expired {
             let run = self.table.take_run(key, cx.budget_mut());
-            self.begin_round_for(cx, key, run);
+            self.begin_round(cx, key, run);
             self.table.mark(key);
         }
         is_expired
-    }
-
-    /// Starts a temporary child whose permission has expired, on a node that is not its owner any more.
-    ///
-    /// It does not ask again, because the store lets no other node run this version. A member that was silent when it asked may still run
-    /// an earlier version, so the start is as unconfirmed as it was then.
-    pub(super) fn start_recorded(&mut self, cx: &mut Context, key: &ChildKey) {
-        let waiting_run = self.table.round_mut(key).and_then(|round| round.waiting_run.as_mut());
-        let expired = waiting_run.and_then(|run| run.start_wait_mut()?.permission.take());
-        let silent = match expired {
-            Some(permission) if cx.obeys(Rule::RecordedStartsStayUnconfirmed) => permission.silent,
-            _ => Vec::new(),
-        };
-        self.start_run(cx, key, silent);
     }
 
     /// Gives up the claim, the lock and the room of a run that will not start.
@@ -54,7 +40,7 @@ impl Runner<'_> {
     /// Continues a start that has waited.
     pub(crate) fn continue_start(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(run) = self.table.run(key) else { return };
-        if run.start_wait().is_none() || run.phase() == Phase::Waiting(StartCondition::Slot) {
+        if run.waiting_start().is_none() || run.phase() == Phase::Waiting(Some(StartWait::RestartSlot)) {
             return;
         }
 
@@ -91,19 +77,19 @@ impl Decisions<'_> {
 
 impl Claims<'_> {
     /// Makes a start wait. One that has waited before keeps its start reason.
-    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: StartCondition) {
-        self.table.set_phase(key, Phase::Waiting(wait), cx.budget_mut());
-        let Some(run) = self.table.run_mut(key).filter(|run| run.start_wait().is_none()) else { return };
-        let wait = StartWait { reason: reason.clone(), previous: None, published: None, permission: None };
-        run.history().start_wait = Some(Box::new(wait));
+    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: StartWait) {
+        self.table.set_phase(key, Phase::Waiting(Some(wait)), cx.budget_mut());
+        let Some(run) = self.table.run_mut(key).filter(|run| run.waiting_start().is_none()) else { return };
+        let wait = WaitingStart { reason: reason.clone(), previous: None, published: None, permission: None };
+        run.history().waiting_start = Some(Box::new(wait));
         if self.table.claim(key, self.table.me()).is_some() {
             self.write_claim(cx, key, ClaimState::Backoff);
         }
     }
 
     /// Publishes what a start waits for.
-    pub(crate) fn note_wait(&mut self, cx: &mut Context, key: &ChildKey, what: WaitingFor) {
-        let wait = self.table.run_mut(key).and_then(Run::start_wait_mut);
+    pub(crate) fn note_wait(&mut self, cx: &mut Context, key: &ChildKey, what: PublishedWait) {
+        let wait = self.table.run_mut(key).and_then(Run::waiting_start_mut);
         if let Some(wait) = wait.filter(|wait| wait.published.as_ref() != Some(&what)) {
             wait.published = Some(what);
             self.write_claim(cx, key, ClaimState::Backoff);
@@ -112,10 +98,21 @@ impl Claims<'_> {
 }
 
 impl Permissions<'_> {
+    /// Takes the expired permission of a temporary child that starts without asking again, and returns the members that were silent then.
+    /// Such a member may still run an earlier version, so the start is as unconfirmed as it was.
+    pub(super) fn take_expired_permission(&mut self, cx: &Context, key: &ChildKey) -> Vec<InstanceId> {
+        let waiting_run = self.table.round_mut(key).and_then(|round| round.waiting_run.as_mut());
+        let expired = waiting_run.and_then(|run| run.waiting_start_mut()?.permission.take());
+        match expired {
+            Some(permission) if cx.obeys(Rule::RecordedStartsStayUnconfirmed) => permission.silent,
+            _ => Vec::new(),
+        }
+    }
+
     /// Lets the permissions of all waiting starts expire now.
     pub(super) fn expire_permissions(&mut self) {
         for key in self.table.unstable() {
-            let permission = self.table.run_mut(&key).and_then(|run| run.start_wait_mut()?.permission.as_mut());
+            let permission = self.table.run_mut(&key).and_then(|run| run.waiting_start_mut()?.permission.as_mut());
             if let Some(permission) = permission {
                 permission.until = Time::ZERO;
             }
