@@ -1,4 +1,4 @@
-//! Which member owns each child: the first eligible one in rendezvous order. The result is cached in the table.
+//! Which member owns each child: usually the first eligible one in rendezvous order (`sources`). The result is cached in the table.
 //!
 //! Placement only picks owners and marks children as dirty. It starts and stops nothing.
 
@@ -16,6 +16,7 @@ mod groups;
 mod node_wait;
 mod preferences;
 mod review;
+mod sources;
 mod staying;
 mod trials;
 mod verdicts;
@@ -25,6 +26,7 @@ use node_wait::NodeWaits;
 use preferences::Preferences;
 pub(crate) use preferences::{Choice, PLACE_WAIT, PREFERENCES_MAX};
 use review::Review;
+use sources::Seat;
 pub(crate) use trials::{Hold, Trial};
 
 /// What decides owners beside the rendezvous order: groups, absent nodes, children that stay or were moved, and trials. It also has the
@@ -53,20 +55,12 @@ pub(crate) struct Owners<'a> {
 impl Owners<'_> {
     /// Computes the owner of a child, ignoring its group.
     pub(super) fn find(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
-        if let Some(owner) = self.chosen_owner(key, spec, version) {
-            return Some(owner);
-        }
-        self.find_unmoved(key, spec, version)
+        self.choose(key, spec, version, Seat::Unspread, |_| true)
     }
 
     /// Like [`find`](Self::find), without preferences and trials.
     fn find_unmoved(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
-        self.find_eligible(key, spec, version).or_else(|| self.find_lingering(key, spec, version))
-    }
-
-    /// Returns the owner of a child that is tried apart or was moved, which does not follow from any score.
-    fn chosen_owner(self, key: &ChildKey, spec: &Spec, version: Dot) -> Option<InstanceId> {
-        self.trial_owner(key).or_else(|| self.preferred_owner(key, spec, version).map(|(owner, _)| owner))
+        self.choose(key, spec, version, Seat::Unspread, |source| !source.is_move())
     }
 
     /// Returns the first lingering member that can run an on-demand child. Running work may call it, and would fail without it.

@@ -8,6 +8,7 @@
 
 use std::ops::Bound;
 
+use super::sources::Seat;
 use super::{Owners, Placement};
 use crate::error::SpecError;
 use crate::logging::line;
@@ -179,9 +180,9 @@ impl Owners<'_> {
     pub(super) fn spread(self, children: &[(ChildKey, Dot)]) -> Vec<(ChildKey, Option<InstanceId>)> {
         let Some(first) = children.first().and_then(|(key, _)| self.table.record(key)) else { return Vec::new() };
         let mut owners = self.seats(children);
-        // A child with a chosen owner keeps its seat, so that no other child moves.
+        // A child that was moved or is on trial keeps its seat, so that no other child moves.
         for ((key, version), (_, owner)) in children.iter().zip(&mut owners) {
-            *owner = self.chosen_owner(key, &first.value.spec, *version).or(*owner);
+            *owner = self.choose(key, &first.value.spec, *version, Seat::Spread(*owner), |_| true);
         }
         owners
     }

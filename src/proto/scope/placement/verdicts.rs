@@ -1,6 +1,7 @@
 //! Placement as operators see it: each member's verdict for a child, and owners computed without the cache.
 
 use super::Owners;
+use super::sources::{Seat, Source};
 use crate::admin::{Candidate, Verdict};
 use crate::proto::InstanceId;
 use crate::proto::base::ordered::OrdMap;
@@ -8,6 +9,7 @@ use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement as rendezvous;
 use crate::proto::scope::roster::Roster;
 use crate::proto::wire::preferences::Mover;
+use crate::spec::Spec;
 
 /// The seats of the children of the groups that have been spread so far.
 pub(crate) type SpreadGroups<'a> = OrdMap<&'a str, OrdMap<ChildKey, Option<InstanceId>>>;
@@ -21,12 +23,13 @@ impl Owners<'_> {
         record: &'a Record<Desired>,
         groups: &mut SpreadGroups<'a>,
     ) -> Option<InstanceId> {
-        let unmoved = self.unmoved_owner(key, record, groups);
-        let is_new = unmoved.is_some_and(|owner| present.get(owner).is_none());
-        let preferred = self.preferred_owner(key, &record.value.spec, record.dot);
+        let spec = &record.value.spec;
+        let seat = self.seat(key, spec, groups);
         // The balancer gives a child up to a new place.
-        let lasting = preferred.filter(|(_, mover)| *mover == Mover::Operator || !is_new);
-        self.trial_owner(key).or(lasting.map(|(owner, _)| owner)).or(unmoved)
+        let is_balanced = matches!(self.preferred_owner(key, spec, record.dot), Some((_, Mover::Balancer)));
+        let is_given_up =
+            is_balanced && self.unmoved_owner(key, record, groups).is_some_and(|owner| present.get(owner).is_none());
+        self.choose(key, spec, record.dot, seat, |source| source != Source::Preference || !is_given_up)
     }
 
     /// Computes the owner that a child would have without preferences and trials.
@@ -37,13 +40,15 @@ impl Owners<'_> {
         groups: &mut SpreadGroups<'a>,
     ) -> Option<InstanceId> {
         let spec = &record.value.spec;
-        if let Some(name) = spec.group() {
-            let owners = groups.entry(name).or_insert_with(|| self.seats(&self.to_spread(name)).into_iter().collect());
-            if let Some(owner) = owners.get(key) {
-                return *owner;
-            }
-        }
-        self.find_unmoved(key, spec, record.dot)
+        let seat = self.seat(key, spec, groups);
+        self.choose(key, spec, record.dot, seat, |source| !source.is_move())
+    }
+
+    /// Returns the seat of a child, and spreads its group first if that has not been done.
+    fn seat<'a>(self, key: &ChildKey, spec: &'a Spec, groups: &mut SpreadGroups<'a>) -> Seat {
+        let Some(name) = spec.group() else { return Seat::Unspread };
+        let owners = groups.entry(name).or_insert_with(|| self.seats(&self.to_spread(name)).into_iter().collect());
+        owners.get(key).map_or(Seat::Unspread, |owner| Seat::Spread(*owner))
     }
 
     /// Returns all members in placement order, each with its verdict.
@@ -57,7 +62,7 @@ impl Owners<'_> {
         });
 
         let mut ordered = rendezvous::order(key.hash(), members);
-        let chosen = self.chosen_owner(key, spec, record.dot);
+        let chosen = self.choose(key, spec, record.dot, Seat::Unspread, Source::is_move);
         if let Some(position) = ordered.iter().position(|(instance, _)| chosen == Some(*instance)) {
             ordered[..=position].rotate_right(1);
         }
