@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+mod deserialize;
 mod durations;
 mod environment;
 mod fields;

@@ -1,19 +1,14 @@
-//! What every command needs: the output, the configuration, and clients for the chosen scopes.
+//! What every command needs: the output, the configuration and the common arguments.
 
 use std::sync::OnceLock;
-use std::time::Duration;
 
-use haulout::{ChildId, Client, Config};
+use haulout::{ChildId, Config};
 use haulout_console::json;
 
 use crate::arguments::Common;
-use crate::discovery::reach;
 use crate::failure::{Failure, Result};
 use crate::output::Output;
 use crate::sqlite_log::NewLog;
-
-/// Each search for new scopes opens a connection and asks every node.
-const DISCOVERY_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) struct Context {
     /// It is read once, because the file may be a pipe.
@@ -22,18 +17,6 @@ pub(crate) struct Context {
     pub(crate) out: Output,
     /// It is set if the command is the first to open an SQLite file.
     pub(crate) sqlite_log: OnceLock<NewLog>,
-}
-
-#[allow(clippy::disallowed_methods, reason = "it only names the operator in the nodes' logs")]
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
-}
-
-/// Returns the name under which the nodes log this program's commands.
-fn operator(tool: &str) -> String {
-    let user = variable("SUDO_USER").or_else(|| variable("USER")).or_else(|| variable("USERNAME"));
-    let host = variable("HOSTNAME").or_else(|| std::fs::read_to_string("/proc/sys/kernel/hostname").ok());
-    format!("{}@{} ({tool})", user.as_deref().unwrap_or("somebody"), host.as_deref().map_or("somewhere", str::trim))
 }
 
 impl Context {
@@ -68,75 +51,5 @@ impl Context {
     /// Returns the scope that `--scope` names.
     pub(crate) fn scope(&self) -> Option<&str> {
         self.common.scope.as_deref()
-    }
-
-    /// Connects to the scope that `--scope` names, or else to all.
-    pub(crate) async fn clients(&self, tool: &str) -> Result<Vec<Client>> {
-        if let Some(scope) = self.scope() {
-            return Ok(vec![self.client_of(scope, tool).await?]);
-        }
-        let (scopes, config) = reach(self, Client::scopes).await?;
-        let mut clients = Vec::new();
-        for scope in scopes {
-            clients.push(Client::connect_as_operator(config.clone(), scope, &operator(tool)).await?);
-        }
-        Ok(clients)
-    }
-
-    /// Connects to each scope that appears besides the `known` ones, unless `--scope` names one. It never ends.
-    pub(crate) async fn watch_scopes(&self, mut known: Vec<String>, found: impl Fn(Client)) -> Result {
-        if self.scope().is_some() {
-            return std::future::pending().await;
-        }
-        let mut working = None;
-        loop {
-            tokio::time::sleep(DISCOVERY_INTERVAL).await;
-            // The clients of the known scopes report an outage.
-            let Ok((scopes, config)) = self.scopes_again(working.take()).await else { continue };
-            for scope in scopes {
-                if !known.contains(&scope)
-                    && let Ok(client) =
-                        Client::connect_as_operator(config.clone(), &scope, &operator("command line")).await
-                {
-                    known.push(scope);
-                    found(client);
-                }
-            }
-            working = Some(config);
-        }
-    }
-
-    /// Lists the scopes. It first tries the configuration that worked last time, which may save a login to the database.
-    async fn scopes_again(&self, working: Option<Config>) -> Result<(Vec<String>, Config)> {
-        if let Some(config) = working
-            && let Ok(scopes) = Client::scopes(config.clone()).await
-        {
-            return Ok((scopes, config));
-        }
-        reach(self, Client::scopes).await
-    }
-
-    /// Connects to the scope that `--scope` names, or else to the only one.
-    pub(crate) async fn client(&self) -> Result<Client> {
-        if let Some(scope) = self.scope() {
-            return self.client_of(scope, "command line").await;
-        }
-        let (scopes, config) = reach(self, Client::scopes).await?;
-        Ok(Client::connect_as_operator(config, only(scopes)?, &operator("command line")).await?)
-    }
-
-    async fn client_of(&self, scope: &str, tool: &str) -> Result<Client> {
-        let name = operator(tool);
-        let (client, _) = reach(self, |config| Client::connect_as_operator(config, scope, &name)).await?;
-        Ok(client)
-    }
-}
-
-/// Returns the only scope, or asks for a choice.
-pub(crate) fn only(mut scopes: Vec<String>) -> Result<String> {
-    match scopes.pop() {
-        Some(scope) if scopes.is_empty() => Ok(scope),
-        Some(last) => Err(Failure::usage(format_args!("choose a scope with --scope: {} or {last}", scopes.join(", ")))),
-        None => Err(Failure::usage("there is no scope")),
     }
 }

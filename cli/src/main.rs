@@ -1,6 +1,7 @@
 //! `haulout`: inspects and changes a running cluster, as a client. `docs/operating.md` is its manual.
 
 mod arguments;
+mod clients;
 mod commands;
 mod context;
 mod database;

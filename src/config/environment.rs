@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use super::fields::{LIMITS, NODE};
+use super::fields::{LIMITS, NODE, SECURITY};
 use super::value::Value;
 use super::{Config, ConfigError, security};
 use crate::config::key::bare;
@@ -71,7 +71,7 @@ fn from_variables(all: impl Iterator<Item = (OsString, OsString)>) -> (Result<Co
             (field.set)(&mut config, value)
         } else if let Some(field) = LIMITS.iter().find(|field| is("limits", field.name)) {
             (field.set)(&mut config.limits, value)
-        } else if let Some(field) = security::NAMES.into_iter().find(|field| is("security", field)) {
+        } else if let Some(field) = SECURITY.into_iter().find(|field| is("security", field)) {
             secured.push((field.to_owned(), value));
             Ok(())
         } else if name == "STORE" {
@@ -112,7 +112,7 @@ fn variable(table: &str, field: &str) -> String {
 fn with_suggestion(name: &str) -> String {
     let node = NODE.iter().map(|field| variable("", field.name));
     let limits = LIMITS.iter().map(|field| variable("limits", field.name));
-    let all: Vec<String> = node.chain(limits).chain(security::NAMES.map(|field| variable("security", field))).collect();
+    let all: Vec<String> = node.chain(limits).chain(SECURITY.map(|field| variable("security", field))).collect();
     // First look for a name that only lacks its table, such as `HAULOUT_KEYS` or `HAULOUT_CHILDREN_MAX`.
     let below = all.iter().find(|field| field.split_once('_').is_some_and(|(_, field)| field == name));
     match below.map(String::as_str).or_else(|| nearest(name, all.iter().map(String::as_str))) {

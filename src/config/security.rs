@@ -6,13 +6,10 @@ use std::path::PathBuf;
 use serde::Serialize;
 use serde::de::{Deserialize, Deserializer, Error};
 
-use super::fields::unknown;
+use super::fields::{SECURITY, unknown};
 use super::value::Value;
 use crate::config::key::{self, Key};
 use crate::config::redact::quoted;
-
-/// The fields of the `security` table.
-pub(super) const NAMES: [&str; 5] = ["mode", "allow_beyond_loopback", "keys", "file", "env"];
 
 /// A string of at least this length is treated as a possible key if it is written where keys belong.
 const SECRET_BYTES_MIN: usize = 16;
@@ -129,10 +126,10 @@ pub(super) fn read(value: Value, field_name: impl Fn(&str) -> String) -> Result<
     let mut written = RawSecurity::default();
     let mut errors = Vec::new();
     for (name, value) in entries {
-        let taken = if NAMES.contains(&name.as_str()) || name == "reasons" {
+        let taken = if SECURITY.contains(&name.as_str()) || name == "reasons" {
             written.take(&name, value).map_err(|reason| format!("{} {reason}", field_name(&name)))
         } else {
-            Err(unknown("security", &name, NAMES))
+            Err(unknown("security", &name, SECURITY))
         };
         if let Err(reason) = taken {
             errors.push(reason);

@@ -8,6 +8,7 @@ mod columns;
 mod export;
 pub(crate) mod messages_and_keys;
 mod node_addrs;
+mod opening;
 mod password;
 mod pending_messages;
 #[cfg(feature = "postgres-no-provider")]

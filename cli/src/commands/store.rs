@@ -17,7 +17,8 @@ use haulout_console::json::{Lenient, id_json, id_text};
 use serde_json::json;
 
 use crate::arguments::{self, Database, State};
-use crate::context::{Context, only};
+use crate::clients::only;
+use crate::context::Context;
 use crate::database::{builder, connect, existing, url};
 use crate::failure::{Exit, Failure, Result};
 use crate::values::stored::show_if_deep;

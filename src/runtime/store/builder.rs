@@ -4,6 +4,7 @@ use std::fmt;
 
 use tokio::runtime::Handle;
 
+use super::opening::Opening;
 use super::password::Password;
 use super::{Store, invalid};
 use crate::error::{BoxError, StoreError};
@@ -27,15 +28,6 @@ pub struct StoreBuilder {
     url: Result<String, StoreError>,
     password: Option<Password>,
     opening: Opening,
-}
-
-/// What a back end does about tables that are missing when it connects.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Opening {
-    /// It creates the store and the additions to its schema. A snapshot creates nothing, and shows a missing store as empty.
-    Any,
-    /// It creates nothing, and fails if there is no store.
-    Existing,
 }
 
 impl StoreBuilder {

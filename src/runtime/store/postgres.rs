@@ -16,6 +16,7 @@ mod errors;
 mod install;
 mod move_cursors;
 mod operations;
+mod pgpool;
 mod pool;
 mod restores;
 mod results;
@@ -27,7 +28,7 @@ pub(super) mod tests;
 mod tls;
 mod url;
 
-use super::builder::Opening;
+use super::opening::Opening;
 use super::password::Password;
 use super::worker::{self, Opened, Requests};
 use super::{Store, variable};

@@ -13,7 +13,7 @@ pub(super) mod tests;
 
 use std::time::{Duration, Instant};
 
-use super::builder::Opening;
+use super::opening::Opening;
 use super::worker::{self, Requests};
 use super::{Started, now, snapshot, thread_ended};
 use crate::error::StoreError;

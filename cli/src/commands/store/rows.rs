@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::{connect, scopes};
 use crate::arguments::Rows;
-use crate::context::{Context, only};
+use crate::clients::only;
+use crate::context::Context;
 use crate::failure::{Exit, Result};
 use crate::output::{abridged, row};
 

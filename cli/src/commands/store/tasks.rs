@@ -9,7 +9,8 @@ use serde_json::json;
 
 use super::{connect, scopes};
 use crate::arguments::{Database, TaskChange, TaskSelection, Tasks};
-use crate::context::{Context, only};
+use crate::clients::only;
+use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{clock, row, span};
 

@@ -18,8 +18,8 @@ use std::time::SystemTime;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row, SimpleQueryRow};
 
-use super::connect::ON_PRIMARY;
 use super::errors::classify;
+use super::pgpool::ON_PRIMARY;
 use crate::error::StoreError;
 use crate::proto::store::Answer;
 use crate::proto::store::transactions::Result;

@@ -11,15 +11,15 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row};
 
 use super::additions::{Addition, UsableAdditions};
-use super::connect::ON_PRIMARY;
 use super::errors::classify;
 use super::move_cursors::MoveCursors;
+use super::pgpool::ON_PRIMARY;
 use super::restores::{Catalog, TableId};
 use super::results::{first, get};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
-use crate::runtime::store::builder::Opening;
+use crate::runtime::store::opening::Opening;
 use crate::runtime::store::{columns, invalid, schema};
 
 /// No table has this id.

@@ -7,16 +7,17 @@ use std::sync::Arc;
 
 use tokio::time::timeout;
 
-use super::connect::{Connection, Connector, ON_PRIMARY, Plan};
+use super::connect::{Connection, Connector, Plan};
 use super::errors::classify;
 use super::install::{Schema, find, has_table, may_have_actor_data, no_store};
 use super::operations::{children, execute};
+use super::pgpool::ON_PRIMARY;
 use super::statement::{Caller, REPEATS_MAX};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::store::ScopeName;
-use crate::runtime::store::builder::Opening;
+use crate::runtime::store::opening::Opening;
 use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::saved_states::TIMEOUT;
 use crate::runtime::store::snapshot::{IDLE_MAX, serve, serve_empty};

@@ -12,9 +12,10 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row, SimpleQueryMessage};
 
 use super::acknowledged::Receipt;
-use super::connect::{ON_PRIMARY, micros};
+use super::connect::micros;
 use super::errors::classify;
 use super::install::Schema;
+use super::pgpool::ON_PRIMARY;
 use super::restores::TableId;
 use super::results::{get, malformed};
 use crate::proto::Dot;

@@ -13,7 +13,7 @@ use crate::proto::store::messages::Edit;
 use crate::proto::store::outside_messages::Admission;
 use crate::proto::store::transactions::{self, Header, Result, Tables};
 use crate::proto::store::{Answer, Operation, Snapshot};
-use crate::runtime::store::builder::Opening;
+use crate::runtime::store::opening::Opening;
 use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::splitting::Splitting;
 use crate::runtime::store::stored_rows::ROWS_MISSING;

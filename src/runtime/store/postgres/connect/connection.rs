@@ -22,10 +22,8 @@ use crate::proto::store::transactions::Result;
 use crate::runtime::store::invalid;
 use crate::runtime::store::postgres::acknowledged::Receipt;
 use crate::runtime::store::postgres::errors::classify;
+use crate::runtime::store::postgres::pgpool::ON_PRIMARY;
 use crate::runtime::store::postgres::results::{get, malformed};
-
-/// Begins a query that Pgpool must not send to a standby.
-pub(crate) const ON_PRIMARY: &str = "/*NO LOAD BALANCE*/";
 
 /// The oldest supported version of PostgreSQL.
 const VERSION_MIN: i32 = 13;

@@ -7,10 +7,10 @@ use std::cmp::{Ordering, Reverse};
 
 use tokio_postgres::Client;
 
-use super::ON_PRIMARY;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::postgres::errors::classify;
+use crate::runtime::store::postgres::pgpool::ON_PRIMARY;
 use crate::runtime::store::postgres::results::{array, first, get};
 
 /// The default is a server without the store.

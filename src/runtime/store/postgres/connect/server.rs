@@ -9,11 +9,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_postgres::{Client, Row};
 
-use super::ON_PRIMARY;
 use super::progress::Target;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::postgres::errors::classify;
+use crate::runtime::store::postgres::pgpool::ON_PRIMARY;
 
 /// A server that works answers a renewal or a ping every second.
 const SILENT_AFTER: Duration = Duration::from_millis(1_500);

@@ -12,8 +12,9 @@ use tokio_postgres::{Client, Row};
 
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
-use crate::runtime::store::postgres::connect::{Backend, ON_PRIMARY, micros};
+use crate::runtime::store::postgres::connect::{Backend, micros};
 use crate::runtime::store::postgres::errors::classify;
+use crate::runtime::store::postgres::pgpool::ON_PRIMARY;
 use crate::runtime::store::postgres::results::get;
 
 /// If the server hides its backends, a connection is taken for dead after this long. Otherwise it would keep its place for ever.
