@@ -1,4 +1,5 @@
-//! The tokio side: handles, sockets, timers and the runs of children. All protocol decisions are made in `proto`.
+//! The tokio side: handles, sockets, timers, the runs of children, the codec and the databases.
+//! All protocol decisions are made in `proto`.
 //!
 //! Each module uses only those before it: `sync`, `system`, `net`, `codec`, `store`, `actor_tasks`, `observe`, `rpc`, `child`, `rates`,
 //! `driver`, `admin`, `api`, `client`, `admin_methods`, `doctor`, `testing`.

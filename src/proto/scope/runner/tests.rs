@@ -4,3 +4,4 @@ mod asking;
 mod declines;
 mod reasons;
 mod restarts;
+mod waits;

@@ -55,7 +55,8 @@ start_waits! {
         Decoding,
         /// The child's kind may fail on this node, so the child stays where it runs or goes to the next member.
         Fitness,
-        /// The child's arguments have to be decoded first, or its `init` has to run first.
+        /// The child's arguments have to be decoded first, or its `init` has to run first. This must be the last wait of its stage,
+        /// because the end of a preparation begins the round.
         Preparation,
     }
 
