@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prints the digests of about 780 simulated runs: the regression seeds, all scenario files and 620 generated scenarios.
-# A change that keeps the behaviour of the protocol prints the same lines. Takes about two minutes.
+# Prints the digests of about 1,000 simulated runs: the regression seeds, all scenario files and 620 generated scenarios.
+# A change that keeps the behaviour of the protocol prints the same lines. Takes about three minutes.
 #   sim/digests.sh [SIMULATOR] > digests.txt
 set -euo pipefail
 simulator=$(realpath "${1-target/simulation/haulout-sim}")

@@ -2,8 +2,8 @@
 //!
 //! The replicated state says which children should exist and which member owns each. [`Runner`] makes this node's runs follow that: it
 //! compares the two for one child at a time (`reconcile`), asks the members (`permission`), starts a run (`starting`), and follows the run
-//! until it ends (`supervision`). Those steps meet the policies only in two files: `waits` says whether a start has to wait, and `updates`
-//! lets other features follow a child.
+//! until it ends (`supervision`). A start reaches the policies through two files: `waits` says whether the start has to wait, and `updates`
+//! lets other features follow a child. ARCHITECTURE.md lists the other places at which a policy is asked.
 //!
 //! These steps call each other in a circle, because the end of one run can start the next within the same input. `Runner` has only what is
 //! part of that circle. The rest is in narrower views, which borrow less and can't call back:

@@ -3,7 +3,9 @@
 //! [`Stops`](crate::proto::scope::stops::Stops) decides when each may begin, but can't stop a run: that writes a claim, and may end the run
 //! and start another child. So it returns the stops that are due, and this file sends their signals.
 
-use super::Runner;
+use std::sync::Arc;
+
+use super::{Decisions, Runner};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::stops::{Due, Passage, Purpose, UnusedTurn};
@@ -139,5 +141,17 @@ impl Runner<'_> {
             self.offers().offer(cx, key);
         }
         self.stop_unused(cx);
+    }
+}
+
+impl Decisions<'_> {
+    /// Returns the reason that a child is given when it stops for the member named `to`.
+    pub(super) fn reason_for_move(self, cx: &Context, key: &ChildKey, to: Arc<str>) -> StopReason {
+        if !cx.is_draining() {
+            return StopReason::Moved { to };
+        }
+        // A child that waits for this node to come back does not go to that member.
+        let returns = self.owners().awaited_after(cx.now(), key, Some(self.table.me())).is_some();
+        StopReason::Leaving { to: (!returns).then_some(to) }
     }
 }

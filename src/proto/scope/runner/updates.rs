@@ -1,10 +1,11 @@
 //! Updates the features that follow the same changes as a child does, and therefore have no marks of their own.
 //!
-//! `reconcile` calls these three functions around its decision and its action. A feature that has to notice a change of a child's record,
-//! owner or claims gets a line here.
+//! `reconcile` calls the three functions of [`Runner`] around its decision and its action. A feature that has to notice a change of a
+//! child's record, owner or claims gets a line there. The other two functions are called when a member asks for a child.
 
-use super::Runner;
 use super::reconcile::Action;
+use super::{Expiry, Permissions, Runner};
+use crate::proto::Identity;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Local, StartWait};
@@ -71,6 +72,26 @@ impl Runner<'_> {
                 self.pass_on_if_misplaced(cx, key);
             }
             _ => {}
+        }
+    }
+}
+
+impl Expiry<'_> {
+    /// Updates what depends on the fact that another member wants to start a child.
+    pub(super) fn update_after_ask(&mut self, cx: &mut Context, key: &ChildKey) {
+        if self.table.is_left_dormant(key) {
+            // The asker regards itself as the owner, so the record of the actor must not expire while the asker starts it.
+            self.begin_dormancy(cx, key);
+        }
+    }
+}
+
+impl Permissions<'_> {
+    /// Sends a member that has asked for a child what it has to know before it reads the answer.
+    pub(super) fn update_asker(&mut self, cx: &mut Context, key: &ChildKey, asker: Identity) {
+        let owners = self.placement.owners(self.table, self.roster);
+        if let Some(absence) = owners.absence_for(cx, key, asker.instance) {
+            cx.send_scoped(asker, self.table.scope(), absence);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Answers whether a start has to wait, for each reason in [`StartWait`].
 //!
-//! This is the only file in which the code that starts a child meets the policies. Each reason is answered by the part that owns it.
+//! The code that starts a child asks the policies here, so that it need not name them. Each reason is answered by the part that owns it.
 
 use super::{Decisions, Runner};
 use crate::proto::Rule;

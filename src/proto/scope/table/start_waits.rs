@@ -18,7 +18,7 @@ macro_rules! start_waits {
         impl StartWait {
             $($(#[$stage_doc])* pub(crate) const $stage: &[StartWait] = &[$(StartWait::$wait),*];)*
 
-            /// Returns the words for `explain`. A wait has none if `NotRunning` has a variant for it, or if the child's claim shows it.
+            /// Returns the words for `explain`. A wait has none if it is short, or if `NotRunning` or the child's claim reports it.
             pub(crate) fn clause(self) -> Option<&'static str> {
                 match self {
                     $($(StartWait::$wait => start_waits!(@clause $($clause)?),)*)*
@@ -30,7 +30,8 @@ macro_rules! start_waits {
 
 start_waits! {
     /// What keeps this node from wanting to start a child. Such a wait also ends a round that has begun. The check must have no effect,
-    /// because the audit repeats it. The part that ends the wait marks the child.
+    /// because the audit repeats it. The part that begins or ends the wait marks the child. Only the first wait that holds is reported,
+    /// and `updates.rs` acts on `Staying` and `Demand`, so a new wait goes after those two.
     BEFORE_TAKING {
         /// The child is suspended.
         Suspension,
@@ -56,7 +57,7 @@ start_waits! {
         /// The child's kind may fail on this node, so the child stays where it runs or goes to the next member.
         Fitness,
         /// The child's arguments have to be decoded first, or its `init` has to run first. This must be the last wait of its stage,
-        /// because the end of a preparation begins the round.
+        /// because the end of a preparation begins the round without walking the list again.
         Preparation,
     }
 

@@ -38,10 +38,7 @@ impl Runner<'_> {
             }
             Local::Active(_) => self.yield_run(cx, key, &asker),
         };
-        if self.table.is_left_dormant(key) {
-            // The asker takes itself for the owner, and its run must not meet the removal of the record.
-            self.expiry().begin_dormancy(cx, key);
-        }
+        self.expiry().update_after_ask(cx, key);
         self.permissions().answer(cx, key, &asker, verdict);
     }
 
@@ -85,16 +82,11 @@ impl Runner<'_> {
 
         cx.count().stops_for_move += 1;
         let to = self.roster.display_name(asker.instance);
-        let returns = || self.owners().awaited_after(cx.now(), key, Some(self.table.me())).is_some();
-        let reason = match (runs_there, cx.is_draining()) {
-            (true, _) => StopReason::Superseded { by: Some(to) },
-            (false, true) => StopReason::Leaving { to: (!returns()).then_some(to) },
-            (false, false) => StopReason::Moved { to },
-        };
         if runs_there {
-            self.stop_run(cx, key, reason)
+            self.stop_run(cx, key, StopReason::Superseded { by: Some(to) });
         } else {
-            self.stop_to_save(cx, key, reason)
+            let reason = self.decisions().reason_for_move(cx, key, to);
+            self.stop_to_save(cx, key, reason);
         }
         // The Free follows when the run has ended, or the next run would overlap one that is still stopping.
         if cx.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
@@ -145,10 +137,7 @@ impl Permissions<'_> {
         if let Some(other) = other.cloned() {
             self.send_other_version(cx, to, asker, key, other);
         }
-        let owners = self.placement.owners(self.table, self.roster);
-        if let Some(absence) = owners.absence_for(cx, key, to.instance) {
-            cx.send_scoped(to, self.table.scope(), absence);
-        }
+        self.update_asker(cx, key, to);
         let Asker { round, attempt, asked, .. } = *asker;
         let answer = Answer { key: key.clone(), to: to.instance, round, attempt, verdict, asked, fate, run };
         match asker.via {

@@ -101,6 +101,7 @@ impl Runner<'_> {
             if self.permissions().waits_for_slot(key) {
                 return;
             }
+            // The round pauses while the child's old node is busy sending other states to this node.
             if self.permissions().park_round(cx, key) {
                 return;
             }
