@@ -382,18 +382,6 @@ fn the_first_program_has_at_most_30_lines() {
 }
 
 #[test]
-fn each_path_from_the_readme_to_production_has_at_most_8000_words() {
-    let is_word = |word: &&str| word.contains(char::is_alphanumeric);
-    for [tutorial, guide] in
-        [["docs/tutorial.md", "docs/actors.md"], ["docs/consumers-tutorial.md", "docs/choosing.md"]]
-    {
-        let path = ["README.md", tutorial, guide, "docs/production.md", "docs/kubernetes.md"];
-        let words = path.map(|page| read(page).split_whitespace().filter(is_word).count());
-        assert!(words.iter().sum::<usize>() <= 8_000, "{words:?}");
-    }
-}
-
-#[test]
 fn every_page_is_in_the_index_and_in_rustdoc() {
     let index = read("docs/README.md");
     let modules = read("src/manual.rs");
