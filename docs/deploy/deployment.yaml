@@ -1,11 +1,13 @@
-# Interchangeable pods. Needs service.yaml.
+# Runs the example `jobs` as three interchangeable pods. Apply it together with service.yaml.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: jobs
 spec:
   replicas: 3
-  progressDeadlineSeconds: 600 # raise it if children wait for a shared rate: see "Deploys" in docs/rates.md
+  # The time for replacing one pod. Raise it if children wait for a shared rate. If Helm waits for the update, raise its --timeout too,
+  # which allows only 5 minutes for all pods together. See "Timeouts of a rolling update" in docs/kubernetes.md.
+  progressDeadlineSeconds: 600
   strategy:
     rollingUpdate:
       maxSurge: 1
@@ -17,7 +19,7 @@ spec:
     metadata:
       labels:
         app: jobs
-      annotations: # for a Prometheus that finds pods by these; a PodMonitor names the port `probes`
+      annotations: # for a Prometheus that discovers pods by annotation; in a PodMonitor, use the port `probes` instead
         prometheus.io/scrape: "true"
         prometheus.io/port: "8080"
         prometheus.io/path: /metrics
@@ -32,7 +34,7 @@ spec:
             matchLabels:
               app: jobs
           matchLabelKeys: [pod-template-hash] # old pods don't count, because they are about to go
-      securityContext: # with that of the container, this meets the Pod Security level `restricted`
+      securityContext: # together with the container's securityContext, this meets the Pod Security level `restricted`
         seccompProfile:
           type: RuntimeDefault
         runAsNonRoot: true
@@ -50,7 +52,7 @@ spec:
             requests:
               cpu: 500m
               memory: 256Mi
-            limits: # none for the CPU, because a throttled pod stalls, and is declared down after 2 s
+            limits: # no CPU limit, because a pod that is throttled for 2 s is declared down
               memory: 256Mi
           env:
             - name: POD_IP
@@ -65,7 +67,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['pod-template-hash']
-            - name: HAULOUT_BIND # includes 127.0.0.1, which kubectl port-forward connects to
+            - name: HAULOUT_BIND # all interfaces, including 127.0.0.1, which kubectl port-forward connects to
               value: 0.0.0.0:7946
             - name: HAULOUT_ADVERTISE
               value: $(POD_IP):7946
