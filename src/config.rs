@@ -31,75 +31,144 @@ pub(crate) use value::words;
 
 use security::Redacted;
 
-/// The configuration of a node.
+/// The configuration of a node: its addresses, its keys, its timeouts and its limits.
 ///
-/// Every field has a default, so a file needs to contain only the fields that differ:
+/// You can build a `Config` in code, read it from a file, or read it from the environment with [`from_env`](Self::from_env). Every field
+/// has a default, so set only the fields that differ. Starting a node validates the configuration and reports all problems at once. To
+/// validate it earlier, call [`check`](Self::check). [The manual](crate::manual::configuration) has advice on choosing the values.
+///
+/// # In code
 ///
 /// ```
 /// // with the `toml` crate: toml::from_str::<haulout::Config>(text)
 /// let config = haulout::Config { seeds: vec!["10.0.0.5:7946".into()], ..haulout::Config::default() };
 /// assert_eq!(config.sync_interval, std::time::Duration::from_secs(5));
 /// ```
+///
+/// # From a file
+///
+/// `Config` implements `Deserialize`, so the file can be in a format such as TOML, JSON or YAML. Write durations as strings with a unit,
+/// such as `"250ms"` or `"1m 30s"`. An unknown field is an error. This is a small `node.toml`:
+///
+/// ```toml
+/// cluster = "checkout"
+/// bind = "0.0.0.0:7946"
+/// seeds = ["10.0.0.11:7946", "10.0.0.12:7946"]
+/// start_timeout = "1m"
+///
+/// [security]
+/// file = "/etc/checkout/haulout.keys"
+/// ```
+///
+/// Add the `toml` crate to your dependencies to load it. That crate's errors quote the line that is wrong, and the line may contain a key.
+/// So pass the error through [`Key::hide_in`](crate::Key::hide_in) before you log it:
+///
+/// ```no_run
+/// use haulout::{Config, Key};
+///
+/// let text = std::fs::read_to_string("node.toml")?;
+/// let config: Config = toml::from_str(&text).map_err(|error| Key::hide_in(&error.to_string()))?;
+/// config.check()?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// # From the environment
+///
+/// Every field has an environment variable, which is convenient in a container. These variables give the same configuration as the file
+/// above:
+///
+/// ```sh
+/// export HAULOUT_CLUSTER=checkout
+/// export HAULOUT_BIND=0.0.0.0:7946
+/// export HAULOUT_SEEDS=10.0.0.11:7946,10.0.0.12:7946
+/// export HAULOUT_START_TIMEOUT=1m
+/// export HAULOUT_SECURITY_FILE=/etc/checkout/haulout.keys
+/// ```
+///
+/// [`from_env`](Self::from_env) reads the variables. It does not read a configuration file, so a field without a variable has its default.
+///
+/// ```
+/// let config = haulout::Config::from_env()?;
+/// # Ok::<(), haulout::ConfigError>(())
+/// ```
 #[derive(Clone, PartialEq, Eq, Serialize)]
 pub struct Config {
-    /// The name of the cluster, 1 to 255 bytes. Packets from other clusters are counted and ignored. Default: `haulout`.
+    /// The name of the cluster, 1 to 255 bytes. A node ignores and counts packets that carry another cluster name. Default: `haulout`.
     pub cluster: String,
-    /// The stable name of this node: 1 to 255 bytes, unique in the cluster. Placement is based on it, so a node that restarts under the
-    /// same name owns the same children. Default (`None`): the advertised `host:port`.
+    /// The stable name of this node: 1 to 255 bytes, unique in the cluster. Default (`None`): the advertised `host:port`.
+    ///
+    /// Children are assigned to nodes by name, so a node that restarts under the same name gets the same children.
     pub name: Option<String>,
     /// The address to listen on, for both UDP and TCP. Port 0 picks a free port. Default: `127.0.0.1:0`.
     pub bind: SocketAddr,
-    /// The address at which other nodes reach this one. Set it behind NAT and on hosts with several addresses. Port 0 means the bound port.
+    /// The address at which other nodes reach this node. Set it behind NAT and on hosts with several addresses.
     ///
-    /// It must lead to the process itself, not to a proxy that can restart independently, because a refused connection is evidence of a
-    /// crash. Default (`None`): the bound address. If that is unspecified (`0.0.0.0`), the node uses and logs the address from which this
-    /// host reaches others.
+    /// The address must have the same IP version as `bind`. Port 0 means the bound port. The address must lead to the process itself, and
+    /// not to a proxy that can restart independently, because other nodes treat a refused connection as evidence of a crash.
+    ///
+    /// Default (`None`): the bound address. If the bound address is unspecified (`0.0.0.0`), the node advertises the address that this host
+    /// uses for outgoing traffic, and logs that address.
     pub advertise: Option<SocketAddr>,
-    /// The nodes to join through, as `host:port`. They are resolved again on each attempt. Use the same list on every node: a node ignores
-    /// its own address. Default: empty, so this node waits for others to join it.
+    /// The nodes that this node contacts to join the cluster: up to 64 addresses of the form `host:port`.
+    ///
+    /// Host names are resolved again on each attempt to join. You can use the same list on every node, because a node ignores its own
+    /// address. Default: empty, so this node waits for other nodes to contact it.
     pub seeds: Vec<String>,
-    /// The timing profile for failure detection. Default: [`Profile::Lan`].
+    /// The timings of failure detection, which decide how soon an unresponsive node is declared down. Default: [`Profile::Lan`].
     pub profile: Profile,
     /// The interval of reconciliation and anti-entropy, 50 ms to 1 h. Default: 5 s.
     ///
-    /// In each interval, the node checks the children that are not in a stable state, audits a share of the others, and compares its state
-    /// with a random member. This bounds the time to recover from lost messages. Everything else is handled immediately.
+    /// Once in each interval, the node checks all children that are not in a stable state, and a sample of the other children. The node
+    /// also compares its state with that of a random member. The interval therefore bounds the time to recover from a lost message.
+    /// Everything else is handled immediately, and does not wait for the interval.
     #[serde(serialize_with = "durations::text")]
     pub sync_interval: Duration,
-    /// How long a node waits for a settled member before it settles on its own. With `None` (`"never"` in a file) it waits forever, so the
-    /// first node of a cluster must have a timeout. Default: 2 s.
+    /// How long a new node looks for a member that has the state of a scope, before the node continues without one. 0 to 1 h. Default: 2 s.
+    ///
+    /// A node has *settled* in a scope when it has finished synchronising with that scope. Until then, the node runs no children there, and
+    /// commands wait. With `None` (`"never"` in a file), the node waits forever for a member that has settled. So the first node of a
+    /// cluster must have a timeout.
     #[serde(serialize_with = "durations::or_never")]
     pub settle_timeout: Option<Duration>,
-    /// How long a member that does not answer may delay the start of a child. With `None` (`"never"` in a file), the start waits until the
-    /// member is declared down. At most the profile's [`ask_ttl`](Profile::ask_ttl). Default: 1 s.
+    /// How long an unresponsive member may delay the start of a child. 10 ms to the profile's [`ask_ttl`](Profile::ask_ttl). Default: 1 s.
     ///
-    /// It counts for each member, from its last answer in time. Several members that stall by turns can delay a start for longer.
+    /// Before a node starts a child, it asks the other members to confirm that they do not run that child. A lower timeout gives faster
+    /// starts while a member is silent, and a higher timeout gives fewer duplicate runs. With `None` (`"never"` in a file), the start waits
+    /// until the member answers or is declared down.
+    ///
+    /// The timeout runs separately for each member, from the last answer that the member gave in time. So several members that stall one
+    /// after another can delay a start for longer than this.
     #[serde(serialize_with = "durations::or_never")]
     pub confirm_timeout: Option<Duration>,
-    /// How long a child's `init` may take. Default: 30 s.
+    /// How long a child's `init` may take before the start counts as failed. 1 ms to 24 h. Default: 30 s.
     #[serde(serialize_with = "durations::text")]
     pub start_timeout: Duration,
-    /// How long `Node::leave` waits for other nodes to take over children before it stops the remaining ones. Default: 10 s.
+    /// How long `Node::leave` waits for other nodes to take over this node's children. After that time, the node stops the children that
+    /// remain. 0 to 24 h. Default: 10 s.
     ///
-    /// Changing it also changes how long a leave waits for the tasks of actors, so first read
+    /// Changing this field also changes how long a leaving node waits for the tasks of actors, so first read
     /// [how long a shutdown takes](crate::manual::deployments#how-long-a-shutdown-takes).
     #[serde(serialize_with = "durations::text")]
     pub leave_timeout: Duration,
-    /// The initial restart delay of a child that fails too often. It doubles with each further failure. Default: 500 ms.
+    /// The first restart delay of a child that fails too often. The delay doubles with each further failure, up to `backoff_max`. 1 ms to
+    /// 1 h. Default: 500 ms.
     #[serde(serialize_with = "durations::text")]
     pub backoff_min: Duration,
-    /// The maximum restart delay of a child that fails too often. Default: 1 min.
+    /// The longest restart delay of a child that fails too often, before jitter is applied. `backoff_min` to 24 h. Default: 1 min.
     #[serde(serialize_with = "durations::text")]
     pub backoff_max: Duration,
-    /// Whether to refuse datagrams that do not come from the sender's advertised address, and connections that do not come from its host.
+    /// Whether the node checks where packets come from. If `true`, the node refuses a datagram that does not come from its sender's
+    /// advertised address, and a connection that does not come from the host of that address.
     ///
-    /// Enable this if the network prevents address spoofing. An attacker who has a key must then be at a member's address to impersonate it
-    /// or replay its messages. Default: `false`, because legitimate packets come from other addresses behind NAT and on hosts with several
-    /// addresses.
+    /// Enable this if the network prevents address spoofing. An attacker who has a key must then be at a member's address to impersonate
+    /// that member or to replay its messages.
+    ///
+    /// Default: `false`, because legitimate packets come from other addresses behind NAT and on hosts with several addresses.
     pub check_source: bool,
-    /// How packets are encrypted and authenticated. Default: plaintext, which is accepted only on loopback.
+    /// How packets are encrypted and authenticated. Default: plaintext, which is accepted only if the node's addresses are loopback
+    /// addresses.
     pub security: Security,
-    /// Size limits for tables and queues.
+    /// Size limits for the node's tables and queues. [`Limits`] has the defaults.
     pub limits: Limits,
 }
 

@@ -19,15 +19,18 @@ const NAMED_MAX: usize = 16;
 impl Config {
     /// Reads the configuration from the `HAULOUT_...` environment variables, for example in a container without a configuration file.
     ///
-    /// A variable's name is the field's name in upper case, preceded by the name of its table if it has one: `HAULOUT_SEEDS`,
-    /// `HAULOUT_SECURITY_FILE`, `HAULOUT_LIMITS_CHILDREN_MAX`. Values are written as in a file, without quotes. Separate several seeds or
-    /// keys with commas or whitespace. A field keeps its default if its variable is unset or empty.
+    /// The name of a variable is `HAULOUT_` and the field's name in upper case, as in `HAULOUT_SEEDS`. The fields of `security` and
+    /// `limits` also have the name of their table, as in `HAULOUT_SECURITY_FILE` and `HAULOUT_LIMITS_CHILDREN_MAX`.
     ///
-    /// Unknown variables are ignored, because Kubernetes sets such variables for a Service named `haulout-...`. A warning suggests the
-    /// closest valid name; set up logging first to see it.
+    /// Write values as in a file, but without quotes. Separate several seeds or keys with commas or whitespace. A field keeps its default
+    /// if its variable is unset or empty.
+    ///
+    /// Unknown variables with the prefix are ignored, because Kubernetes sets such variables for a Service named `haulout-...`. This
+    /// function logs a warning that suggests the closest valid name, so set up logging before you call it.
     ///
     /// # Errors
-    /// [`ConfigError`] listing every variable whose value cannot be parsed. [`Config::check`] and starting a node validate the rest.
+    /// Returns a [`ConfigError`] that lists every variable whose value cannot be parsed. The remaining validation, such as that of ranges,
+    /// happens in [`Config::check`] and when the node starts.
     ///
     /// # Example
     /// ```

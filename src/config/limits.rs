@@ -2,40 +2,48 @@
 
 use serde::Serialize;
 
-/// Size limits for a node's tables and queues. Everything that is refused because of a limit is counted.
+/// Size limits for a node's tables and queues. The node counts everything that it refuses because of a limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Limits {
     /// The maximum number of scopes that one node may join. Default: 64.
     pub scopes_max: usize,
-    /// The maximum number of live members that a node tracks, excluding itself. Further nodes are not admitted, which is logged. Unused
-    /// slots hold members that are down, for one day. Default: 16,384.
+    /// The maximum number of live members that a node tracks, excluding itself. Default: 16,384.
+    ///
+    /// At the limit, the node admits no further members, and logs that. Capacity that live members do not need is used to remember members
+    /// that are down, each for one day.
     pub members_max: usize,
     /// The maximum number of children per scope. Default: 4 million.
     pub children_max: usize,
-    /// The maximum number of open TCP connections per node. At most a quarter of them, and no more than 64, are persistent connections of
-    /// members that this node monitors; a node typically has about six. In addition, the node accepts half this number of clients. Default:
-    /// 1,024.
+    /// The maximum number of open TCP connections per node. Default: 1,024.
+    ///
+    /// Some of the connections are kept open for failure detection. A node typically has about six such connections. They may use a quarter
+    /// of the limit, and never more than 64. Clients are counted separately: the node also accepts half this number of clients.
     #[doc(alias = "connections_max")]
     pub streams_max: usize,
-    /// The maximum number of bytes queued on one connection. Beyond it, the connection is closed and anti-entropy delivers the rest.
-    /// Default: 256 MiB, enough for the records of a million children.
-    pub stream_backlog_bytes_max: usize,
-    /// The size in bytes of each of the kernel's UDP receive and send buffers, 64 KiB to 1 GiB. The kernel may grant less. The log and
-    /// `datagram_buffer_bytes` in `Node::stats` show the granted receive size. Datagrams that do not fit are dropped, and the loss is
-    /// repaired later.
+    /// The maximum number of bytes queued on one connection. Default: 256 MiB, which is enough for the records of a million children.
     ///
-    /// Default: 4 MiB, or a few thousand packets, which is what accumulates when a node stalls for a second in a cluster of a thousand.
+    /// If the queue exceeds this limit, the node closes the connection. Anti-entropy later delivers the records that were not sent.
+    pub stream_backlog_bytes_max: usize,
+    /// The size in bytes of the kernel's UDP receive buffer, and also of its send buffer. 64 KiB to 1 GiB.
+    ///
+    /// The kernel may grant less. The log and `datagram_buffer_bytes` in `Node::stats` report the actual size of the receive buffer.
+    /// Datagrams that do not fit are dropped, and the protocol repairs the loss later.
+    ///
+    /// Default: 4 MiB, or a few thousand packets. That many accumulate when a node stalls for a second in a cluster of a thousand nodes.
     pub datagram_buffer_bytes: usize,
     /// The maximum number of commands, such as starts, that may wait for the node to settle. Default: 1 million.
     pub waiting_calls_max: usize,
-    /// The maximum number of children that this node starts concurrently. It counts children whose `init` is running, and children that
-    /// another node is stopping so that they can move here. The rest are queued, scope by scope. Default: 256, which does not delay
-    /// children with a fast `init` and keeps slow ones from overloading a shared dependency. It limits no rate: use
-    /// `ScopeBuilder::shared_rate` for that.
+    /// The maximum number of children that this node starts concurrently. Default: 256.
     ///
-    /// Retries after a backoff get at most three quarters of these slots, or a quarter while other starts are queued. Children that a call
-    /// is waiting for use extra start slots: a quarter of this number (at least 8), and up to eight times that for chains of calls from
-    /// `init`.
+    /// The limit counts children whose `init` is running, and children that another node is stopping so that they can move here. Further
+    /// children are queued, and the scopes take turns. The default does not delay children with a fast `init`, and keeps children with a
+    /// slow `init` from overloading a shared dependency. To limit the starts per second, use `ScopeBuilder::shared_rate` instead.
+    ///
+    /// Children that are retried after a backoff may use at most three quarters of the limit, or a quarter while other starts are queued.
+    ///
+    /// A child that a call is waiting for may start beyond the limit, so `init` functions that call each other can't use up the start
+    /// slots. The allowance for such children is a quarter of the limit, and at least 8. Chains of calls from `init` may use up to eight
+    /// times that allowance.
     pub starting_max: usize,
 }
 

@@ -26,10 +26,10 @@ pub struct ConfigError {
 debug_with_message!(struct ConfigError);
 
 impl Config {
-    /// Validates everything that can be checked without network access.
+    /// Validates everything that can be checked without network access. Starting a node performs this check too.
     ///
     /// # Errors
-    /// [`ConfigError`] listing *every* problem, each with the field and the correction.
+    /// Returns a [`ConfigError`] that lists *every* problem. Each entry names the field, and says how to correct it.
     #[doc(alias = "validate")]
     pub fn check(&self) -> Result<(), ConfigError> {
         let mut reasons = Vec::new();

@@ -60,13 +60,14 @@ macro_rules! admin_methods {
         ///
         /// These methods are for [tools](crate::admin) such as the `haulout` program. Each request to a node times out after 5 s.
         impl $handle {
-            /// Returns the members, the numbers of children by condition, and [what needs attention](ScopeStatus::problems).
+            /// Returns the status of the scope: its members, the number of children in each condition, and the
+            /// [problems](ScopeStatus::problems) that need attention.
             ///
-            /// One node passes over all children, and every member is asked for a report. A member that takes longer than a second is
-            /// reported as silent.
+            /// One node scans all children, and every member is asked for a report. A member that takes longer than a second is reported as
+            /// silent.
             ///
             /// # Errors
-            /// [`AdminError`] if that one node does not answer or has not settled.
+            /// Returns an [`AdminError`] if the node that scans the children does not answer, or has not settled in the scope.
             ///
             /// # Example
             /// ```no_run
@@ -81,21 +82,25 @@ macro_rules! admin_methods {
                 self.admin().status().await
             }
 
-            /// Returns the children that match a filter. One node passes over all children, and sends only those. If any child
-            /// has failed lately, it also asks the members about that, for at most a second.
+            /// Returns the children that match a filter.
+            ///
+            /// One node scans all children, and sends only the matches. If any child has failed recently, the members are also asked about
+            /// the failures, which takes at most a second.
             ///
             /// # Errors
-            /// As for [`status`](Self::status).
+            /// Returns the same errors as [`status`](Self::status).
             #[doc(alias = "search")]
             pub async fn find_children(&self, filter: ChildFilter) -> Result<FoundChildren, AdminError> {
                 self.admin().find(filter).await
             }
 
-            /// Returns the children that take the most requests, those with the largest inboxes and those with the highest loads: `limit`
-            /// of each, and at most 1,000. Every member passes over its own children, and is awaited for at most a second.
+            /// Returns three rankings of children: by the requests that they take, by the length of their inboxes, and by their loads.
+            ///
+            /// Each ranking has at most `limit` children, and never more than 1,000. Every member scans its own children, and has a second
+            /// to answer.
             ///
             /// # Errors
-            /// As for [`status`](Self::status).
+            /// Returns the same errors as [`status`](Self::status).
             ///
             /// # Example
             /// ```no_run
@@ -110,11 +115,13 @@ macro_rules! admin_methods {
                 self.admin().busiest(limit).await
             }
 
-            /// Returns the calls, errors, starts and saves of all members in each minute of the last hour. Each member keeps its own in
-            /// memory, and passes them on when it leaves. A crash loses them. It asks every member, for at most a second.
+            /// Returns the numbers of calls, errors, starts and saves of all members, for each minute of the last hour.
+            ///
+            /// Each member keeps its own numbers in memory. A member that leaves transfers its numbers before it exits, but a
+            /// member that crashes loses them. Every member is asked, and has a second to answer.
             ///
             /// # Errors
-            /// As for [`status`](Self::status).
+            /// Returns the same errors as [`status`](Self::status).
             ///
             /// # Example
             /// ```no_run
@@ -126,11 +133,14 @@ macro_rules! admin_methods {
                 self.admin().activity().await
             }
 
-            /// Returns the calls, errors, panics and durations of handlers by kind and request, with their last errors, and the handlers
-            /// that hang. Each member counts in memory, so its part goes with it. It asks every member, for at most a second.
+            /// Returns statistics of the handlers by kind and request: calls, errors, panics, durations and the last errors. The result
+            /// also lists the handlers that hang.
+            ///
+            /// Each member counts in memory, so its numbers are lost when it leaves or crashes. Every member is asked, and has a second to
+            /// answer.
             ///
             /// # Errors
-            /// As for [`status`](Self::status).
+            /// Returns the same errors as [`status`](Self::status).
             ///
             /// # Example
             /// ```no_run
@@ -144,11 +154,13 @@ macro_rules! admin_methods {
                 self.admin().handlers().await
             }
 
-            /// Explains why a child runs where it does, or nowhere: the members in placement order, what rules each out, and what the child
-            /// waits for.
+            /// Explains why a child runs on its node, or why it does not run.
+            ///
+            /// The explanation lists the members in the order in which placement prefers them. It says why a member can't have the child,
+            /// and what the child is waiting for.
             ///
             /// # Errors
-            /// [`AdminError::NotFound`] if there is no such child, and those of [`status`](Self::status).
+            /// Returns [`AdminError::NotFound`] if there is no such child, and otherwise the same errors as [`status`](Self::status).
             ///
             /// # Example
             /// ```no_run
@@ -167,12 +179,12 @@ macro_rules! admin_methods {
                 self.admin().explain(id).await
             }
 
-            /// Returns all that is known about a child, including its recent history. It asks every member, and reads the child's saved
+            /// Returns all that is known about a child, including its recent history. This asks every member, and reads the child's saved
             /// state.
             ///
             /// # Errors
-            /// [`AdminError::NotFound`] if the child does not exist, and has neither a history nor a saved state. Those of
-            /// [`status`](Self::status).
+            /// Returns [`AdminError::NotFound`] if the child does not exist, and has neither a history nor a saved state. Otherwise returns
+            /// the same errors as [`status`](Self::status).
             pub async fn describe<I>(&self, id: I) -> Result<ChildDescription, AdminError>
             where
                 I: TryInto<ChildId>,
@@ -182,17 +194,20 @@ macro_rules! admin_methods {
                 self.admin().describe(id).await
             }
 
-            /// Returns the children that a change of members would move, sorted by id. Nothing is changed.
+            /// Returns the children that would move if members were added or removed, sorted by id. This is a dry run that changes nothing.
             ///
-            /// It shows where they end up if they start there, and if nothing else changes. It does not cover a node of a new
-            /// [version](crate::ScopeBuilder::version) that replaces an old one, which takes exactly that node's children.
+            /// The result assumes that each child starts successfully on its new node, and that nothing else changes. It does not cover a
+            /// node of a new [version](crate::ScopeBuilder::version) that replaces an old node. Such a node takes exactly the children of
+            /// the old node.
             ///
-            /// An actor that is not in use now would become dormant, so it is [left out](Plan::list_idle_actors). Its node is asked for
-            /// that. If it does not answer or is older than 0.1.6, its actors are listed.
+            /// An actor that is not in use would become dormant instead of moving, so it is [left out](Plan::list_idle_actors). Each node
+            /// is asked which of its actors are in use. If a node does not answer or is older than haulout 0.1.6, all its actors are
+            /// treated as in use.
             ///
             /// # Errors
-            /// [`AdminError::UnknownNode`] if the plan removes a node that is no member, [`AdminError::Refused`] if it adds a member, and
-            /// those of [`status`](Self::status).
+            /// - [`AdminError::UnknownNode`] if the plan removes a node that is not a member.
+            /// - [`AdminError::Refused`] if the plan adds a node that is already a member.
+            /// - The errors of [`status`](Self::status).
             ///
             /// # Example
             /// ```no_run
@@ -206,12 +221,14 @@ macro_rules! admin_methods {
                 self.admin().plan(plan).await
             }
 
-            /// Returns the spec of a typed child, without knowing its type. A member that has registered the kind converts the arguments,
-            /// such as a `serde_json::Value`. The spec equals the one that [`ChildSpec::new`] returns for the same value there.
+            /// Builds the spec of a typed child, for a program that does not have the child's Rust type.
+            ///
+            /// `arguments` can be any serializable value, such as a `serde_json::Value`. A member that has registered the kind converts the
+            /// value to the child's type. The result equals the spec that [`ChildSpec::new`] returns for the same value on that member.
             ///
             /// # Errors
-            /// [`AdminError::Refused`] if no member has registered the kind with a type, or the arguments don't fit it. An unknown field is
-            /// an error too.
+            /// Returns [`AdminError::Refused`] if no member has registered the kind with a type, or if the arguments don't fit that type.
+            /// An unknown field in the arguments is an error too.
             ///
             /// # Example
             /// ```no_run
@@ -230,17 +247,23 @@ macro_rules! admin_methods {
                 self.admin().spec_from(id, Kind::new(kind)?, write_arguments(arguments)?).await
             }
 
-            /// Restarts a child without changing its spec. It returns when the run has been told to stop, with
-            /// [`StopReason::Restart`](crate::StopReason::Restart). A child that waits for a restart starts at once, and one that is
-            /// [quarantined](crate::manual::failures) gets one trial. A [dormant](crate::ChildState::Dormant) actor starts, and so
-            /// does a terminated [singleton](crate::ScopeBuilder::singleton) or lister.
+            /// Restarts a child without changing its spec.
             ///
-            /// The next run gets the state that this one hands over. It starts on the child's owner, so a
-            /// [staying](ChildSpec::staying) child may move.
+            /// The future resolves when the current run has been sent its stop signal, with
+            /// [`StopReason::Restart`](crate::StopReason::Restart). The next run gets the state that the current run hands over. The next
+            /// run starts on the node that placement chooses, so a [staying](ChildSpec::staying) child may move.
+            ///
+            /// This method also starts some children that are not running:
+            ///
+            /// - A child that is waiting for a restart starts at once.
+            /// - A [quarantined](crate::manual::failures) child gets one trial run.
+            /// - A [dormant](crate::ChildState::Dormant) actor starts.
+            /// - A terminated [singleton](crate::ScopeBuilder::singleton) or lister starts again.
             ///
             /// # Errors
-            /// [`AdminError::NotFound`]. [`AdminError::Refused`] if the child has no run, is temporary, or has no member that could start
-            /// it again. [`AdminError::TooOld`] or [`AdminError::Unanswered`] for its node.
+            /// - [`AdminError::NotFound`] if there is no such child.
+            /// - [`AdminError::Refused`] if the child has no run to restart, if it is temporary, or if no member could start it again.
+            /// - [`AdminError::TooOld`] or [`AdminError::Unanswered`] if the child's node is too old or does not answer.
             pub async fn restart_child<I>(&self, id: I) -> Result<(), AdminError>
             where
                 I: TryInto<ChildId>,
@@ -251,21 +274,26 @@ macro_rules! admin_methods {
                 admin.access.record("restart", id.clone(), admin.restart(id)).await
             }
 
-            /// Stops a child, and keeps it from running until it is [resumed](Self::resume_child). Returns `false` if it was suspended
-            /// already.
+            /// Stops a child, and keeps it from running until it is [resumed](Self::resume_child). Returns `false` if the child was already
+            /// suspended.
             ///
-            /// It returns when every member that responds has the change, and the store too if there is one. The run has then been told to
-            /// stop, with [`StopReason::Suspended`](crate::StopReason::Suspended), but may not have ended yet. The child stays listed, and
-            /// calls to it fail at once. The suspension lasts through updates, crashes and deploys, and ends with the child. See
-            /// [placement](crate::manual::placement#suspending-a-child).
+            /// The future resolves when every member that responds has the change, and the store too if the scope has one. The run has then
+            /// been sent its stop signal, with [`StopReason::Suspended`](crate::StopReason::Suspended), but may not have ended yet.
             ///
-            /// A suspend and a resume count as updates. Without a store, either brings back a child that was terminated on the other side
-            /// of a partition.
+            /// A suspended child stays listed, and calls to it fail at once. The suspension lasts through updates, crashes and deploys, and
+            /// ends when the child is removed. See [placement](crate::manual::placement#suspending-a-child).
+            ///
+            /// Suspending and resuming count as updates of the child. In a scope without a store, either therefore recreates a child that
+            /// was terminated on the other side of a network partition.
             ///
             /// # Errors
-            /// [`AdminError::NotFound`]. [`AdminError::Refused`] if the child is temporary, on demand or an actor, if its node selector is
-            /// full, if a member runs 0.1.6 or earlier, or if the store fails. After [`AdminError::NotDurable`] it is suspended, and after
-            /// [`AdminError::Unanswered`] it may be. It is safe to repeat.
+            /// - [`AdminError::NotFound`] if there is no such child.
+            /// - [`AdminError::Refused`] if the child is temporary, on demand or an actor, or if its node selector is full. You also get
+            ///   this error if a member runs haulout 0.1.6 or earlier, or if the store fails.
+            /// - [`AdminError::NotDurable`] if the child is suspended, but the store does not have the change yet.
+            /// - [`AdminError::Unanswered`] if a node does not answer. The child may or may not be suspended.
+            ///
+            /// It is safe to try again after an error.
             ///
             /// # Example
             /// ```no_run
@@ -285,13 +313,14 @@ macro_rules! admin_methods {
                 admin.access.record("suspend", id.clone(), admin.override_child(id, Override::Suspend)).await
             }
 
-            /// Ends the suspension of a child, and grants a trial to one that the [quarantine](crate::manual::failures) holds. Returns
-            /// `false` if it was neither suspended nor held. It does not wait for the start.
+            /// Ends the suspension of a child. If the child is [quarantined](crate::manual::failures), this grants it a trial run. Returns
+            /// `false` if the child was neither suspended nor quarantined.
             ///
-            /// The next run gets the state that the last one handed over.
+            /// This method does not wait for the child to start. The next run gets the state that the last run handed over.
             ///
             /// # Errors
-            /// [`AdminError::NotFound`], and those of [`suspend_child`](Self::suspend_child) that concern members and the store.
+            /// Returns [`AdminError::NotFound`] if there is no such child. Also returns those errors of
+            /// [`suspend_child`](Self::suspend_child) that concern the members and the store.
             #[doc(alias = "unpause", alias = "enable")]
             pub async fn resume_child<I>(&self, id: I) -> Result<bool, AdminError>
             where
@@ -303,17 +332,22 @@ macro_rules! admin_methods {
                 admin.access.record("resume", id.clone(), admin.override_child(id, Override::Resume)).await
             }
 
-            /// Moves a child to a node, with the state that it hands over. No other child moves. Returns `false` if it was moved there
-            /// before. It returns when every member that responds knows of it, and does not wait for the move.
+            /// Moves a child to a node, together with the state that the child hands over. No other child moves. Returns `false` if the
+            /// child had already been moved to that node.
             ///
-            /// The child prefers that node's [place](crate::MemberInfo::place) from now on, so it follows a successor in a deploy. While the
-            /// place is gone or can't have it, it runs where it would otherwise. The preference ends with the child's record, 10 minutes
-            /// after the place has gone, and when all nodes stop. See [placement](crate::manual::placement#moving-a-child).
+            /// The future resolves when every member that responds knows of the change. It does not wait for the move itself.
+            ///
+            /// From then on, the child prefers that node's [place](crate::MemberInfo::place). A new node that replaces the node in a deploy
+            /// inherits the place, and so gets the child. While no node has the place, or its node can't run the child, normal placement
+            /// applies. The preference ends when the child's record is removed, when the place has been gone for 10 minutes, or when all
+            /// nodes stop. See [placement](crate::manual::placement#moving-a-child).
             ///
             /// # Errors
-            /// [`AdminError::NotFound`] and [`AdminError::UnknownNode`]. [`AdminError::Refused`] if the node can't run the child, if the
-            /// child is temporary, if 32,768 children are moved, or if a member runs 0.1.6 or earlier. [`AdminError::Unanswered`], after
-            /// which it is safe to repeat.
+            /// - [`AdminError::NotFound`] if there is no such child.
+            /// - [`AdminError::UnknownNode`] if no member has that name.
+            /// - [`AdminError::Refused`] if the node can't run the child, if the child is temporary, if 32,768 children already have such a
+            ///   preference, or if a member runs haulout 0.1.6 or earlier.
+            /// - [`AdminError::Unanswered`] if a node does not answer. It is safe to try again.
             ///
             /// # Example
             /// ```no_run
@@ -340,11 +374,13 @@ macro_rules! admin_methods {
                     .await
             }
 
-            /// Undoes [`move_child`](Self::move_child), so that the child goes where placement puts it. A [staying](ChildSpec::staying)
-            /// child stays where it is. Returns `false` if it was not moved.
+            /// Undoes [`move_child`](Self::move_child), so that the child returns to the node that placement chooses. A
+            /// [staying](ChildSpec::staying) child stays where it is. Returns `false` if the child had not been moved.
             ///
             /// # Errors
-            /// [`AdminError::NotFound`], [`AdminError::Refused`] if a member runs 0.1.6 or earlier, and [`AdminError::Unanswered`].
+            /// - [`AdminError::NotFound`] if there is no such child.
+            /// - [`AdminError::Refused`] if a member runs haulout 0.1.6 or earlier.
+            /// - [`AdminError::Unanswered`] if a node does not answer.
             #[doc(alias = "unpin")]
             pub async fn move_child_back<I>(&self, id: I) -> Result<bool, AdminError>
             where
@@ -356,16 +392,23 @@ macro_rules! admin_methods {
                 admin.access.record("move back", id.clone(), admin.override_child(id, Override::Move(None))).await
             }
 
-            /// Ends the wait of an actor's [task](crate::actor::Task) with this name, for a retry or for its start time. With `None` it
-            /// ends the waits of all that are to be retried, and leaves start times alone. Returns how many were waiting.
+            /// Lets waiting [tasks](crate::actor::Task) of an actor run without further delay. Returns how many tasks were waiting.
             ///
-            /// It starts the actor, and returns when the change is committed. Limits still apply, and the count of failures stays. A
-            /// large backlog is changed in slices, which take turns with the actor's calls, so that can take a minute.
+            /// With a name, this applies to the task of that name, whether the task is waiting for a retry or for its start time. With
+            /// `None`, this applies to all tasks that are waiting for a retry, and start times are not changed. Limits on tasks still
+            /// apply, and each task keeps its count of failures.
+            ///
+            /// This method starts the actor if necessary, and returns when the change is committed. A large backlog is changed in batches,
+            /// and the actor handles calls between the batches. That can take a minute.
             ///
             /// # Errors
-            /// [`AdminError::Refused`] if no member has the actor's kind, its node is older than 0.1.5, or it does not answer in 4 s.
-            /// Also if its run ends or its store is away for a minute before all are changed. The text says whether tasks may have been
-            /// changed, and it is safe to repeat the change. [`AdminError::Unanswered`].
+            /// Returns [`AdminError::Unanswered`] if a node does not answer. Returns [`AdminError::Refused`] in these cases:
+            ///
+            /// - No member has registered the actor's kind, or the actor's node is older than haulout 0.1.5.
+            /// - The actor does not answer within 4 s.
+            /// - The actor's run ends, or its store is unavailable for a minute, before all tasks are changed.
+            ///
+            /// The text of the error says whether tasks may have been changed. It is safe to try again.
             ///
             /// # Example
             /// ```no_run
@@ -386,16 +429,19 @@ macro_rules! admin_methods {
                     .await
             }
 
-            /// Cancels an actor's [task](crate::actor::Task) with this name, or all its tasks with `None`. Returns how many it has
-            /// cancelled, when that is committed. It covers the tasks that exist when it arrives. None of those begins afterwards, unless it
-            /// is interrupted.
+            /// Cancels an actor's [task](crate::actor::Task) with this name, or all the actor's tasks with `None`. Returns the number of
+            /// cancelled tasks, once the cancellation is committed.
             ///
-            /// A running attempt is dropped, and `finish` gets an error that [says so](crate::actor::TaskError::is_cancelled). A task
-            /// whose type the node does not know, or whose `finish` has failed or keeps crashing, is removed without a handler. Any other
-            /// task that has its result is left to finish.
+            /// The cancellation covers the tasks that exist when it reaches the actor. None of those tasks begins afterwards, unless the
+            /// cancellation is interrupted. In that case, call this method again.
+            ///
+            /// A running attempt is dropped, and the task's `finish` handler gets an error for which
+            /// [`is_cancelled`](crate::actor::TaskError::is_cancelled) is true. A task is removed without calling a handler if the node
+            /// does not know the task's type, or if its `finish` has failed or keeps crashing. Any other task that already has its result
+            /// is not cancelled, and finishes normally.
             ///
             /// # Errors
-            /// As for [`retry_tasks`](Self::retry_tasks).
+            /// Returns the same errors as [`retry_tasks`](Self::retry_tasks).
             ///
             /// # Example
             /// ```no_run
@@ -416,14 +462,16 @@ macro_rules! admin_methods {
                     .await
             }
 
-            /// Begins to move the children of all scopes off a node, which stays a member and still serves calls and commands. It gets no
-            /// children until it is undrained or restarted. Poll [`drain_progress`](Self::drain_progress) until none is moving.
+            /// Starts moving the children of all scopes off a node. Poll [`drain_progress`](Self::drain_progress) until no child is moving.
             ///
-            /// Children that no other member can run, and temporary ones, keep running there. Leave stages are ignored.
+            /// The node stays a member, and still serves calls and commands. It gets no children until it is [undrained](Self::undrain) or
+            /// restarted. Temporary children, and children that no other member can run, keep running on the node. A drain ignores the
+            /// children's leave stages.
             ///
             /// # Errors
-            /// [`AdminError::UnknownNode`], [`AdminError::TooOld`], [`AdminError::Unanswered`], and [`AdminError::Refused`] if the node is
-            /// leaving.
+            /// - [`AdminError::UnknownNode`] if no member has that name.
+            /// - [`AdminError::TooOld`] or [`AdminError::Unanswered`] if the node is too old or does not answer.
+            /// - [`AdminError::Refused`] if the node is leaving.
             ///
             /// # Example
             /// ```no_run
@@ -442,30 +490,35 @@ macro_rules! admin_methods {
                 admin.access.record("drain", node, admin.drain(node, Some(true))).await
             }
 
-            /// Returns the children that a node still has. The node passes over all children of its scopes.
+            /// Returns the progress of a [drain](Self::drain), with the children that the node still has. To answer, the node scans all
+            /// children of its scopes.
             ///
             /// # Errors
-            /// As for [`drain`](Self::drain).
+            /// Returns the same errors as [`drain`](Self::drain).
             pub async fn drain_progress(&self, node: &str) -> Result<DrainProgress, AdminError> {
                 self.admin().drain(node, None).await
             }
 
-            /// Lets a drained node own children again, so that its share moves back. Does nothing if it is not drained.
+            /// Lets a drained node own children again, so that its share of the children moves back. Does nothing if the node is not
+            /// drained.
             ///
             /// # Errors
-            /// As for [`drain`](Self::drain).
+            /// Returns the same errors as [`drain`](Self::drain).
             #[doc(alias = "uncordon")]
             pub async fn undrain(&self, node: &str) -> Result<(), AdminError> {
                 let admin = self.admin();
                 admin.access.record("undrain", node, admin.drain(node, Some(false))).await.map(drop)
             }
 
-            /// Ends the [hold](crate::rates::SharedRate::hold) of a shared rate on every node that declares it, in any scope. Returns
-            /// whether it was held. Permits resume at the rate, without a burst. A hold that begins during this call may end too.
+            /// Ends the [hold](crate::rates::SharedRate::hold) of a shared rate on every node that declares the rate, in any scope. Returns
+            /// whether the rate was held.
+            ///
+            /// Permits are then granted at the normal rate again, without a burst. A hold that begins during this call may be ended too.
             ///
             /// # Errors
-            /// [`AdminError::Refused`] if no member of this scope declares the rate, or a node of haulout 0.1.7 does. Nothing was
-            /// changed then. That error or [`AdminError::Unanswered`] if a node with the rate does not answer: try again.
+            /// - [`AdminError::Refused`] if no member of this scope declares the rate, or if a node of haulout 0.1.7 declares it. Nothing
+            ///   was changed in these cases.
+            /// - [`AdminError::Refused`] or [`AdminError::Unanswered`] if a node that declares the rate does not answer. Try again.
             ///
             /// # Example
             /// ```
@@ -478,16 +531,17 @@ macro_rules! admin_methods {
                 admin.access.record("end-hold", rate, admin.end_hold(rate)).await
             }
 
-            /// Returns the metrics of a member, like [`Node::prometheus_text`](crate::Node::prometheus_text) there.
+            /// Returns the metrics of a member, as [`Node::prometheus_text`](crate::Node::prometheus_text) returns them on that member.
             ///
             /// # Errors
-            /// [`AdminError::UnknownNode`], [`AdminError::TooOld`] or [`AdminError::Unanswered`].
+            /// - [`AdminError::UnknownNode`] if no member has that name.
+            /// - [`AdminError::TooOld`] or [`AdminError::Unanswered`] if the node is too old or does not answer.
             #[doc(alias = "statistics")]
             pub async fn metrics_of(&self, node: &str) -> Result<String, AdminError> {
                 self.admin().metrics(node).await
             }
 
-            /// Returns a reader of what has happened in the scope, on all members. Nothing happens until it is read.
+            /// Returns a reader for the history of the scope, which covers all members. No request is sent until you use the reader.
             #[doc(alias = "timeline", alias = "audit")]
             pub fn history(&self) -> History {
                 History::new(self.admin())

@@ -205,18 +205,23 @@ impl<A: Actor> ActorRef<A> {
 
 /// # Calling actors
 impl Supervisor {
-    /// Returns a [handle](ActorRef) to the actor with this key. This node need not have registered it. If the id `KIND/key` is longer than
-    /// 255 bytes, every request fails.
+    /// Returns a [handle](ActorRef) to the actor with this key. This node does not need to have registered the actor's kind.
+    ///
+    /// The actor has the id `KIND/key`. If that id is longer than 255 bytes, every request through the handle fails.
     #[doc(alias = "grain", alias = "durable_object")]
     pub fn actor<A: Actor>(&self, key: impl Display) -> ActorRef<A> {
         ActorRef::new(key, |spec| self.on_demand(spec), |id| self.child(id))
     }
 
-    /// Returns the next keys of the actors of a kind that have a saved state, in the order of their bytes: from the beginning, or after
-    /// this key. A page has up to 1,000 and costs one statement. An empty one is the last. Different pages are not read at one moment.
+    /// Lists the keys of the actors of kind `A` that have a saved state, one page at a time, in byte order.
+    ///
+    /// Pass `None` for the first page, and the last key of a page for the next page. An empty page means that there are no more keys. A
+    /// page has up to 1,000 keys, and costs one database statement. The pages are read at different times, so together they are not a
+    /// snapshot.
     ///
     /// # Errors
-    /// [`AdminError::Refused`] if the node has no store or that fails, and [`AdminError::Unanswered`] after 5 s.
+    /// - [`AdminError::Refused`] if the node has no store, or the store fails.
+    /// - [`AdminError::Unanswered`] if there is no answer within 5 s.
     ///
     /// # Example
     /// ```no_run

@@ -16,18 +16,21 @@ use crate::for_actors::{AcceptedKind, CAN_HAVE_STORE, TaskKind, Timetable};
 use crate::{ChildSpec, JoinScopeError, Kind, ScopeBuilder, SpecError};
 
 impl ScopeBuilder {
-    /// Registers a kind of [actor](crate::actor), so that this node can run it, and turns [durable messages](Self::durable_messages) on.
+    /// Registers a kind of [actor](crate::actor), so that this node can run such actors. This also turns
+    /// [durable messages](Self::durable_messages) on.
     ///
     /// # Errors
-    /// [`join`](Self::join) fails if the scope has no [store](Self::store). Two requests with the same name are a compile error.
+    /// [`join`](Self::join) fails if the scope has no [store](Self::store). If two requests of the actor have the same name, the program
+    /// does not compile.
     pub fn actor<A: Actor>(self) -> Self {
         self.actor_with::<A>(ActorOptions::default())
     }
 
-    /// Like [`actor`](Self::actor), with local resources, timeouts, placement or the options of its tasks. [`ActorOptions`] has an example.
+    /// Like [`actor`](Self::actor), but with options: local resources, timeouts, placement, and the options of the actor's tasks.
+    /// [`ActorOptions`] has an example.
     ///
     /// # Errors
-    /// As for `actor`. `join` also fails if an option is invalid.
+    /// [`join`](Self::join) fails in the same cases as for `actor`, and also if an option is invalid.
     pub fn actor_with<A: Actor>(self, options: ActorOptions) -> Self {
         const { assert!(are_names_unique::<A>(), "two requests of this actor have the same NAME") };
         self.register_actor(ActorType::of::<A>(), options)

@@ -15,30 +15,39 @@ use crate::status::Which;
 
 /// # Sets of children
 impl Supervisor {
-    /// Makes `children` the only children in the named set: starts missing ones, updates those with a different spec, and terminates the
-    /// other children of the set. Children outside the set are not affected.
+    /// Makes `children` the only children in the named set. Use this for a list of children that comes from a configuration.
     ///
-    /// A child belongs to a set if its id begins with the set's name and a slash: `mail/42` is in the set `mail`. Increase `revision`
-    /// whenever the list changes; use a number from the configuration, or the time when it was written. A revision lower than the highest
-    /// applied one changes nothing, so an old node that restarts during a rolling update cannot undo the change. Any node can apply the
-    /// same revision repeatedly, which restarts listed children that were removed in the meantime.
-    ///
-    /// If another version of the service has applied this revision, the [types of the arguments](crate::Child#how-arguments-may-change) may
-    /// differ. The list is then the same if it is equal in the fields that both versions have, and no child is restarted. The children get
-    /// the values of new fields with the next revision.
+    /// haulout starts the listed children that are missing, updates the listed children whose spec differs, and terminates the other
+    /// children of the set. A child belongs to a set if its id begins with the set's name and a slash: `mail/42` is in the set `mail`.
+    /// Children outside the set are not affected.
     ///
     /// The future resolves when the list is accepted and every participating member knows about the updates and terminations. Once the
-    /// command is sent, dropping the future does not cancel it. For large sets, this is faster than one command per child.
+    /// command is sent, dropping the future does not cancel the command. For large sets, `apply` is faster than one command per child.
     ///
-    /// For children that are part of the program, use [`ScopeBuilder::children`](crate::ScopeBuilder::children): they follow the running
-    /// versions of the program and need no revision.
+    /// For children that are part of the program, use [`ScopeBuilder::children`](crate::ScopeBuilder::children) instead. Such children
+    /// follow the running versions of the program, and need no revision.
     ///
-    /// Only members that can reach each other compare revisions. If both sides of a network partition apply one, the higher revision is
-    /// kept when the partition heals; apply it again then. Revisions are not stored while a node of haulout 0.1.0 is in the scope.
+    /// # Revisions
+    /// Increase `revision` whenever the list changes. Use a number from the configuration, or the time when the configuration was written.
+    /// A revision that is lower than the highest applied revision changes nothing. So an old node that restarts during a rolling update
+    /// cannot undo the change.
+    ///
+    /// Any node can apply the same revision again, with the same list. Doing so starts the listed children that were removed in the
+    /// meantime.
+    ///
+    /// Another version of the service may have applied the same revision with other
+    /// [types of arguments](crate::Child#how-arguments-may-change). The two lists count as the same if they are equal in the fields that
+    /// both versions have, and no child is restarted. The children get the values of new fields with the next revision.
+    ///
+    /// Only members that can reach each other compare revisions. If each side of a network partition applies a revision, the higher
+    /// revision is kept when the partition heals. Apply that revision again afterwards. Revisions are not stored while a node of haulout
+    /// 0.1.0 is in the scope.
     ///
     /// # Errors
-    /// [`ApplyError::Outdated`] if a higher revision was applied, and [`ApplyError::SameRevision`] if the list changed but the revision did
-    /// not. Each variant of [`ApplyError`] documents what happened to the children.
+    /// - [`ApplyError::Outdated`] if a higher revision was applied.
+    /// - [`ApplyError::SameRevision`] if the list has changed but the revision has not.
+    ///
+    /// [`ApplyError`] has further variants. Each variant documents what happened to the children.
     ///
     /// # Example
     /// ```no_run

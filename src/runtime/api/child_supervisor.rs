@@ -7,8 +7,10 @@ use crate::runtime::child::context::ChildContext;
 impl ChildContext {
     /// Returns the supervisor of this child's scope on this node, for example to [`apply`](Supervisor::apply) a list of children.
     ///
-    /// Unlike other handles, this one and its [`node`](Supervisor::node) do not keep the node alive. When the last other handle is dropped,
-    /// the node leaves, and their methods fail as unavailable. It costs a lock that is rarely contended.
+    /// Unlike other handles, this supervisor and its [`node`](Supervisor::node) do not keep the node alive. The node leaves when the last
+    /// of the other handles is dropped, and the methods of this supervisor and its node then fail as unavailable.
+    ///
+    /// Each call takes a lock that is rarely contended.
     ///
     /// # Example
     /// ```

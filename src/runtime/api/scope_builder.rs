@@ -29,6 +29,11 @@ use crate::runtime::system::simulation;
 use crate::spec::{ChildId, ChildSpec, Kind, Spec};
 
 /// A builder for this node's membership in a scope. Create it with [`Node::scope`] and finish it with [`join`](Self::join).
+///
+/// A *scope* is a named set of children, together with the nodes that run them. Use the builder to register the *kinds* of children whose
+/// code this node has, to declare children that should always run, and to set options such as the [store](Self::store).
+///
+/// The builder's methods return no errors, so that you can chain them. If an argument is invalid, `join` returns the error.
 #[must_use = "nothing happens until it is joined"]
 pub struct ScopeBuilder {
     node: Node,
@@ -92,17 +97,25 @@ impl ScopeBuilder {
         }
     }
 
-    /// Registers a typed kind, so that this node can run children of type `C`. This includes children that were started under one of its
-    /// [former kinds](Child::FORMER_KINDS).
+    /// Registers the type `C` as a kind of child, so that this node can run children of that type. The node also runs children that were
+    /// started under one of the type's [former kinds](Child::FORMER_KINDS).
+    ///
+    /// # Errors
+    /// [`join`](Self::join) fails if the name of the kind is empty or longer than 255 bytes, or if the kind is registered twice.
     pub fn kind<C: Child>(self) -> Self {
         self.register_typed::<C>(kinds::typed::<C>())
     }
 
     /// Registers a typed kind whose children need local resources, such as a database pool, a client or settings.
     ///
-    /// `equip` injects them into each child after its arguments are deserialized and before [`init`](Child::init). It runs on the child's
-    /// task, and a panic counts as a failed start. Mark the injected field `#[serde(skip)]`, so that it is not sent with the arguments. A
-    /// closure passed to [`kind_fn`](Self::kind_fn) can capture such resources directly.
+    /// The closure `equip` injects the resources into each child, after the child's arguments are deserialized and before its
+    /// [`init`](Child::init) runs. `equip` runs on the child's task, and a panic in `equip` counts as a failed start. Mark the injected
+    /// field `#[serde(skip)]`, so that the field is not sent with the arguments.
+    ///
+    /// With [`kind_fn`](Self::kind_fn) you don't need this, because a closure can capture such resources directly.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) fails in the same cases as for [`kind`](Self::kind).
     ///
     /// # Example
     /// ```no_run
@@ -144,8 +157,12 @@ impl ScopeBuilder {
 
     /// Registers a kind that is implemented by a closure.
     ///
-    /// The closure receives the child's arguments as bytes: those given to [`ChildSpec::raw`](crate::ChildSpec::raw), or
-    /// [`Spec::args`](crate::Spec::args) for a typed child. The child has no `init` and counts as running from its first poll.
+    /// The closure receives the child's arguments as bytes. These are the bytes that were given to
+    /// [`ChildSpec::raw`](crate::ChildSpec::raw), or [`Spec::args`](crate::Spec::args) if the spec was made from a type. The child has no
+    /// `init`, so it counts as running from its first poll.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) fails in the same cases as for [`kind`](Self::kind).
     ///
     /// # Example
     /// ```no_run
@@ -232,20 +249,31 @@ impl ScopeBuilder {
         self.error.get_or_insert(error);
     }
 
-    /// Adds start-up children, which run for as long as a live node lists them. List the same children on every node; each runs only once.
+    /// Adds *start-up children*, which run for as long as a live node lists them. List the same children on every node. Each child still
+    /// runs on only one node.
     ///
-    /// Start-up children follow a rolling update. While nodes have different lists, every child on any list runs, and running children keep
-    /// their specs. Once all non-empty lists have been equal for 3 s, unlisted children are terminated, and those listed with different
-    /// arguments or policies are updated. If no node lists any children, the remaining ones are terminated after the same delay. A rollback
-    /// works like any other update. A suspended child that is no longer listed stays for 10 more minutes.
+    /// # Changing the list
+    /// A rolling update can change the list, and a rollback works like any other update:
     ///
-    /// If the lists keep differing, because several roles share the scope, a child is updated once the nodes that have its kind agree.
+    /// - While nodes have different lists, every child that is on any list runs, and running children keep their specs.
+    /// - Once all non-empty lists have been equal for 3 s, haulout terminates the children that are not listed. It also updates the
+    ///   children that are listed with different arguments or policies.
+    /// - If no node lists any children, the remaining start-up children are terminated after the same delay.
+    /// - A suspended child that is not listed any more is kept for another 10 minutes.
     ///
-    /// Commands take precedence over the list. A child that a user terminated is not started again until its list entry changes, and a
-    /// child that a user updated keeps that spec. Restarting nodes does not rerun a completed [`Transient`](crate::Restart::Transient)
-    /// child.
+    /// The lists never become equal if several roles, such as web servers and workers, share the scope and list different children. A child
+    /// is then updated once the nodes that have registered its kind agree.
     ///
-    /// While a node of haulout 0.1.0 is in the scope, each start-up child is only started once and does not follow the list.
+    /// While a node of haulout 0.1.0 is in the scope, each start-up child is only started once, and later changes to the list have no
+    /// effect on that child.
+    ///
+    /// # Commands take precedence
+    /// If you terminate a start-up child, the child is not started again until its entry in the list changes. If you update a start-up
+    /// child, the child keeps the spec that you gave it. A [`Transient`](crate::Restart::Transient) child that has completed does not run
+    /// again when nodes restart.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) returns [`JoinScopeError::DuplicateChild`] if two start-up children have the same id.
     ///
     /// # Example
     /// ```no_run
@@ -281,12 +309,17 @@ impl ScopeBuilder {
         Ok(())
     }
 
-    /// Gives the scope a store. Default: none, so children are lost when all nodes stop.
+    /// Gives the scope a [store](crate::manual::store), which is a database that keeps its children. Default: no store, so the children are
+    /// lost when all nodes stop.
     ///
-    /// With a store, a start, update, terminate or apply is durable when it returns, children can [save](ChildContext::save) state and be
-    /// [exclusive](ChildSpec::exclusive), and nodes find each other without seeds. Give every node of the scope the same store. It can be
-    /// added by a rolling deploy, and its guarantees hold once [every member](Supervisor::store_status) has it. A node with a store can
-    /// have 12 labels.
+    /// With a store:
+    ///
+    /// - A start, update, terminate or apply is durable when it returns.
+    /// - Children can [save](ChildContext::save) state, and can be [exclusive](ChildSpec::exclusive).
+    /// - Nodes find each other without seeds.
+    ///
+    /// Give every node of the scope the same store. You can add a store in a rolling update. Its guarantees hold once every member has the
+    /// store, which [`Supervisor::store_status`] reports. A node with a store can have at most 12 [labels](Self::label).
     ///
     /// # Example
     /// ```no_run
@@ -305,7 +338,7 @@ impl ScopeBuilder {
     /// Lets the children on this node send and receive [durable messages](crate::messages) and alarms. Default: off, unless an
     /// [actor](Self::actor) is registered.
     ///
-    /// It costs one statement a second, with which the node asks the store what is due.
+    /// This costs one database statement a second, with which the node asks the store for messages that are due.
     ///
     /// # Errors
     /// [`join`](Self::join) fails if the scope has no [store](Self::store).
@@ -322,13 +355,17 @@ impl ScopeBuilder {
         self
     }
 
-    /// Lets [durable messages](crate::messages) start the children whose ids begin with the id of this spec, on demand and with this spec,
-    /// even if the sender has given none. It turns durable messages on. Registering an [actor](Self::actor) does this for `KIND/`.
+    /// Lets [durable messages](crate::messages) start their receivers on demand, even if the sender has given no spec.
     ///
-    /// Use it when a kind that was started by commands becomes on demand, so that its alarms go on starting it.
+    /// The id of `spec` is a prefix. If a message is due for a child whose id begins with that prefix, haulout starts the child with the
+    /// kind, arguments and options of `spec`. This method also turns [durable messages](Self::durable_messages) on. Registering an
+    /// [actor](Self::actor) does all of this for the prefix `KIND/`.
+    ///
+    /// Use this method when you change a kind from being started by commands to being started on demand. The alarms that its children set
+    /// before the change then still start those children.
     ///
     /// # Errors
-    /// [`join`](Self::join) fails if the spec can't be [on demand](Supervisor::on_demand).
+    /// [`join`](Self::join) fails if the spec can't be used for an [on-demand](Supervisor::on_demand) child.
     ///
     /// # Example
     /// ```no_run
@@ -345,11 +382,15 @@ impl ScopeBuilder {
         self.durable_messages()
     }
 
-    /// Opts in to messages from outside: those from [`ActorRef::send`](crate::actor::ActorRef::send) and from the SQL function. Default:
-    /// off. It turns durable messages on.
+    /// Lets the scope accept messages from senders that are not children. Default: off.
     ///
-    /// The node records its kinds of actor and their requests in the store before it is [ready](Supervisor::ready), and SQL can send those
-    /// from then on. An idle scope needs no further statement, except one a minute while it has keys. [`manual::sql`](crate::manual::sql) has the rights.
+    /// Such messages come from [`ActorRef::send`](crate::actor::ActorRef::send) and from haulout's SQL function.
+    /// [`manual::sql`](crate::manual::sql) describes that function and the database privileges that it needs. This method also turns
+    /// [durable messages](Self::durable_messages) on.
+    ///
+    /// Before the node is [ready](Supervisor::ready), it records its kinds of actors and their requests in the store. From then on, SQL can
+    /// send those requests. In an idle scope this costs no further statements, except for one a minute while the scope has idempotency
+    /// keys.
     ///
     /// # Errors
     /// [`join`](Self::join) fails if the scope has no [store](Self::store).
@@ -367,25 +408,32 @@ impl ScopeBuilder {
     }
 
     /// Sets how long the idempotency keys of [calls](crate::CallChild::key) and [messages](crate::actor::SendToActor::key) are kept.
-    /// Default: a week. Use the same on every node, and more than the time for which your senders retry.
+    /// Default: a week.
     ///
-    /// It counts from the commit of a call, and from the sending of a message. A change does not affect the keys that exist. Each takes a
-    /// row of about 200 bytes, and that of a call also its reply.
+    /// A repeated request takes effect again once its key is gone, so choose more than the time for which your senders retry. Use the same
+    /// value on every node.
+    ///
+    /// The retention of a call's key begins when the call is committed. The retention of a message's key begins when the message is sent.
+    /// Changing the value does not affect existing keys. Each key takes a database row of about 200 bytes, and the row of a call also holds
+    /// the reply.
     #[doc(alias = "ttl", alias = "deduplication_window")]
     pub fn key_retention(mut self, retention: Duration) -> Self {
         self.key_retention = retention;
         self
     }
 
-    /// Limits the [on-demand](Supervisor::on_demand) children of a kind on this node. Default: no limit. 0 counts as 1.
+    /// Limits how many [on-demand](Supervisor::on_demand) children of a kind run on this node. Default: no limit. 0 counts as 1.
     ///
-    /// To make room for another one, the least recently used idle child is stopped as if its [idle timeout](crate::Inbox::idle_timeout) had
-    /// passed. If none is idle, the new child waits, and its calls time out with
-    /// [`NotRunning::WaitingForRoom`](crate::NotRunning::WaitingForRoom). A failed child takes no room during its backoff.
+    /// When another child must start at the limit, the node stops the least recently used idle child, as if that child's
+    /// [idle timeout](crate::Inbox::idle_timeout) had passed. If no child is idle, the new child waits, and calls to it time out with
+    /// [`NotRunning::WaitingForRoom`](crate::NotRunning::WaitingForRoom). A failed child does not count towards the limit during its
+    /// backoff.
     ///
-    /// In two cases the node exceeds the limit until enough children are idle. A child that moves here or is taken over does not wait,
-    /// unless it is a dormant actor. And a child that another child calls may start beyond the limit: each step in a chain of calls may add
-    /// an eighth of it, rounded up, for at most seven steps.
+    /// In two cases, the node exceeds the limit until enough children are idle:
+    ///
+    /// - A child that moves here, or is taken over from a failed node, starts without waiting. That does not apply to a dormant actor.
+    /// - A child that another child calls may start beyond the limit. Each step in a chain of calls may add an eighth of the limit, rounded
+    ///   up, for at most seven steps.
     ///
     /// # Errors
     /// [`join`](Self::join) returns [`JoinScopeError::UnknownKind`] if the kind is not registered.
@@ -409,10 +457,11 @@ impl ScopeBuilder {
 
     /// Sets how many members, including this node, must join before the scope's first child is placed. 0 counts as 1. Default: 1.
     ///
-    /// This keeps the first nodes of a new cluster from running every child until the others arrive. It applies only to that initial
-    /// placement: a node that joins an active scope participates immediately, and no child is stopped if members leave later. While members
-    /// are missing, commands wait and [`Event::MembersMissing`](crate::Event::MembersMissing) reports how many. Use the same value on every
-    /// node, and no more than the number of nodes that you always start.
+    /// This keeps the first nodes of a new cluster from running all children until the other nodes arrive. While members are missing,
+    /// commands wait, and [`Event::MembersMissing`](crate::Event::MembersMissing) reports how many are missing.
+    ///
+    /// The minimum applies only to that initial placement. A node that joins an active scope participates immediately, and no child is
+    /// stopped if members leave later. Use the same value on every node, and no more than the number of nodes that you always start.
     ///
     /// # Example
     /// ```no_run
@@ -427,38 +476,49 @@ impl ScopeBuilder {
     }
 
     /// Sets this node's share of the children, relative to the weights of the other nodes: 1 to 65,535. 0 counts as 1. Default: 100.
+    ///
+    /// For example, a node with the weight 200 gets about twice as many children as a node with the default weight.
     pub fn weight(mut self, weight: u16) -> Self {
         self.setup.weight = weight.max(1);
         self
     }
 
-    /// Adds a label to this node, for operators and for [node selectors](crate::ChildSpec::node_selector). Names that begin with
-    /// `haulout:` are reserved.
+    /// Adds a label to this node. Operators can see labels, and a child can require them with a
+    /// [node selector](crate::ChildSpec::node_selector). Keys that begin with `haulout:` are reserved.
     ///
-    /// A node has room for 16 labels, but haulout announces the node's capabilities in those that you leave free. So use at most 11. With
-    /// more, the node may [lack features](crate::manual::upgrading#node-labels), and then logs a warning. With 13 or more labels it can't
-    /// join a scope with a store, and with 14 or more it runs no on-demand children.
+    /// Use at most 11 labels. A node has room for 16, but haulout needs the remaining labels to announce the node's capabilities. With more
+    /// than 11 labels, the node may [lack features](crate::manual::upgrading#node-labels), and then logs a warning. With 13 or more labels,
+    /// the node can't join a scope with a store. With 14 or more, the node runs no on-demand children.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) returns [`JoinScopeError::RecordTooLarge`] for more than 16 labels, or if the node's kinds, labels and version
+    /// total more than 8,192 bytes.
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.setup.labels.push((key.into(), value.into()));
         self
     }
 
-    /// Sets the version of the service: any string that changes with each deployment, such as the package version or image tag. Default:
-    /// none.
+    /// Sets the version of your service, so that each child moves only once in a rolling update. Default: no version.
     ///
-    /// The member list shows it. While nodes of another version have one of its kinds, a new node
-    /// [waits](crate::MemberInfo::waits_for_place) up to 30 s for one of them to leave, and then takes over that node's children. As a
-    /// result, each child moves only once in a rolling update.
+    /// Use any string that changes with each deployment, such as the package version or the image tag. The version appears in the member
+    /// list, and [`Supervisor::ready_for_rollout`] needs it.
+    ///
+    /// If a new node has a kind in common with nodes of another version, the new node [waits](crate::MemberInfo::waits_for_place) up to
+    /// 30 s for one of those nodes to leave. The new node then takes over the children of the node that leaves. If no node leaves in that
+    /// time, the new node takes its share of all children.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.setup.version = version.into();
         self
     }
 
-    /// Sets whether a child that keeps ending its process is found and [quarantined](crate::manual::failures). Default: `true`,
-    /// but `false` in the [test kit](crate::manual::testing), where a test that keeps crashing the node of one child would look the same.
+    /// Sets whether haulout finds and [quarantines](crate::manual::failures) a child that keeps crashing its process. Default: `true`.
     ///
-    /// The quarantine is on only while every member of the scope has it on. Without it, failover carries such a child to one node after
-    /// another. Turn it off only if that is better for you than any wait after two crashes in a row.
+    /// Without the quarantine, failover restarts such a child on one node after another, and the child crashes each of them. The price of
+    /// the quarantine is that children may have to wait before they restart after two crashes in a row. Turn the quarantine off only if you
+    /// can't accept any such wait. The quarantine is active only while every member of the scope has it on.
+    ///
+    /// In the [test kit](crate::manual::testing) the default is `false`. A test that keeps crashing the node of one child would otherwise
+    /// look like a child that crashes its process.
     ///
     /// # Example
     /// ```no_run
@@ -473,11 +533,12 @@ impl ScopeBuilder {
         self
     }
 
-    /// Sets whether this node becomes a [reserve](crate::manual::failures#a-node-that-keeps-going-down) when its name keeps going down.
-    /// Default: `true`.
+    /// Sets whether this node becomes a [reserve](crate::manual::failures#a-node-that-keeps-going-down) if nodes with its name keep going
+    /// down. Default: `true`.
     ///
-    /// A reserve runs only the children that no other node can, for up to 5 minutes. Turn that off if the other nodes could not carry its
-    /// share for so long. Its children then move back each time it returns. Each node decides this for itself.
+    /// For up to 5 minutes, a reserve runs only the children that no other node can run. Turn this off if the other nodes could not carry
+    /// this node's share of the children for that long. The children then move back each time the node returns. The setting affects only
+    /// this node.
     ///
     /// # Example
     /// ```no_run
@@ -492,11 +553,13 @@ impl ScopeBuilder {
         self
     }
 
-    /// Sets whether the excess of an [overload](crate::manual::calls#overload) is refused with
+    /// Sets whether an [overloaded](crate::manual::calls#overload) child refuses the calls that it can't answer in time, with
     /// [`Overloaded`](crate::Undelivered::Overloaded). Default: `true`.
     ///
-    /// Without shedding, every call waits until it is taken or times out. No call is then refused on a wrong estimate, but a child that
-    /// stays overloaded may answer none in time. Each node decides this for its own children and clients, so set it on all of them.
+    /// Without load shedding, every call waits until the child takes it or the call times out. No call is then refused because haulout has
+    /// misjudged the waiting time. However, a child that stays overloaded may not answer any call in time.
+    ///
+    /// The setting affects only this node's own children and clients, so use the same value on every node.
     ///
     /// # Example
     /// ```no_run
@@ -511,15 +574,16 @@ impl ScopeBuilder {
         self
     }
 
-    /// Lets this node hand children to others while it is much busier than they are, and take some from them. Default: only the ids of
-    /// the children decide where they run.
+    /// Turns on balancing by load. This node then moves children to other nodes while it is much busier than they are, and takes children
+    /// from busier nodes. Default: off, so the load has no effect on where children run.
     ///
-    /// Children report their loads with [`set_load`](crate::ChildContext::set_load) or [`add_load`](crate::ChildContext::add_load). A node
-    /// whose load is at most `load_min`, in the same unit, is not worth relieving: choose what a node carries with ease, such as half of
-    /// its capacity. 0, a negative number and NaN mean that every imbalance counts.
+    /// Children report their loads with [`set_load`](crate::ChildContext::set_load) or [`add_load`](crate::ChildContext::add_load), and
+    /// `load_min` is in the same unit. A node whose load is at most `load_min` keeps its children, however idle the other nodes are. Choose
+    /// a load that a node carries with ease, such as half of its capacity. With 0, a negative number or NaN, there is no such threshold.
     ///
-    /// A node begins when it has had 1.2 times its share for 4 minutes, and a moved child is left alone for 10 minutes. Each member sends
-    /// every other one a small message every 10 s. See [placement](crate::manual::placement#balancing-by-load).
+    /// A node starts to move children when its load has been above 1.2 times its share for 4 minutes. The balancer does not move the same
+    /// child again for 10 minutes. Balancing costs one small message from each member to every other member every 10 s. See
+    /// [placement](crate::manual::placement#balancing-by-load).
     ///
     /// # Example
     /// ```no_run
@@ -535,11 +599,15 @@ impl ScopeBuilder {
         self
     }
 
-    /// Declares a [`SharedRate`](crate::rates::SharedRate), which this node shares with all others that declare the name, in any scope.
+    /// Declares a [`SharedRate`](crate::rates::SharedRate), which is a rate limit for the whole cluster. This node shares the limit with
+    /// all nodes that declare the same name, in any scope.
     ///
-    /// The name has 1 to 200 bytes, and can have only one limit on a node, or [`join`](Self::join) fails. While nodes declare different
-    /// limits, the lowest applies. Each rate counts as a scope towards `limits.scopes_max`, and stays declared until the node leaves, even
-    /// if this scope can't be joined.
+    /// While nodes declare different limits for a name, the lowest limit applies. Each rate counts as one scope towards
+    /// `limits.scopes_max`. A rate stays declared until the node leaves, even if joining this scope fails.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) returns [`JoinScopeError::InvalidRate`] if the name is empty or longer than 200 bytes, or if this node declares
+    /// the name with two different limits.
     ///
     /// # Example
     /// ```
@@ -572,13 +640,15 @@ impl ScopeBuilder {
 
     /// Joins the scope and returns its supervisor.
     ///
-    /// Resolves before the node has settled in the scope. Commands wait until it has; see [`Supervisor::ready`]. A node stays in a scope
-    /// until it leaves the cluster.
+    /// The future resolves before the node has *settled* in the scope, that is, before it has synchronised with the other members. You can
+    /// send commands at once, and they wait until the node has settled. To wait for that yourself, call [`Supervisor::ready`]. A node stays
+    /// in a scope until the node leaves the cluster.
     ///
-    /// This future is not cancel safe: if it is dropped early, the scope may be joined without a supervisor being returned.
+    /// This future is not cancel safe. If you drop it early, the node may join the scope although you get no supervisor.
     ///
     /// # Errors
-    /// [`JoinScopeError`]. Nothing was changed.
+    /// Returns a [`JoinScopeError`] if an argument of this builder was invalid, or if the node can't join the scope. The scope is then not
+    /// joined and nothing is changed, except that [shared rates](Self::shared_rate) may stay declared.
     pub async fn join(mut self) -> Result<Supervisor, JoinScopeError> {
         if let Some(error) = self.error {
             return Err(error);

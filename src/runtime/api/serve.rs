@@ -8,17 +8,19 @@ use crate::runtime::system::signals::shutdown_signal;
 impl ScopeBuilder {
     /// Joins the scope, runs its children until the process gets SIGTERM or Ctrl-C, and then [leaves](crate::Node::leave) the cluster.
     ///
-    /// The signal also ends the wait for the cluster or the store. The node leaves after an error too, so that no other node has to wait
-    /// for its lease. The leave ends all scopes of the node. If another task makes the node leave, this returns the result of that leave.
+    /// The signal also takes effect while the node is still waiting for the cluster or the store. The node leaves after an error too, so
+    /// that no other node has to wait for this node's lease to expire. Leaving ends all scopes of the node, not only this scope. If another
+    /// task makes the node leave, this method returns the result of that leave.
     ///
-    /// A service that needs the [`Supervisor`](crate::Supervisor), for example for a web server or a readiness probe, calls
-    /// [`join`](Self::join) and [`shutdown_signal`] itself. So does a test, because the [test kit](crate::manual::testing) has no signals.
+    /// Do not use this method in a service that needs the [`Supervisor`](crate::Supervisor), for example for a web server or a readiness
+    /// probe. Call [`join`](Self::join) and [`shutdown_signal`] yourself instead. Use `join` in tests too, because the
+    /// [test kit](crate::manual::testing) has no signals.
     ///
     /// # Errors
-    /// [`ServeError`] with the error of `join`, of [`ready`](crate::Supervisor::ready) or of the leave, whichever came first.
+    /// Returns a [`ServeError`] with the first error that occurred: that of `join`, of [`ready`](crate::Supervisor::ready) or of the leave.
     ///
     /// # Panics
-    /// As [`shutdown_signal`] does.
+    /// Panics in the same cases as [`shutdown_signal`].
     ///
     /// # Example
     /// ```no_run

@@ -71,10 +71,10 @@ impl Node {
 
 /// # Shared rates
 impl ChildContext {
-    /// Returns a rate that this node has [declared](ScopeBuilder::shared_rate). [`SharedRate`] has an example.
+    /// Returns the shared rate that this node has [declared](ScopeBuilder::shared_rate) under `name`. [`SharedRate`] has an example.
     ///
     /// # Errors
-    /// [`RateError::Undeclared`] for any other name.
+    /// Returns [`RateError::Undeclared`] if this node has not declared the name.
     pub fn shared_rate(&self, name: &str) -> Result<SharedRate, RateError> {
         self.supervisor().node().shared_rate(name)
     }

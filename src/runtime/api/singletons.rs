@@ -43,22 +43,31 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// # Singletons
 impl ScopeBuilder {
-    /// Runs a closure on one node of the scope, until its stop signal. Declare it on every node that may run it. See
+    /// Runs a closure on one node of the scope. Declare the singleton on every node that may run it. See
     /// [`manual::singletons`](crate::manual::singletons).
     ///
-    /// It is [exclusive](ChildSpec::exclusive) if the scope has a [store](Self::store), in any order of the calls. Without one, each side
-    /// of a partition runs it. If it fails, panics or returns before its stop signal, it restarts, and the status says why. After three
-    /// failures in a row, it is [tried on another node](crate::manual::failures#failed-runs).
+    /// The closure should run until its [stop signal](ChildContext::stopping). If the closure fails, panics or returns before that signal,
+    /// haulout restarts it, and the status reports why. After three failures in a row, the singleton is
+    /// [tried on another node](crate::manual::failures#failed-runs).
     ///
-    /// It is a [start-up child](Self::children) with the id `NAME` and the kind `haulout:singleton:NAME`, so it ends when no running
-    /// release has it. After a terminate, [`restart_child`](Supervisor::restart_child) brings it back.
+    /// If the scope has a [store](Self::store), the singleton is [exclusive](ChildSpec::exclusive): it runs only while its node holds a
+    /// lock in the store. You can call `store` before or after this method. Without a store, each side of a network partition runs the
+    /// singleton.
     ///
-    /// A dropped singleton or list stays listed as unplaced for 10 minutes if its last node crashed instead of leaving, and for as long as
-    /// members have different start-up children. So give each service a scope of its own.
+    /// A singleton is a [start-up child](Self::children) with the id `NAME` and the kind `haulout:singleton:NAME`. If you terminate a
+    /// singleton, [`restart_child`](Supervisor::restart_child) starts it again.
+    ///
+    /// # Removing a singleton
+    /// haulout removes a singleton when no live node declares it any more, for example after you deploy a version without it. In two cases,
+    /// the singleton stays listed as unplaced, and the same holds for a [`child_per_row`](Self::child_per_row):
+    ///
+    /// - If the last node that declared the singleton crashed instead of leaving, the singleton stays listed for 10 minutes.
+    /// - If the members declare different start-up children, the singleton stays listed for as long as they do. So give each service its
+    ///   own scope.
     ///
     /// # Errors
-    /// [`join`](Self::join) fails unless the name has 1 to 200 bytes without a slash, and if another singleton, list or start-up child
-    /// has it.
+    /// [`join`](Self::join) fails if the name is empty, is longer than 200 bytes, or contains a slash. `join` also fails if another
+    /// singleton, a `child_per_row` or a start-up child has the same name.
     ///
     /// # Example
     /// ```no_run
@@ -79,7 +88,7 @@ impl ScopeBuilder {
         self.singleton_with(name, ChildOptions::default(), run)
     }
 
-    /// Like [`singleton`](Self::singleton), with options. [`ChildOptions`] has an example.
+    /// Like [`singleton`](Self::singleton), but with options such as the shutdown timeout. [`ChildOptions`] has an example.
     pub fn singleton_with<F, Fut>(self, name: &str, options: ChildOptions, run: F) -> Self
     where
         F: Fn(ChildContext) -> Fut + Send + Sync + 'static,
@@ -89,23 +98,31 @@ impl ScopeBuilder {
         self.declare(name, &kind, &options).kind_fn(kind, move |ctx, _| until_stopped(run(ctx.clone()), ctx))
     }
 
-    /// Calls a closure on one node for each tick of a schedule, with the time of that tick. See
+    /// Calls a closure on one node for each tick of a schedule. The closure gets the time of that tick. See
     /// [`manual::schedules`](crate::manual::schedules).
     ///
-    /// The job is a [`singleton`](Self::singleton) with the id `NAME`. It waits for its first tick, and its ticks never overlap. If several
-    /// ticks are due, only the latest runs, unless the schedule [catches up](Schedule::catch_up). A tick that fails or panics is
-    /// [retried](Schedule::retries), and the status reports the error until a tick succeeds.
+    /// The job is a [`singleton`](Self::singleton) with the id `NAME`. The closure is first called at the first tick, not when the job
+    /// starts, and ticks never overlap. If several ticks are due, only the latest tick runs, unless the schedule
+    /// [catches up](Schedule::catch_up). A tick that fails or panics is [retried](Schedule::retries), and the status reports the error
+    /// until a tick succeeds.
     ///
-    /// With a [store](Self::store), a tick runs at least once unless a later one is due, and never again after its end is saved. That costs
-    /// one save for each attempt. Without a store, the job hands its next tick over when it moves. A crash then loses the tick that was
-    /// running and those during the failover.
+    /// haulout keeps the job's progress as the child's state. So the closure can't [save](ChildContext::save) or hand over a state of its
+    /// own.
     ///
-    /// A tick is aborted 5 s after the job's stop signal, as in a deploy, and then runs again on the next node. To give it more time, use
-    /// [`periodic_with`](Self::periodic_with). A closure that ends early because of the stop signal must return an error, or its tick
-    /// counts as finished. The job's state belongs to haulout, so the closure can't [save](ChildContext::save) or hand over its own.
+    /// # Crashes
+    /// With a [store](Self::store), each tick runs at least once, unless a later tick is already due. A tick never runs again after its
+    /// completion has been saved. This costs one save for each attempt.
+    ///
+    /// Without a store, a job that moves tells its new node which tick is next. A crash loses the tick that was running, and the ticks that
+    /// become due during the failover.
+    ///
+    /// # Stopping
+    /// When the job gets its stop signal, for example in a deploy, a running tick has 5 s to finish. After that, the tick is aborted and
+    /// runs again on the next node. To allow more time, use [`periodic_with`](Self::periodic_with). If the closure ends early because of
+    /// the stop signal, it must return an error. Otherwise the tick counts as finished.
     ///
     /// # Errors
-    /// Those of [`singleton`](Self::singleton).
+    /// [`join`](Self::join) fails in the same cases as for [`singleton`](Self::singleton).
     ///
     /// # Example
     /// ```no_run
@@ -130,7 +147,7 @@ impl ScopeBuilder {
         self.periodic_with(name, schedule, ChildOptions::default(), run)
     }
 
-    /// Like [`periodic`](Self::periodic), with options. [`ChildOptions`] has an example.
+    /// Like [`periodic`](Self::periodic), but with options such as the shutdown timeout. [`ChildOptions`] has an example.
     pub fn periodic_with<F, Fut>(self, name: &str, schedule: Schedule, options: ChildOptions, run: F) -> Self
     where
         F: Fn(SystemTime, ChildContext) -> Fut + Send + Sync + 'static,
@@ -142,32 +159,44 @@ impl ScopeBuilder {
 
     /// Runs one child for each row that `list` returns, spread over the nodes. See [`manual::singletons`](crate::manual::singletons).
     ///
-    /// A row is an id with its arguments, and `run` gets both. New rows start, those with other arguments restart, and missing ones stop.
-    /// The children are exclusive and restart like a [`singleton`](Self::singleton). **Operators can read the arguments**, so list a
-    /// version, and load any secret in `run`. Their type [may change](crate::Child#how-arguments-may-change) between releases. Keep
-    /// the order of lists stable: another order counts as a change, and restarts the child at every listing. For that reason, use no
-    /// `HashSet`, and no `HashMap` in arguments of more than a few kilobytes. Maps are compared in sorted order only while the arguments
-    /// fit into [`ARGS_BYTES_MAX`](crate::ARGS_BYTES_MAX) twice, with and without their field names.
+    /// A row is a pair of an id and arguments, and `run` gets both. After each listing, haulout starts a child for each new row, restarts
+    /// the children whose arguments have changed, and stops the children whose rows are missing. **An empty list stops all children**, and
+    /// logs a warning.
     ///
-    /// A singleton with the id `NAME`, the *lister*, calls `list` when it starts, `interval` after each listing (at least 10 ms), and for
-    /// [`refresh_rows`](Supervisor::refresh_rows). The children have the ids `NAME/ID`, and any other child with such an id is terminated.
-    /// The kinds are `haulout:lister:NAME` and `haulout:row:NAME`. An unchanged list costs a pass over the rows and over the children of
-    /// the scope, and writes nothing.
+    /// The children have the ids `NAME/ID`. Any other child with an id of that form is terminated. Like a [`singleton`](Self::singleton),
+    /// each child is exclusive if the scope has a store, and restarts if it ends before its stop signal.
     ///
-    /// After a stop of all nodes, the children in the store wait up to 2 s for the first listing. If that takes longer, `run` may briefly
-    /// get a row that has been changed or deleted meanwhile.
+    /// # When rows are listed
+    /// A singleton with the id `NAME`, the *lister*, calls `list` when it starts, and again `interval` after each listing. An interval
+    /// below 10 ms counts as 10 ms. To list the rows at once, call [`refresh_rows`](Supervisor::refresh_rows). If nothing has changed, a
+    /// listing costs one pass over the rows and over the children of the scope, and writes nothing. The lister has the kind
+    /// `haulout:lister:NAME`, and the children have the kind `haulout:row:NAME`.
     ///
-    /// A listing that fails, panics or [times out](ChildOptions::list_timeout) changes no child. It is repeated after 1 s, doubling up to
-    /// the interval or a minute. After three such listings in a row, the lister moves to a node that has not tried it. A list with more
-    /// rows than [`children_max`](crate::Limits::children_max) changes no child either.
+    /// After all nodes have stopped, the children that are in the store wait up to 2 s for the first listing. If that listing takes longer,
+    /// `run` may briefly get a row that has been changed or deleted in the meantime.
     ///
-    /// A row is ignored, and keeps the child that it has, if it is repeated, if its id is empty or too long for the 255 bytes of a child's
-    /// id, or if its arguments can't be [encoded](ChildSpec::new). The status shows all of these cases, and listings that keep restarting
-    /// the same children. **An empty list stops all children**, with a warning.
+    /// # Choosing the arguments
+    /// **Operators can read the arguments**, so load any secret in `run`. To restart a child when its secret changes, put a version number
+    /// into the arguments. The type of the arguments [may change](crate::Child#how-arguments-may-change) between releases.
+    ///
+    /// Keep collections inside the arguments in a stable order. Another order counts as a change, so the child would restart at every
+    /// listing. For that reason, do not use a `HashSet`, and do not use a `HashMap` in arguments of more than a few kilobytes. haulout
+    /// compares maps in sorted order only if two copies of the arguments, one with field names and one without, fit into
+    /// [`ARGS_BYTES_MAX`](crate::ARGS_BYTES_MAX) together.
+    ///
+    /// # Failed listings and invalid rows
+    /// If `list` fails, panics or [times out](ChildOptions::list_timeout), no child changes. The lister tries again after 1 s, and doubles
+    /// that delay with each failure, up to `interval` or a minute. After three failed listings in a row, the lister moves to a node that
+    /// has not tried yet. A list with more rows than [`children_max`](crate::Limits::children_max) changes no child either.
+    ///
+    /// A single row is ignored if it is repeated, if its id is empty, if `NAME/ID` is longer than 255 bytes, or if its arguments can't be
+    /// [encoded](ChildSpec::new). If such a row already has a child, that child is kept.
+    ///
+    /// The status reports all of these cases. It also reports listings that keep restarting the same children.
     ///
     /// # Errors
-    /// Those of [`singleton`](Self::singleton). [`join`](Self::join) also fails if actors or start-up children have ids that begin with
-    /// `NAME/`.
+    /// [`join`](Self::join) fails in the same cases as for [`singleton`](Self::singleton), and also if actors or start-up children have ids
+    /// that begin with `NAME/`.
     ///
     /// # Example
     /// ```no_run
@@ -195,7 +224,7 @@ impl ScopeBuilder {
         self.child_per_row_with(name, interval, ChildOptions::default(), list, run)
     }
 
-    /// Like [`child_per_row`](Self::child_per_row), with options for the children and their lister. [`ChildOptions`] has an example.
+    /// Like [`child_per_row`](Self::child_per_row), but with options for the children and their lister. [`ChildOptions`] has an example.
     pub fn child_per_row_with<I, A, L, LFut, F, Fut>(
         self,
         name: &str,
@@ -275,15 +304,18 @@ fn until_stopped(
 
 /// # One child for each row
 impl Supervisor {
-    /// Has the rows of a [`child_per_row`](ScopeBuilder::child_per_row) listed now. Call it on any node, after you have committed a change.
+    /// Lists the rows of a [`child_per_row`](ScopeBuilder::child_per_row) immediately, without waiting for its interval. Call this on any
+    /// node, after you have committed a change to the rows.
     ///
-    /// It returns when a listing that began after the call is applied, even if some rows were ignored. The children may not run yet.
-    /// Concurrent calls share listings. It waits up to a minute, also while the lister moves.
+    /// The future resolves when haulout has applied a listing that began after this call, even if some invalid rows were ignored. The new
+    /// children may not be running yet. Concurrent calls share listings. The call waits for up to a minute, which includes any time in
+    /// which the lister moves to another node.
     ///
     /// # Errors
-    /// [`Refused`](crate::Undelivered::Refused) with the reason if the listing fails or can't be applied. Otherwise those of a
-    /// [call](crate::ChildRef::call) to the lister, for example if it is unknown or suspended. It is safe to repeat, and the next regular
-    /// listing has the same effect.
+    /// - [`Refused`](crate::Undelivered::Refused), with the reason, if the listing fails or can't be applied.
+    /// - The errors of a [call](crate::ChildRef::call) to the lister, for example if the name is unknown or the lister is suspended.
+    ///
+    /// It is safe to try again after an error. The next regular listing also has the same effect.
     ///
     /// # Example
     /// ```no_run

@@ -26,10 +26,13 @@ use crate::status::{ChildInfo, Event, Location, MemberInfo, NotRunning, StoreSta
 /// The number of children that the loop itself reads in one step. It exceeds [`PEEKED_MAX`], because each step costs a round trip.
 const READ_MAX: usize = 4_096;
 
-/// A handle to one scope of a node. Cheap to clone.
+/// A handle to one scope of a node, with which you start, call, find and terminate the scope's children. It is cheap to clone.
 ///
-/// Every command works on any node of the scope, regardless of where the child runs. Commands wait until this node has settled in the
-/// scope. Dropping a command's future only stops waiting for the reply: a start, update or terminate that was already sent still takes
+/// [`ScopeBuilder::join`](crate::ScopeBuilder::join) returns the supervisor. Every command, such as a start or a terminate, works on any
+/// node of the scope, regardless of where the child runs. Commands wait until this node has *settled* in the scope, that is, until it has
+/// synchronised with the other members.
+///
+/// Dropping the future of a command only stops waiting for the reply. A start, update or terminate that was already sent still takes
 /// effect.
 ///
 /// Most services need only the first rows of this table.
@@ -71,17 +74,20 @@ pub enum Started {
 
 /// # Starting and stopping
 impl Supervisor {
-    /// Starts a child on the node that placement chooses.
+    /// Starts a child on the node that [placement](crate::manual::placement) chooses.
     ///
-    /// The future resolves when *this node* has accepted the command. Chain [`replicated`](StartChild::replicated) or
-    /// [`running`](StartChild::running) to wait for more. Starting an equal spec again is a no-op ([`Started::Existing`]), so every node
-    /// may start the same children.
+    /// The future resolves when *this node* has accepted the command, so the child may not be running yet. Chain
+    /// [`replicated`](StartChild::replicated) to wait until other nodes know the child, or [`running`](StartChild::running) to wait until
+    /// the child runs.
     ///
-    /// An unknown kind is not an error: the child is listed as unplaced until a node that registered the kind joins.
+    /// Starting a child again with an equal spec changes nothing, and returns [`Started::Existing`]. So every node may start the same
+    /// children.
+    ///
+    /// An unknown kind is not an error. The child is listed as unplaced until a node that has registered the kind joins the scope.
     ///
     /// # Errors
-    /// [`StartError::AlreadyStarted`] if the id exists with a different spec, unless [`or_update`](StartChild::or_update) is chained.
-    /// [`StartError::Unavailable`] if the node has left or is leaving.
+    /// - [`StartError::AlreadyStarted`] if the id exists with a different spec, unless [`or_update`](StartChild::or_update) is chained.
+    /// - [`StartError::Unavailable`] if the node has left or is leaving.
     ///
     /// # Example
     /// ```no_run
@@ -100,14 +106,14 @@ impl Supervisor {
         StartChild { supervisor: self.clone(), spec, replicated: 0, running: None }
     }
 
-    /// Replaces the spec of an existing child. The child is stopped, then started with the new spec. An equal spec changes nothing.
+    /// Replaces the spec of an existing child. The child is stopped, and then started with the new spec. An equal spec changes nothing.
     ///
-    /// The future resolves when every participating member has the new spec, so that a later command on any of them sees it. That takes one
-    /// round trip, or up to `confirm_timeout` if a member does not respond. Chain [`running`](UpdateChild::running) to wait until the child
-    /// is running.
+    /// The future resolves when every participating member has the new spec, so a later command on any of those members sees the update.
+    /// That takes one round trip, or up to `confirm_timeout` if a member does not respond. Chain [`running`](UpdateChild::running) to wait
+    /// until the child is running.
     ///
     /// # Errors
-    /// [`UpdateError::NotFound`] if neither this node nor the members that it asked know the id.
+    /// Returns [`UpdateError::NotFound`] if this node does not know the id, and neither do the members that it has asked.
     ///
     /// # Example
     /// ```no_run
@@ -121,16 +127,18 @@ impl Supervisor {
         UpdateChild { supervisor: self.clone(), spec, replicated: 0, running: None }
     }
 
-    /// Terminates a child, wherever it runs. Its id can be reused immediately. Its saved state stays, unlike with
-    /// [`delete_child`](Self::delete_child).
+    /// Terminates a child, wherever it runs. You can reuse the id immediately. The child's saved state is kept. To remove that state too,
+    /// use [`delete_child`](Self::delete_child).
     ///
-    /// The future resolves when every participating member knows about the termination, so that a later start on any of them creates a new
-    /// child. That takes one round trip, or up to `confirm_timeout` if a member does not respond. The child may still be stopping at that
-    /// point. If this node does not know the id, it asks the other members first. To terminate many children, await the futures
-    /// concurrently, so that their messages are batched.
+    /// The future resolves when every participating member knows about the termination, so a later start on any of those members creates a
+    /// new child. That takes one round trip, or up to `confirm_timeout` if a member does not respond. The child may still be stopping at
+    /// that point. If this node does not know the id, it asks the other members first.
+    ///
+    /// To terminate many children, await the futures concurrently, so that their messages are batched.
     ///
     /// # Errors
-    /// [`TerminateError::NotFound`] if no reachable member knows the id. [`TerminateError::Spec`] if the id is empty or too long.
+    /// - [`TerminateError::NotFound`] if no reachable member knows the id.
+    /// - [`TerminateError::Spec`] if the id is empty or too long.
     ///
     /// # Example
     /// ```no_run
@@ -150,21 +158,25 @@ impl Supervisor {
         TerminateChild { supervisor: self.clone(), id: id.try_into().map_err(SpecError::from), replicated: 0 }
     }
 
-    /// Terminates a child and deletes its [saved state](crate::ChildContext::save), whether it is running, idle, stopping or moving.
+    /// Terminates a child and deletes its [saved state](crate::ChildContext::save), whether the child is running, idle, stopping or moving.
     ///
-    /// When this returns `Ok`, the state is gone and no earlier run can save it again, although such a run may still be stopping. It is
-    /// no error if there is neither a child nor a state. The next start or on-demand call begins without state. Without a store, this only
-    /// terminates the child. It costs about five round trips to the store, which concurrent deletes share.
+    /// When this method returns `Ok`, the state is gone. An earlier run of the child may still be stopping, but it can't save the state
+    /// again. The next start or on-demand call begins without state. The method also succeeds if there is neither a child nor a state.
     ///
-    /// If an [exclusive](crate::ChildSpec::exclusive) child runs on a node that has crashed or can't be reached, this also waits until that
-    /// node's lock is released or has expired, so that the run answers nothing afterwards. That takes about 11 s after a crash. It does not
-    /// wait for a node whose [lease](crate::Store::lease) is longer than 12 s.
+    /// A delete costs about five round trips to the store, and concurrent deletes share those round trips. Without a store, this method
+    /// only terminates the child.
+    ///
+    /// If an [exclusive](crate::ChildSpec::exclusive) child runs on a node that has crashed or can't be reached, the delete also waits
+    /// until that node's lock is released or has expired. This ensures that the old run answers no call after the delete. The wait takes
+    /// about 11 s after a crash. The delete does not wait for a node whose [lease](crate::Store::lease) is longer than 12 s.
     ///
     /// # Errors
-    /// [`TerminateError::Store`] if the store fails. With `NotApplied`, nothing was changed. With `NotDurable`, the child is terminated
-    /// and its state may still be there, so call this again. It is `NotDurable` with [`LockHeld`](crate::StoreError::LockHeld) if a lock is
-    /// still held after 15 s. It is also `NotApplied` if other members have a store and this node has none.
-    /// [`TerminateError::Spec`] if the id is empty or too long.
+    /// Returns [`TerminateError::Spec`] if the id is empty or too long. Returns [`TerminateError::Store`] if the store fails, with one of
+    /// these values:
+    ///
+    /// - `NotApplied` means that nothing was changed. You also get this error if other members have a store and this node has none.
+    /// - `NotDurable` means that the child is terminated, but its state may still exist, so call this method again. You also get this
+    ///   error, with [`LockHeld`](crate::StoreError::LockHeld), if the child's lock is still held after 15 s.
     ///
     /// # Example
     /// ```no_run
@@ -183,16 +195,20 @@ impl Supervisor {
         self.delete(id?, false).await
     }
 
-    /// Like [`delete_child`](Self::delete_child), and also deletes the idempotency keys of that actor with their replies, in the same
-    /// transaction. A request that comes again with one of them is then handled as a new one. See
-    /// [`manual::erasing`](crate::manual::erasing).
+    /// Like [`delete_child`](Self::delete_child), but also deletes the actor's idempotency keys and the replies that are stored with them.
+    /// See [`manual::erasing`](crate::manual::erasing).
     ///
-    /// The messages that it has sent to itself go too. Some keys stay until they expire, because they guard retries: those of messages that
-    /// are still pending, and those that haulout has generated. It takes a few seconds for each million keys.
+    /// The keys are deleted in the same transaction as the state, and so are the messages that the actor has sent to itself. If a request
+    /// with a deleted key is repeated afterwards, the actor handles it as a new request. The delete takes a few seconds for each million
+    /// keys.
+    ///
+    /// Two sorts of keys are kept until they expire, because they protect retries: the keys of messages that are still pending, and the
+    /// keys that haulout has generated.
     ///
     /// # Errors
-    /// As for `delete_child`. After `NotDurable`, call this again: with millions of keys, the database may still be at work. On
-    /// PostgreSQL without schema addition 6 it is `NotApplied`, and the error says what to run.
+    /// Returns the same errors as `delete_child`. After `NotDurable`, call this method again, because the database may still be deleting if
+    /// there are millions of keys. If a PostgreSQL database lacks addition 6 to haulout's schema, the error is `NotApplied`, and its text
+    /// says what to run.
     ///
     /// # Example
     /// ```no_run
@@ -246,23 +262,28 @@ impl Supervisor {
         self.access().child(id)
     }
 
-    /// Returns a handle whose calls start the child if there is none. Nothing happens until the first call.
+    /// Returns a handle whose calls start the child if it does not exist. Nothing happens until the first call.
     ///
-    /// An existing child with this id is used whatever its arguments and options are, so two versions of a service do not replace each
-    /// other's children. A child or saved state of another kind is refused, if some node registers both kinds as different types.
+    /// If a child with this id exists, the handle uses that child, whatever its arguments and options are. So two versions of a service do
+    /// not replace each other's children. If the id belongs to a child or a saved state of another kind, the call is refused, provided that
+    /// some node registers the two kinds as different types.
     ///
-    /// Racing first calls on several nodes start one run. From then on the child is supervised like any other, until it [is
-    /// idle](crate::Inbox::idle_timeout), [has to make room](crate::ScopeBuilder::on_demand_max), keeps failing, completes or is
-    /// terminated. A call that meets its end starts it again.
+    /// If several nodes make the first call at the same time, only one run starts. From then on, the child is supervised like any other
+    /// child. It ends when it [is idle](crate::Inbox::idle_timeout), [has to make room](crate::ScopeBuilder::on_demand_max) for another
+    /// child, keeps failing, completes or is terminated. If a call arrives while the child is ending, haulout starts the child again.
     ///
-    /// A first call costs a start, which asks every member, and a read from the store if the scope has one. Later calls cost the same as
-    /// through [`child`](Self::child). Nodes of haulout 0.1.0 and 0.1.1 run no on-demand children. The option is stored in the node
-    /// selector under `haulout:options`, which counts as one of its 8 labels.
+    /// The first call costs a start, for which every member is asked, and a read from the store if the scope has one. Later calls cost the
+    /// same as calls through [`child`](Self::child).
+    ///
+    /// haulout marks the child as on demand with the label `haulout:options` in its node selector. That label counts towards the selector's
+    /// limit of 8 labels. Nodes of haulout 0.1.0 and 0.1.1 run no on-demand children.
     ///
     /// # Errors
-    /// Returned by the calls, which leave no child behind: [`NotRunning`](crate::Undelivered::NotRunning) if no member could run it,
-    /// [`NotStarted`](crate::Undelivered::NotStarted) if the store is down, the scope is full or the id belongs to another kind, and
-    /// [`Unsupported`](crate::Undelivered::Unsupported) if the nodes are too old.
+    /// This method does not fail, but calls through the handle can. A call that fails with one of these errors leaves no child behind:
+    ///
+    /// - [`NotRunning`](crate::Undelivered::NotRunning) if no member could run the child.
+    /// - [`NotStarted`](crate::Undelivered::NotStarted) if the store is down, the scope is full, or the id belongs to another kind.
+    /// - [`Unsupported`](crate::Undelivered::Unsupported) if the nodes run a version of haulout that is too old.
     ///
     /// # Example
     /// ```no_run
@@ -279,11 +300,14 @@ impl Supervisor {
         self.access().on_demand(spec)
     }
 
-    /// Sends the same request to many children: all that this node lists when the future is awaited, or only those [of a
-    /// kind](CallEach::of_kind) or [with an id prefix](CallEach::with_prefix). Costs one listing, plus one call per child.
+    /// Sends the same request to many children.
+    ///
+    /// By default, the request goes to all children that this node knows when the future is awaited. You can restrict it to the children
+    /// [of a kind](CallEach::of_kind) or [with an id prefix](CallEach::with_prefix). This costs one listing, plus one call per child.
     ///
     /// # Errors
-    /// The same as [`which_children`](Self::which_children), in which case no child was called. Each call has its own result.
+    /// Returns the errors of [`which_children`](Self::which_children) if the listing fails. No child was called in that case. Otherwise,
+    /// each call has its own result.
     ///
     /// # Example
     /// ```no_run
@@ -309,16 +333,17 @@ impl Supervisor {
 impl Supervisor {
     /// Waits until this node has been admitted to its cluster and has settled in this scope.
     ///
-    /// Until then, the node runs no children and commands wait. Once ready, it stays ready. For a readiness probe, see
+    /// Until then, the node runs no children, and commands wait. A node that has become ready stays ready. For a readiness probe, see
     /// [`ready_for_rollout`](Self::ready_for_rollout), which also considers the children.
     ///
-    /// With actors or durable messages, it also stays pending while the database lacks their tables or the rights on them, so that a
-    /// rollout stops. The log says what is missing, and children run meanwhile.
+    /// If the scope uses actors or durable messages, this future also stays pending while the database lacks their tables, or the
+    /// privileges on those tables. That stops a rolling update. The log says what is missing, and children run in the meantime.
     ///
     /// # Errors
-    /// - [`Unavailable::Refused`], [`Unavailable::Unheard`] or [`Unavailable::OtherIpVersion`] after 30 s in the corresponding
-    ///   [`Standing`](crate::Standing). The node keeps trying, so you can call this again.
-    /// - [`Unavailable::Store`] or [`Unavailable::Loopback`] if the store keeps it from settling. It keeps trying then too.
+    /// - [`Unavailable::Refused`], [`Unavailable::Unheard`] or [`Unavailable::OtherIpVersion`] if the node has had the corresponding
+    ///   [`Standing`](crate::Standing) for 30 s. The node keeps trying to join, so you can call this method again.
+    /// - [`Unavailable::Store`] or [`Unavailable::Loopback`] if the store keeps the node from settling. The node keeps trying in this case
+    ///   too.
     /// - [`Unavailable::NodeGone`] or [`Unavailable::Leaving`] if the node has left or is leaving.
     ///
     /// # Example
@@ -338,25 +363,30 @@ impl Supervisor {
         }
     }
 
-    /// Like [`ready`](Self::ready), but also stops a rolling update whose new [version](crate::ScopeBuilder::version) can't start the
-    /// children. Call it for each readiness probe, with your own timeout.
+    /// Like [`ready`](Self::ready), but also halts a rolling update whose new [version](crate::ScopeBuilder::version) can't start the
+    /// children. Call this method for each readiness probe, with your own timeout. See [the manual](crate::manual::deployments).
     ///
-    /// It differs from `ready` on the nodes of the newest of several versions. The first of them is ready at once, so that it gets
-    /// the children of one old node. The others wait until each kind has run on the new version for 15 s, and at most for 2 minutes. If
-    /// an old node was stopped before the first new one started, that one waits too. One faulty child does not fail the check, and
-    /// neither does a kind that fails on the older version as well. See [the manual](crate::manual::deployments).
+    /// The check differs from `ready` only while the scope has several versions, and only on the nodes of the newest version:
     ///
-    /// They also wait while moved children wait in `init` for their first permit of a [shared rate](crate::manual::rates#deploys). The
-    /// 2 minutes pause as long as those children become fewer, and otherwise for at most 8 minutes.
+    /// - The first new node is ready at once, so that one old node is stopped and the new node gets its children. If an old node was
+    ///   stopped before the first new node started, the first new node waits like the later nodes.
+    /// - Later new nodes wait until each kind has run on the new version for 15 s. They wait for at most 2 minutes.
+    /// - Those nodes also wait while moved children wait in `init` for their first permit of a [shared rate](crate::manual::rates#deploys).
+    ///   The limit of 2 minutes is paused for as long as the number of waiting children falls, and for up to 8 minutes if that number does
+    ///   not fall.
     ///
-    /// Once a node has passed, this equals `ready` there. So the nodes that serve traffic stay ready, and the update halts at the next one.
-    /// The [status](Self::status) then names the version, the kind and the error.
+    /// One faulty child does not fail the check. Neither does a kind that fails on the older version as well.
     ///
-    /// Until then, a call during an update may read all children of the scope. Otherwise it costs as little as `ready`.
+    /// Once a node has passed the check, this method equals `ready` on that node. So the nodes that serve traffic stay ready, and the
+    /// update halts at the next new node. The [status](Self::status) then names the version, the kind and the error.
+    ///
+    /// During an update, a call on a node that has not passed yet may read all children of the scope. At other times, a call costs as
+    /// little as `ready`.
     ///
     /// # Errors
-    /// [`RolloutError::CannotStart`] while this version fails to start a kind that an older one runs, unless the node has passed before.
-    /// [`RolloutError::Unavailable`] if `ready` fails.
+    /// - [`RolloutError::CannotStart`] while this version fails to start a kind that an older version runs, unless this node has passed the
+    ///   check before.
+    /// - [`RolloutError::Unavailable`] if `ready` fails.
     ///
     /// # Example
     /// ```no_run
@@ -379,12 +409,12 @@ impl Supervisor {
 impl Supervisor {
     /// Lists the children known to this node, sorted by id.
     ///
-    /// The listing is read from local state in pages, so even a long one does not stall the node. It reflects all earlier commands made
-    /// through this handle, but is not a snapshot: concurrent changes may or may not appear. Each child is listed at most once, and each
-    /// entry is consistent in itself.
+    /// The listing is read from local state in pages, so even a long listing does not stall the node. The result reflects all earlier
+    /// commands that were made through this handle. It is not a snapshot, so concurrent changes may or may not appear. Each child is listed
+    /// at most once, and the fields of one entry are consistent with each other.
     ///
     /// # Errors
-    /// [`Unavailable::NodeGone`] if the node has left.
+    /// Returns [`Unavailable::NodeGone`] if the node has left.
     ///
     /// # Example
     /// ```no_run
@@ -416,12 +446,12 @@ impl Supervisor {
         Ok(ChildInfo::sorted(children))
     }
 
-    /// Returns where a child is running, as known to this node, or `None` if it is unknown or not running at the moment.
+    /// Returns where a child is running, as known to this node. Returns `None` if the child is unknown, or is not running at the moment.
     ///
     /// The answer comes from local state, usually within microseconds.
     ///
     /// # Errors
-    /// [`WhereisError`] if the id is empty or too long, or the node has left.
+    /// Returns a [`WhereisError`] if the id is empty or too long, or if the node has left.
     ///
     /// # Example
     /// ```no_run
@@ -451,11 +481,14 @@ impl Supervisor {
         }
     }
 
-    /// Waits until a child is running on some node, and returns its location. Resolves immediately if it is already running.
+    /// Waits until a child is running on some node, and returns its location. Resolves immediately if the child is already running.
     ///
     /// # Errors
-    /// [`WaitError::Timeout`] if the child is not running within `timeout`; [`why_not_running`](Self::why_not_running) gives the reason.
-    /// [`WaitError::NotFound`] if the child is unknown, or is terminated during the wait.
+    /// - [`WaitError::Timeout`] if the child is not running within `timeout`. Call [`why_not_running`](Self::why_not_running) for the
+    ///   reason.
+    /// - [`WaitError::NotFound`] if the child is unknown, or is terminated during the wait.
+    /// - [`WaitError::Spec`] if the id is empty or too long.
+    /// - [`WaitError::Unavailable`] if the node has left.
     pub async fn wait_until_running<I>(&self, id: I, timeout: Duration) -> Result<Location, WaitError>
     where
         I: TryInto<ChildId>,
@@ -466,14 +499,17 @@ impl Supervisor {
         self.until_running(id?, timeout).await
     }
 
-    /// Returns why a child is not running, as known to this node, or `None` if it is running.
+    /// Returns why a child is not running, as known to this node, or `None` if the child is running.
     ///
     /// Use this after a [`WaitError::Timeout`], which does not carry the reason. The answer comes from local state, usually within
     /// microseconds.
     ///
     /// # Errors
-    /// [`WaitError::NotFound`] if this node does not know the id; other members are not asked. [`WaitError::Spec`] if the id is empty or
-    /// too long, and [`WaitError::Unavailable`] if the node has left. Never [`WaitError::Timeout`].
+    /// - [`WaitError::NotFound`] if this node does not know the id. Other members are not asked.
+    /// - [`WaitError::Spec`] if the id is empty or too long.
+    /// - [`WaitError::Unavailable`] if the node has left.
+    ///
+    /// This method never returns [`WaitError::Timeout`].
     ///
     /// # Example
     /// ```no_run
@@ -509,12 +545,14 @@ impl Supervisor {
 
     /// Returns the specs of the children, including their arguments, sorted by id.
     ///
-    /// Use this to inspect ([`ChildSpec::child`]), save or replace specs. They are read from local state, like
-    /// [`which_children`](Self::which_children), which reports what the children are doing. Terminated children are omitted, even if they
-    /// are still stopping. Each spec is copied, but its arguments are shared.
+    /// Use this method to inspect, save or replace specs. [`ChildSpec::child`] decodes the arguments of a spec. To find out what the
+    /// children are doing, use [`which_children`](Self::which_children) instead.
+    ///
+    /// The specs are read from local state, in the same way as for `which_children`. Terminated children are omitted, even if they are
+    /// still stopping. Each spec is copied, but the copy shares the bytes of the arguments.
     ///
     /// # Errors
-    /// [`Unavailable`] if the node has left, or has not been admitted to its cluster.
+    /// Returns [`Unavailable`] if the node has left, or has not been admitted to its cluster.
     ///
     /// # Example
     /// ```no_run
@@ -591,12 +629,15 @@ impl Supervisor {
 
 /// # Observing the scope
 impl Supervisor {
-    /// Subscribes to the events of this scope: those of its children on this node, and those of its members.
+    /// Subscribes to the events of this scope. These are the events of the children that run on this node, and those of the scope's
+    /// members.
     ///
-    /// The first receiver obtained from a supervisor or its clones gets all events since the join. Later receivers get the events after
-    /// they were created. Each receiver buffers 1,024 events. One that falls further behind gets
-    /// [`RecvError::Lagged`](broadcast::error::RecvError::Lagged) with the number of missed events; use
-    /// [`which_children`](Self::which_children) to catch up. The channel closes when the node has left.
+    /// The first receiver that you get from a supervisor or any of its clones has all events since the node joined the scope. A later
+    /// receiver has only the events after its creation. The channel closes when the node has left.
+    ///
+    /// Each receiver buffers 1,024 events. A receiver that falls further behind gets
+    /// [`RecvError::Lagged`](broadcast::error::RecvError::Lagged) with the number of missed events. Call
+    /// [`which_children`](Self::which_children) to get the current state after that.
     ///
     /// # Example
     /// ```no_run
@@ -627,18 +668,18 @@ impl Supervisor {
         closed
     }
 
-    /// Returns a receiver for the live members of the scope, sorted by name and including this node. The channel closes when the node has
-    /// left.
+    /// Returns a receiver for the list of the scope's live members. The list is sorted by name, and includes this node. The channel closes
+    /// when the node has left.
     pub fn members(&self) -> watch::Receiver<Vec<MemberInfo>> {
         self.inner.members.clone()
     }
 
     /// Returns this node's metrics for the scope.
     ///
-    /// The cost is linear in the number of members, and of children that are failing or behind. Healthy children cost nothing.
+    /// The cost is linear in the number of members, and in the number of children that are failing or behind. Healthy children add no cost.
     ///
     /// # Errors
-    /// [`Unavailable::NodeGone`] if the node has left.
+    /// Returns [`Unavailable::NodeGone`] if the node has left.
     #[doc(alias = "metrics")]
     pub async fn stats(&self) -> Result<ScopeStats, Unavailable> {
         let scope = self.inner.scope;
@@ -646,11 +687,11 @@ impl Supervisor {
         stats.ok_or(Unavailable::NodeGone)
     }
 
-    /// Returns the status of the scope's store on this node, or `None` if the scope was joined without one. [`Event::Store`] and the log
-    /// report its changes.
+    /// Returns the status of the scope's store on this node, or `None` if the scope was joined without a store. [`Event::Store`] and the
+    /// log report each change of the status.
     ///
     /// # Errors
-    /// [`Unavailable::NodeGone`] if the node has left.
+    /// Returns [`Unavailable::NodeGone`] if the node has left.
     ///
     /// # Example
     /// ```no_run

@@ -115,9 +115,11 @@ pub trait Child: Serialize + DeserializeOwned + Send + 'static {
     fn run(self, ctx: ChildContext) -> impl Future<Output = Result<(), BoxError>> + Send;
 }
 
-/// The context of one run of a child: its stop signal, identity, inbox and state. Cheap to clone.
+/// The context of one run of a child: its stop signal, identity, inbox and state. It is cheap to clone.
 ///
-/// Most children need only the first rows of this table. The last three need a [store](crate::manual::store).
+/// A *run* is one execution of a child. Every restart, and every move to another node, begins a new run with a new context.
+///
+/// Most children need only the first rows of this table. The last three rows need a [store](crate::manual::store).
 ///
 /// | to | use |
 /// |---|---|
@@ -188,18 +190,24 @@ pub(crate) struct NodeServices {
 impl ChildContext {
     /// Resolves when the child receives the stop signal, or immediately if it already has.
     ///
-    /// The child then has the [time](Self::time_left) that its [`Shutdown`](crate::Shutdown) policy allows before its future is dropped.
-    /// [`stop_reason`](Self::stop_reason) gives the reason. This future is cancel safe, and any number of tasks may await it.
+    /// The *stop signal* asks this run to end, for example because the child is terminated or must move. [`stop_reason`](Self::stop_reason)
+    /// returns the reason. The child's [`Shutdown`](crate::Shutdown) policy decides how much [time](Self::time_left) the run has to return.
+    /// After that time, haulout drops the run's future.
+    ///
+    /// This future is cancel safe, and any number of tasks may await it.
     #[doc(alias = "cancelled", alias = "shutdown")]
     pub fn stopping(&self) -> impl Future<Output = ()> + Send {
         self.inner.signal.stopping()
     }
 
-    /// Returns a token that is cancelled with the stop signal, and when this run is aborted, fails or returns. It needs the feature
-    /// `tokio-util`.
+    /// Returns a token that is cancelled when the child receives the stop signal. The token is also cancelled when this run is aborted,
+    /// fails or returns. This method needs the feature `tokio-util`.
     ///
-    /// Pass it to the tasks that the run spawns, and await them before the run returns: the next run does not wait for them. Cancelling
-    /// the token yourself affects only its clones, and does not stop the child. Each call allocates.
+    /// Pass the token to the tasks that the run spawns. Await those tasks before the run returns, because the next run does not wait for
+    /// them.
+    ///
+    /// Cancelling the token yourself affects only that token and its clones, and does not stop the child. Each call of this method
+    /// allocates.
     ///
     /// # Example
     /// ```
@@ -213,18 +221,19 @@ impl ChildContext {
         self.inner.signal.token()
     }
 
-    /// Whether the child has received the stop signal.
+    /// Returns whether the child has received the stop signal.
     pub fn is_stopping(&self) -> bool {
         self.stop_level() != StopLevel::Run
     }
 
-    /// Returns why the child must stop, or `None` before the stop signal. Later reasons do not replace the first one.
+    /// Returns why the child must stop, or `None` before the stop signal. If there are several reasons, this method keeps returning the
+    /// first.
     ///
-    /// If the children's tokio runtime is shut down, they are dropped without a stop signal.
+    /// If the tokio runtime on which the children run is shut down, the children are dropped without a stop signal.
     ///
     /// # Example
-    /// This child keeps its state in a system of its own. With a store, call [`save`](Self::save) without a timeout, and remove the state
-    /// with [`Supervisor::delete_child`](crate::Supervisor::delete_child).
+    /// This child keeps its state in an external system. If your child uses haulout's store instead, call [`save`](Self::save) without a
+    /// timeout, and remove the state with [`Supervisor::delete_child`](crate::Supervisor::delete_child).
     /// ```
     /// # use haulout::{BoxError, ChildContext, StopReason};
     /// # async fn save() -> Result<(), BoxError> { Ok(()) }
@@ -245,11 +254,13 @@ impl ChildContext {
         Some(self.inner.signal.notice()?.reason)
     }
 
-    /// Returns the time until the child is aborted, or zero if the deadline has passed.
+    /// Returns the time until the child is aborted, or zero if that deadline has passed.
     ///
-    /// Returns `None` before the stop signal, and if the policy is [`Shutdown::Infinity`](crate::Shutdown::Infinity). The `start_timeout`
-    /// that limits `init` is not reported here. While a stop [waits for a save](crate::Shutdown), this returns `None` too, and the deadline
-    /// is later afterwards.
+    /// Returns `None` if there is no deadline:
+    ///
+    /// - The child has not received the stop signal. The `start_timeout` that limits `init` is not reported here.
+    /// - The child's policy is [`Shutdown::Infinity`](crate::Shutdown::Infinity).
+    /// - The stop is [waiting for a save](crate::Shutdown). After the save, the deadline is later than it was before.
     #[doc(alias = "deadline", alias = "grace_period")]
     pub fn time_left(&self) -> Option<Duration> {
         let abort_at = self.inner.signal.notice()?.abort_at?;
@@ -279,16 +290,20 @@ impl ChildContext {
         &self.inner.start_info.scope
     }
 
-    /// Returns the number of this run, which is higher than that of every earlier run known to this node.
+    /// Returns the number of this run, which is higher than the number of every earlier run of the child that this node knows of.
     ///
-    /// Epochs can repeat after a partition or a pause, and start over when the whole cluster restarts. For fencing, use
-    /// [`token`](Self::token). With [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
+    /// An epoch is not a fencing token. Epochs can repeat after a network partition or a pause of the process, and they start over when the
+    /// whole cluster restarts. For fencing, use [`token`](Self::token).
+    ///
+    /// With [`init_first`](crate::ChildSpec::init_first), the epoch is final only after `init` has returned.
     pub fn epoch(&self) -> Epoch {
         self.inner.start_info.permitted().map_or(self.inner.epoch, |permission| permission.epoch)
     }
 
-    /// Returns why this run was started, in terms of what happened to the previous run. Available from the beginning of `init`.
-    /// [`StartReason`] says what that run may have left behind.
+    /// Returns why this run was started, in terms of what happened to the previous run.
+    ///
+    /// The reason is available from the beginning of `init`. The documentation of [`StartReason`] says, for each reason, what the previous
+    /// run may have left behind.
     ///
     /// # Example
     /// ```
@@ -313,8 +328,8 @@ impl ChildContext {
 impl ChildContext {
     /// Returns the child's inbox, which receives the requests of [calls](crate::ChildRef::call).
     ///
-    /// Read it in [`run`](Child::run), alone or in a `select!` with other work. Requests are queued at their callers until the child first
-    /// reads the inbox. A child has only one inbox: calling this again closes the earlier one.
+    /// Read the inbox in [`run`](Child::run), alone or in a `select!` with other work. Until the child first reads the inbox, requests are
+    /// queued at their callers. A child has only one inbox, so calling this method again closes the inbox that it returned earlier.
     ///
     /// # Example
     /// ```
@@ -379,7 +394,7 @@ impl ChildContext {
         Access::of_node(self.dispatcher(), self.scope_id()).child(id)
     }
 
-    /// Returns a handle whose calls start another child of this scope if there is none. See
+    /// Returns a handle for calling another child of this scope. The calls start that child if it does not exist. See
     /// [`Supervisor::on_demand`](crate::Supervisor::on_demand).
     pub fn on_demand(&self, spec: ChildSpec) -> ChildRef {
         Access { run: Some(self.inner.run), ..Access::of_node(self.dispatcher(), self.scope_id()) }.on_demand(spec)
@@ -388,23 +403,32 @@ impl ChildContext {
 
 /// # Handing state over
 ///
-/// This state goes from one run to the next in memory, and needs no store.
+/// A run can pass a state to the next run of the same child. That state is transferred in memory, so it needs no store.
 impl ChildContext {
-    /// Passes state to the next run of this child, on whichever node that starts. The next run reads it with
+    /// Passes state to the next run of this child, on whichever node that run starts. The next run reads the state with
     /// [`inherited`](Self::inherited).
     ///
-    /// Call this as the child's last action after the [stop signal](Self::stopping). A later call replaces the state of an earlier one.
-    /// When the child moves, the next run starts as soon as its node has the state; 10 kB take about one round trip. Without state there is
-    /// no delay. A leaving node stays until the next run has the state.
+    /// Call this method as the child's last action after the [stop signal](Self::stopping). If you call it several times, the last state
+    /// counts.
     ///
-    /// The state is kept only in memory, so [`save`](Self::save) whatever must survive a crash. The next run starts without it if either
-    /// node dies, if the transfer stalls for [`state_timeout`](crate::NodeBuilder::state_timeout) or outlasts `leave_timeout`, or if no
-    /// other node can take it. The loss is logged, counted, and reported to the next run by [`state_status`](Self::state_status). An update
-    /// discards the state unless the spec has [`keep_state`](crate::ChildSpec::keep_state).
+    /// When the child moves, the next run starts as soon as its node has the state. A state of 10 kB takes about one round trip, and a
+    /// child that hands over no state is not delayed. A node that is leaving stays until the next run has the state.
+    ///
+    /// An update of the child discards the state, unless the spec has [`keep_state`](crate::ChildSpec::keep_state).
+    ///
+    /// # When the state is lost
+    /// The state is kept only in memory, so [`save`](Self::save) whatever must survive a crash. The next run starts without the state in
+    /// these cases:
+    ///
+    /// - The old node or the new node dies.
+    /// - The transfer stalls for [`state_timeout`](crate::NodeBuilder::state_timeout), or outlasts `leave_timeout`.
+    /// - No other node can take the child.
+    ///
+    /// haulout logs and counts the loss, and [`state_status`](Self::state_status) reports it to the next run.
     ///
     /// # Errors
-    /// [`StateError`] if the state cannot be serialized or exceeds [`state_bytes_max`](crate::NodeBuilder::state_bytes_max), 1 MiB by
-    /// default. If the run then ends without having handed over another state, the state counts as lost.
+    /// Returns a [`StateError`] if the state cannot be serialized, or exceeds [`state_bytes_max`](crate::NodeBuilder::state_bytes_max),
+    /// which is 1 MiB by default. If the run then ends without handing over another state, the state counts as lost.
     ///
     /// # Example
     /// ```
@@ -446,16 +470,18 @@ impl ChildContext {
         }
     }
 
-    /// Returns the state that the previous run [handed over](Self::hand_over), or `None` if there was none or it was lost.
-    /// [`state_status`](Self::state_status) distinguishes these cases.
+    /// Returns the state that the previous run [handed over](Self::hand_over). Returns `None` if there was no state, or if the state was
+    /// lost. [`state_status`](Self::state_status) distinguishes these cases.
     ///
-    /// The state is available from the beginning of `init`, and every call returns the same one. If this run ends before its `init` has
-    /// returned, the next run gets the same state. But if this run fails and no call of this method could decode the state, it is discarded
-    /// with a warning and the child restarts without it. If the run handles the error and continues, nothing is logged or counted.
+    /// The state is available from the beginning of `init`, and every call returns the same state. If this run ends before its `init` has
+    /// returned, the next run gets that state again.
     ///
     /// # Errors
-    /// [`StateError::Deserialize`] if the state cannot be deserialized as `S`. The type may change between versions of the service in the
-    /// same ways as [arguments](Child#how-arguments-may-change).
+    /// Returns [`StateError::Deserialize`] if the state cannot be deserialized as `S`. The type may change between versions of the service
+    /// in the same ways as [arguments](Child#how-arguments-may-change).
+    ///
+    /// If the run then fails, and no call of this method could decode the state, haulout discards the state with a warning and restarts the
+    /// child without it. If the run handles the error and continues, haulout logs and counts nothing.
     #[doc(alias = "previous_state", alias = "restore_state")]
     pub fn inherited<S: DeserializeOwned>(&self) -> Result<Option<S>, StateError> {
         self.check_not_reserved()?;
@@ -472,10 +498,11 @@ impl ChildContext {
         state
     }
 
-    /// Returns whether this run has [inherited](Self::inherited) a state and, if not, whether there was none or it was lost.
+    /// Returns whether this run has [inherited](Self::inherited) a state. If it has not, the result says whether there was no state or the
+    /// state was lost.
     ///
-    /// Available from the beginning of `init`. With [`init_first`](crate::ChildSpec::init_first), it is [`StateStatus::Unknown`] until
-    /// `init` has returned.
+    /// The status is available from the beginning of `init`. With [`init_first`](crate::ChildSpec::init_first), the status is
+    /// [`StateStatus::Unknown`] until `init` has returned.
     ///
     /// # Example
     /// ```

@@ -25,14 +25,21 @@ use crate::runtime::system::clock::wall_ms;
 
 /// # Durable messages
 ///
-/// A plain child commits its [messages and alarms](crate::manual::messages) itself. An actor does not need these methods.
+/// A child that is not an actor commits its [messages and alarms](crate::manual::messages) with these methods. An actor does not need them,
+/// because haulout commits after each of its handlers.
 impl ChildContext {
-    /// Begins a [`save`](Self::save) that also sends, cancels and acknowledges [durable messages](crate::messages), all in one
-    /// transaction. The state is serialized at once. It costs one statement, shared with the other children of this node.
+    /// Begins a transaction that [saves](Self::save) the state, and can also send, cancel and acknowledge
+    /// [durable messages](crate::messages). Add the messages to the returned [`Commit`], and then await it.
+    ///
+    /// The state is serialized when you call this method. A commit costs one database statement, which is shared with the other children of
+    /// this node.
     ///
     /// # Errors
-    /// As for `save`, and [`SaveError::Message`] if a message is invalid or a limit is exceeded. Once anything is added to a commit, other
-    /// saves fail with [`SaveError::NotLoaded`] until it has succeeded or the run has loaded again. So return its error from the run.
+    /// Awaiting the commit returns the errors of `save`, and [`SaveError::Message`] if a message is invalid or a limit is exceeded.
+    ///
+    /// Once you have added anything to a commit, other saves fail with [`SaveError::NotLoaded`] until that commit has succeeded or the run
+    /// has loaded its state again. This keeps a later save from storing the state without its messages. So if a commit fails, return the
+    /// error from the run.
     ///
     /// # Example
     /// ```
@@ -48,8 +55,9 @@ impl ChildContext {
         Commit::new(self, self.encode(state).map(Some))
     }
 
-    /// Like [`commit`](Self::commit), with a state from [`encode`](Self::encode). `None` deletes the saved state and cancels all alarms,
-    /// including those of this commit.
+    /// Like [`commit`](Self::commit), but takes a state that [`encode`](Self::encode) has serialized.
+    ///
+    /// `None` deletes the saved state and cancels all the child's alarms, including any alarms that this commit sets.
     ///
     /// # Example
     /// ```
@@ -61,8 +69,11 @@ impl ChildContext {
         Commit::new(self, Ok(state))
     }
 
-    /// Like [`commit`](Self::commit), but leaves the saved state as it is, so that a large one is not written again. If nothing is added
-    /// to it, it costs no statement. Save a state before setting an alarm, because only deleting that state cancels the alarm in order.
+    /// Like [`commit`](Self::commit), but leaves the saved state as it is, so that a large state is not written again. If you add nothing
+    /// to the commit, it costs no database statement.
+    ///
+    /// Make sure that the child has saved a state before you set an alarm in such a commit. A child's alarms are cancelled by deleting its
+    /// saved state, and without a saved state, that cancellation may not happen in the right order.
     ///
     /// # Example
     /// ```
@@ -75,11 +86,13 @@ impl ChildContext {
         Commit { ctx: self.clone(), is_open: false, parts }
     }
 
-    /// Returns the time of the store's clock, which alone decides when a message is due. It costs no statement, is accurate to a round
-    /// trip, and follows a step of that clock within about a second.
+    /// Returns the current time by the store's clock. That clock alone decides when a message is due, so compute due times from this value.
     ///
-    /// Without [durable messages](crate::ScopeBuilder::durable_messages) it is the time of this machine. It may also be before the run
-    /// has loaded.
+    /// This method costs no database statement. The result is accurate to one round trip to the store. If the store's clock is set forward
+    /// or back, the result follows within about a second.
+    ///
+    /// If [durable messages](crate::ScopeBuilder::durable_messages) are off, this method returns the time of this machine. It may also
+    /// return the time of this machine until the run has loaded its state.
     ///
     /// # Example
     /// ```

@@ -8,11 +8,14 @@ use crate::runtime::observe::loads::Meter;
 
 /// # Load
 impl ChildContext {
-    /// Sets the load of this run, until it is set again. Use it for a level, such as bytes in memory or open connections.
+    /// Sets the load of this run. The value holds until you set it again, so use it for a level, such as bytes in memory or open
+    /// connections.
     ///
-    /// All children of a scope must use the same unit. The load is shown by `haulout top` and in the metrics, and
-    /// [`ScopeBuilder::balance`](crate::ScopeBuilder::balance) moves children by it. Each run begins at 0, so report it again after a
-    /// start. A negative number or NaN counts as 0. A call takes two locks that are rarely contended.
+    /// You choose the unit, and all children of a scope must use the same unit. The load appears in `haulout top` and in the metrics, and
+    /// [`ScopeBuilder::balance`](crate::ScopeBuilder::balance) uses it to decide which children to move.
+    ///
+    /// Each run begins with a load of 0, so report the load again after each start. A negative number or NaN counts as 0. Each call takes
+    /// two locks that are rarely contended.
     ///
     /// # Example
     /// ```
@@ -25,10 +28,13 @@ impl ChildContext {
         self.meter().set(load);
     }
 
-    /// Counts work that this run has done, such as a request or the bytes of a message. The work per second is added to the load that
-    /// [`set_load`](Self::set_load) has set, and falls to 0 by itself when the work ends.
+    /// Counts work of this run, such as one request or the bytes of a message.
     ///
-    /// Count what was asked of the child, as far as it can tell. On a saturated node, the work that gets done understates that.
+    /// haulout computes the work per second, and adds that rate to the load from [`set_load`](Self::set_load). The rate falls to 0 by
+    /// itself when the work ends.
+    ///
+    /// If you can, count the work that arrives, and not the work that is completed. A saturated node completes less than is asked of it,
+    /// and would look less busy than it is.
     ///
     /// # Example
     /// ```

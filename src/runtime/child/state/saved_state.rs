@@ -103,21 +103,28 @@ pub(super) fn decode_unversioned<S: DeserializeOwned>(state: &EncodedState) -> R
 
 /// # Saved state
 ///
-/// This state is in the scope's [store](crate::manual::store), and survives a crash.
+/// A child can save a state in the scope's [store](crate::manual::store). That state survives a crash.
 impl ChildContext {
-    /// Returns the state that a run of this child has [saved](Self::save), or `None` if there is none. Call it once, before the first save.
+    /// Returns the state that a run of this child has [saved](Self::save), or `None` if there is no saved state. Call this method once,
+    /// before the first save.
     ///
-    /// From now on only this run can save: an older one that still runs elsewhere is refused and stopped. The state belongs to the child's
-    /// id, and outlives updates, terminations and a stop of all nodes until it is [deleted](crate::Supervisor::delete_child). If the child
-    /// also [hands over](Self::hand_over) state, trust what is loaded.
+    /// After the load, only this run can save. If an older run of the child is still running elsewhere, its saves are refused and it is
+    /// stopped.
     ///
-    /// It costs one or two statements, shared with the other children of this node. While the store fails, it keeps trying for the length
-    /// of the lease, 10 s by default. Waiting behind other requests and a slow transfer do not count. If only this node can't reach the
-    /// store, a first load fails sooner and the child moves to another node. It is cancel safe.
+    /// The state belongs to the child's id. It outlives updates, terminations and a stop of all nodes, until it is
+    /// [deleted](crate::Supervisor::delete_child). If the child also [hands over](Self::hand_over) state, the loaded state is the one to
+    /// trust.
+    ///
+    /// A load costs one or two database statements, which are shared with the other children of this node. This future is cancel safe.
+    ///
+    /// While the store fails, the load is retried for the length of the store's [lease](crate::Store::lease), which is 10 s by default.
+    /// Time spent waiting behind other requests or on a slow transfer does not count towards that limit. If only this node can't reach the
+    /// store, the run's first load fails sooner, and the child moves to another node.
     ///
     /// # Errors
-    /// [`LoadError`]. The saved state is unchanged. In particular, a state that does not deserialize is kept, and this run can't save over
-    /// it. The type may change between versions of the service in the same ways as [arguments](crate::Child#how-arguments-may-change).
+    /// Returns a [`LoadError`], and leaves the saved state unchanged. In particular, a state that can't be deserialized is kept, and this
+    /// run can't overwrite it. The type may change between versions of the service in the same ways as
+    /// [arguments](crate::Child#how-arguments-may-change).
     ///
     /// # Example
     /// ```
@@ -137,19 +144,25 @@ impl ChildContext {
         self.load_with(decode_unversioned).await
     }
 
-    /// Replaces the child's saved state, which may take up to 16 MiB. When this returns `Ok`, the database has committed it, so reply to a
-    /// caller after that. See [`load`](Self::load) for an example.
+    /// Replaces the child's saved state, which may take up to 16 MiB. The run must [`load`](Self::load) the state before its first save,
+    /// and `load` has an example.
     ///
-    /// The state is serialized at once. Saves of all children of this node share their statements. While the store fails, it keeps trying
-    /// for the length of the lease. Waiting behind other requests and a slow transfer do not count. If the future is dropped, the save may
-    /// still take effect, but not after a later one.
+    /// When this method returns `Ok`, the database has committed the state. So save first, and reply to a caller afterwards.
     ///
-    /// A child may save after its stop signal. If it is stopped as idle, to move, or because its node leaves, the save is retried without
-    /// limit and the [shutdown timeout](crate::Shutdown) is suspended meanwhile, so do not put a timeout around it.
+    /// The state is serialized when you call this method, not when you await the future. The saves of all children of this node share
+    /// database statements. If you drop the future, the save may still take effect, but never after a later save.
+    ///
+    /// While the store fails, the save is retried for the length of the store's [lease](crate::Store::lease). Time spent waiting behind
+    /// other requests or on a slow transfer does not count towards that limit.
+    ///
+    /// # Saving after the stop signal
+    /// A child may save after its stop signal. If the child is stopped because it is idle, because it moves, or because its node leaves,
+    /// the save is retried without limit. The [shutdown timeout](crate::Shutdown) is suspended in the meantime, so do not put your own
+    /// timeout around the save.
     ///
     /// # Errors
-    /// [`SaveError`], which says whether the state may have been saved. The simplest reaction is to return the error: the next run loads
-    /// what was really saved.
+    /// Returns a [`SaveError`], which says whether the state may have been saved. The simplest reaction is to return the error from the
+    /// run, because the next run loads what was really saved.
     #[doc(alias = "persist", alias = "checkpoint", alias = "write_state")]
     pub fn save<'a, S: Serialize + ?Sized>(
         &'a self,
@@ -159,14 +172,17 @@ impl ChildContext {
         async move { self.replace_saved(Some(written?.0), None).await }
     }
 
-    /// Deletes the child's saved state, and cancels its alarms. It needs a [`load`](Self::load) before, even one that could not deserialize
-    /// the state. Otherwise it works like a [`save`](Self::save).
+    /// Deletes the child's saved state, and cancels the child's alarms.
     ///
-    /// To remove a child together with its state, use [`Supervisor::delete_child`](crate::Supervisor::delete_child). Calling this on
-    /// [`StopReason::Terminated`](crate::StopReason::Terminated) misses a child that has ended as idle, or is already stopping or moving.
+    /// The run must have called [`load`](Self::load) before. A load that could not deserialize the state is enough. In all other respects,
+    /// this method works like a [`save`](Self::save).
+    ///
+    /// To remove a child together with its state, use [`Supervisor::delete_child`](crate::Supervisor::delete_child). Do not rely on calling
+    /// this method when the stop reason is [`StopReason::Terminated`](crate::StopReason::Terminated). A child never sees that reason if it
+    /// has already ended as idle, or is already stopping or moving.
     ///
     /// # Errors
-    /// As for [`save`](Self::save).
+    /// Returns the same errors as [`save`](Self::save).
     ///
     /// # Example
     /// ```
@@ -182,10 +198,11 @@ impl ChildContext {
         self.commit_encoded(None).await
     }
 
-    /// Like [`load`](Self::load), with a function that deserializes the state, for example to migrate it.
+    /// Like [`load`](Self::load), but deserializes the state with your function `read`, for example to migrate an older format.
     ///
     /// # Errors
-    /// As for `load`, and that of `read`. After that error too, the state is kept and this run can't save over it.
+    /// Returns the errors of `load`, and any error that `read` returns. If `read` fails, the state is kept, and this run can't overwrite
+    /// it.
     ///
     /// # Example
     /// ```
@@ -209,10 +226,12 @@ impl ChildContext {
         self.load_as(StateType::of::<S>(), read).await
     }
 
-    /// Serializes a state as [`save`](Self::save) would, for [`commit_encoded`](Self::commit_encoded) or as a snapshot to go back to.
+    /// Serializes a state as [`save`](Self::save) would, without saving it. Pass the result to [`commit_encoded`](Self::commit_encoded), or
+    /// keep it as a snapshot for undoing changes.
     ///
     /// # Errors
-    /// [`SaveError`] if the run has not loaded, or the state can't be serialized or exceeds 16 MiB.
+    /// Returns a [`SaveError`] if the scope has no store, if the run has not loaded its state, or if the state can't be serialized or
+    /// exceeds 16 MiB.
     ///
     /// # Example
     /// ```
@@ -295,14 +314,16 @@ impl ChildContext {
 
 /// # Fencing
 ///
-/// These methods keep a run that another has replaced from acting on other systems.
+/// A run may still be executing after a newer run has replaced it. These methods keep the old run from acting on other systems.
 impl ChildContext {
-    /// Returns the fencing token of this run: a number below 2^53 that is higher than that of every earlier run of the child, also across
-    /// a stop of all nodes.
+    /// Returns the fencing token of this run. The token is a number below 2^53 that is higher than the token of every earlier run of the
+    /// child, even across a stop of all nodes.
     ///
-    /// An [exclusive](crate::ChildSpec::exclusive) run has it from its start. Any other run has it after its first [`load`](Self::load),
-    /// and `None` before. Pass it to a resource that rejects lower tokens than it has seen. In the store's own PostgreSQL database,
-    /// `SELECT haulout.check_token(id, token)` does that within your transaction.
+    /// An [exclusive](crate::ChildSpec::exclusive) run has a token from its start. Any other run gets a token with its first
+    /// [`load`](Self::load), and this method returns `None` until then.
+    ///
+    /// Send the token with each write to another system, and have that system reject any token that is lower than the highest it has seen.
+    /// For writes to the store's own PostgreSQL database, run `SELECT haulout.check_token(id, token)` in your transaction.
     ///
     /// # Example
     /// ```
@@ -317,10 +338,11 @@ impl ChildContext {
         self.store_use()?.token()
     }
 
-    /// Whether this run still holds its lock. Always `true` for a child that is not [exclusive](crate::ChildSpec::exclusive).
+    /// Returns whether this run still holds its lock in the store. Always `true` for a child that is not
+    /// [exclusive](crate::ChildSpec::exclusive).
     ///
-    /// The run's own future is not polled again once this is `false`, so only code that does not await, and tasks or threads that the run
-    /// has spawned, need to ask. It reads a clock and takes no lock.
+    /// Once the result is `false`, haulout does not poll the run's own future again. So you need this check only in code that runs for long
+    /// without awaiting, and in tasks or threads that the run has spawned. The check reads a clock, and does not lock a mutex.
     ///
     /// # Example
     /// ```
@@ -335,10 +357,15 @@ impl ChildContext {
         self.store_use().is_none_or(|store| store.is_authorised())
     }
 
-    /// Aborts the whole process if this [exclusive](crate::ChildSpec::exclusive) run is still executing, without awaiting, 100 ms after
-    /// its lease has ended. Default: an error is logged, and the run goes on until it awaits, possibly beside its successor.
+    /// Makes haulout abort the whole process if this [exclusive](crate::ChildSpec::exclusive) run keeps executing after its lease has
+    /// ended.
     ///
-    /// Call it at the start of a child that blocks, and whose effects no token can fence. It has no effect on other children.
+    /// haulout can stop a run only at an await point. An *overrun* is a run that has not reached an await point 100 ms after the end of its
+    /// lease. By default, haulout logs an error, and the run continues until it awaits, possibly at the same time as the next run on
+    /// another node.
+    ///
+    /// Call this method at the start of a child that blocks its thread, and whose effects you can't fence with a [token](Self::token). The
+    /// setting applies only to this run, and has no effect if the child is not exclusive.
     ///
     /// # Example
     /// ```
