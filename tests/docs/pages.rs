@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use crate::catalogue;
 
 /// The pages whose names of files and items are checked.
-const CHECKED: [&str; 11] = [
+const CHECKED: [&str; 16] = [
     "ARCHITECTURE.md",
     "docs/internals/protocol.md",
     "docs/internals/rates.md",
@@ -23,6 +23,11 @@ const CHECKED: [&str; 11] = [
     "docs/internals/tasks.md",
     "docs/internals/sql.md",
     "docs/internals/changing.md",
+    "docs/internals/singletons.md",
+    "docs/internals/placement.md",
+    "docs/internals/deployments.md",
+    "docs/internals/failures.md",
+    "docs/internals/status.md",
 ];
 /// The page that defines R1 to R7.
 const PROTOCOL: &str = "docs/internals/mechanisms.md";
