@@ -199,10 +199,11 @@ pub enum SpecError {
         /// The name of the group.
         group: Box<str>,
     },
-    /// The child's kind or node selector differs from that of its group. Use the same kind and selector, or another group.
+    /// The child differs from its group in its kind, in its node selector, or in whether it stays on its node. Make these the same, or
+    /// use another group.
     #[error(
-        "this child's kind or node selector differs from that of group {group} (kind {kind}): use the same kind and \
-         selector, or another group"
+        "this child's kind, node selector or staying differs from that of group {group} (kind {kind}): make them the \
+         same, or use another group"
     )]
     GroupDiffers {
         /// The name of the group.
