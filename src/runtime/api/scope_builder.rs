@@ -488,7 +488,7 @@ impl ScopeBuilder {
     ///
     /// Use at most 11 labels. A node has room for 16, but haulout needs the remaining labels to announce the node's capabilities. With more
     /// than 11 labels, the node may [lack features](crate::manual::upgrading#node-labels), and then logs a warning. With 13 or more labels,
-    /// the node can't join a scope with a store. With 14 or more, the node runs no on-demand children.
+    /// the node can't join a scope with a store. With 14 or more, or with 13 and start-up children, the node runs no on-demand children.
     ///
     /// # Errors
     /// [`join`](Self::join) returns [`JoinScopeError::RecordTooLarge`] for more than 16 labels, or if the node's kinds, labels and version

@@ -78,7 +78,7 @@ impl Supervisor {
     ///
     /// The future resolves when *this node* has accepted the command, so the child may not be running yet. Chain
     /// [`replicated`](StartChild::replicated) to wait until other nodes know the child, or [`running`](StartChild::running) to wait until
-    /// the child runs.
+    /// the child runs. In a scope with a store, the future also waits until the start is committed.
     ///
     /// Starting a child again with an equal spec changes nothing, and returns [`Started::Existing`]. So every node may start the same
     /// children.
@@ -110,7 +110,7 @@ impl Supervisor {
     ///
     /// The future resolves when every participating member has the new spec, so a later command on any of those members sees the update.
     /// That takes one round trip, or up to `confirm_timeout` if a member does not respond. Chain [`running`](UpdateChild::running) to wait
-    /// until the child is running.
+    /// until the child is running. In a scope with a store, the future also waits until the update is committed.
     ///
     /// # Errors
     /// Returns [`UpdateError::NotFound`] if this node does not know the id, and neither do the members that it has asked.
@@ -132,7 +132,8 @@ impl Supervisor {
     ///
     /// The future resolves when every participating member knows about the termination, so a later start on any of those members creates a
     /// new child. That takes one round trip, or up to `confirm_timeout` if a member does not respond. The child may still be stopping at
-    /// that point. If this node does not know the id, it asks the other members first.
+    /// that point. If this node does not know the id, it asks the other members first. In a scope with a store, the future also waits until
+    /// the termination is committed.
     ///
     /// To terminate many children, await the futures concurrently, so that their messages are batched.
     ///

@@ -176,7 +176,7 @@ async fn calls_and_streams_mix() {
     }
 }
 
-/// The broadcast that `docs/streams.md` takes as its example.
+/// The size of the broadcast.
 const SUBSCRIBERS: usize = 1_000;
 const ITEM_BYTES: usize = 50_000;
 
