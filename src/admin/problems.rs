@@ -1,4 +1,4 @@
-//! What needs attention in a status, causes before their effects. [`manual::status`](crate::manual::status) says when each item begins and ends.
+//! What needs attention in a status, causes before their effects. [`manual::status`](crate::manual::status) explains each item.
 
 use std::time::{Duration, SystemTime};
 
