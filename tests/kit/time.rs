@@ -86,7 +86,7 @@ fn a_node_is_late_only_while_it_is_paused() {
     });
 }
 
-/// The test whose cost `docs/testing.md` gives.
+/// A typical short test.
 #[test]
 fn three_nodes_a_crash_and_a_minute() {
     seeds(1, async |cluster| {
