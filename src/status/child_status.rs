@@ -22,7 +22,8 @@ pub enum ChildStatus {
         /// How the last run ended.
         outcome: Outcome,
     },
-    /// There is no such child: it was never started, it was terminated, or no responding member knows how it ended.
+    /// There is no such child: it was never started, it was terminated, or no responding member knows how it ended. The last run of a
+    /// terminated child may still be stopping.
     Gone,
 }
 
