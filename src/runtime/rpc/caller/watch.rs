@@ -20,7 +20,7 @@ impl ChildRef {
     /// # async fn example(supervisor: haulout::Supervisor) -> Result<(), haulout::WatchError> {
     /// let mut watch = supervisor.child("account-7").watch();
     /// loop {
-    ///     println!("{}", watch.next().await?); // it runs on node-2 in epoch 4.1
+    ///     println!("{}", watch.next().await?); // it is running on node-2 in epoch 4.1
     /// }
     /// # }
     /// ```
