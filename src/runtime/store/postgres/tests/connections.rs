@@ -145,7 +145,8 @@ async fn a_full_server_and_an_old_one_get_the_right_advice() {
     let function = "current_setting(name text) RETURNS text LANGUAGE sql AS \
                     $$ SELECT CASE name WHEN 'server_version_num' THEN '120022' ELSE pg_catalog.current_setting(name) END $$";
     admin().await.batch_execute(&format!("CREATE SCHEMA {name}; CREATE FUNCTION {name}.{function}")).await.unwrap();
-    check(&format!("options='-c search_path={name},pg_catalog'"), "Config(\"the server is PostgreSQL 12,").await;
+    let too_old = "Config (the store is not configured correctly: the server is PostgreSQL 12,";
+    check(&format!("options='-c search_path={name},pg_catalog'"), too_old).await;
 }
 
 #[tokio::test]
