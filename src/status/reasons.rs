@@ -29,7 +29,7 @@ pub enum StartReason {
         from: Arc<str>,
     },
     /// The child's spec has changed, for example by an update. The run with the old spec has ended, and has finished its work if it cleans
-    /// up on the stop signal.
+    /// up on the stop signal. A child that is terminated and started again at once can get this reason too, even with the same spec.
     Updated,
     /// The node that ran the child is down. The run received no stop signal, so it may have left work unfinished.
     #[doc(alias = "Failover")]

@@ -135,6 +135,8 @@ impl Supervisor {
     /// that point. If this node does not know the id, it asks the other members first. In a scope with a store, the future also waits until
     /// the termination is committed.
     ///
+    /// The manual shows how to [wait until the run has ended](crate::manual::supervision#waiting-until-the-run-has-ended).
+    ///
     /// To terminate many children, await the futures concurrently, so that their messages are batched.
     ///
     /// # Errors
