@@ -120,14 +120,19 @@ step_musl() {
 
 # beside_native_nodes PLATFORM: runs tests/mixed_platforms with a build for that platform.
 beside_native_nodes() {
-  cargo build --workspace --example mixed_platforms
-  export -f compare_with_native_build
+  build_mixed_platforms
+  export -f build_mixed_platforms compare_with_native_build
   may_skip all .ci/cross "$1" bash -euo pipefail -c compare_with_native_build
+}
+
+# Both builds need the same features. The feature `metrics` adds a task to each node, which can change the digest of a seed.
+build_mixed_platforms() {
+  cargo build --features postgres,sqlite,testing --example mixed_platforms
 }
 
 compare_with_native_build() {
   local program=$CARGO_TARGET_DIR/$CARGO_BUILD_TARGET/debug/examples/mixed_platforms
-  cargo build --features postgres,sqlite,testing --example mixed_platforms
+  build_mixed_platforms
   if [[ $CARGO_BUILD_TARGET == *windows* ]]; then program+=.exe; fi
   if [[ $CARGO_BUILD_TARGET == *musl ]]; then [[ $(ldd "$program" 2>&1) =~ statically\ linked|not\ a\ dynamic ]]; fi
   # shellcheck disable=SC2086 # the runner is a command with its arguments
