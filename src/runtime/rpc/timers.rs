@@ -4,6 +4,7 @@
 //! The caller's runtime can't run them: there may be none, it may have no time driver, or a test may have paused its clock while the other
 //! nodes and the protocol loop run in real time. Only a simulated process uses the caller's runtime, which keeps virtual time.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock, mpsc};
 use std::task::{Context, Poll};
@@ -33,6 +34,11 @@ struct TimerThread {
     /// Ends the thread when it is dropped.
     _stop: oneshot::Sender<()>,
 }
+
+// Users may pass a `Node` or a `Supervisor` to `catch_unwind`, and both contain this type. The sender is only ever dropped, so a panic
+// can't leave the sender in a broken state.
+impl UnwindSafe for TimerThread {}
+impl RefUnwindSafe for TimerThread {}
 
 /// A timer that keeps its runtime alive, so it may outlive the node.
 #[derive(Debug)]
@@ -127,4 +133,17 @@ fn start() -> Option<Arc<TimerThread>> {
     threads::spawn("haulout-timers".into(), Box::new(run)).ok()?;
     let runtime = handle.recv().ok()?;
     Some(Arc::new(TimerThread { runtime, _stop: stop }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: the timers do not cost `Node` and `Supervisor` their unwind safety. Method: the compiler checks the bounds. The handles
+    /// themselves can't be checked here, because the tests use tokio's feature `parking_lot`, whose locks are not unwind safe.
+    #[test]
+    fn timers_are_unwind_safe() {
+        fn require_unwind_safety<T: UnwindSafe + RefUnwindSafe>() {}
+        require_unwind_safety::<Timers>();
+    }
 }
