@@ -29,14 +29,19 @@ pub(crate) struct Processes {
 
 impl Processes {
     pub(crate) async fn of(count: usize, config: Config) -> Processes {
-        let addrs: Vec<SocketAddr> = (0..count).map(|_| free_addr()).collect();
-        let config = Config { seeds: addrs.iter().map(SocketAddr::to_string).collect(), ..config };
-        let mut processes = Processes { journal: Journal::new(), config, addrs, all: Vec::new() };
+        let mut processes = Processes { journal: Journal::new(), config, addrs: Vec::new(), all: Vec::new() };
+        processes.choose_addrs(count);
         for number in 0..count {
             processes.start(number).await;
         }
         processes.know_each_other().await;
         processes
+    }
+
+    /// Chooses free addresses for the processes that start from now on, and makes these addresses the seeds.
+    fn choose_addrs(&mut self, count: usize) {
+        self.addrs = (0..count).map(|_| free_addr()).collect();
+        self.config.seeds = self.addrs.iter().map(SocketAddr::to_string).collect();
     }
 
     pub(crate) async fn start(&mut self, number: usize) {
@@ -316,6 +321,10 @@ async fn when_all_processes_die_at_once_dynamic_children_are_gone_and_the_cluste
     processes.run_children(&ids).await;
     for process in std::mem::take(&mut processes.all) {
         process.kill(&processes.journal).await;
+    }
+    if cfg!(windows) {
+        // If processes are killed in quick succession, the server of Wine 8 sometimes keeps one of their UDP sockets open for good.
+        processes.choose_addrs(3);
     }
     for number in 0..3 {
         processes.start(number).await;
