@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::future::{Future, poll_fn};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -313,6 +314,10 @@ pub struct Received {
     unreadable: Option<String>,
 }
 
+// Users may handle a request inside `catch_unwind`. A panic only drops the request, which any handler may do.
+impl UnwindSafe for Received {}
+impl RefUnwindSafe for Received {}
+
 /// What decides whether an actor's handler runs for a request.
 pub(crate) struct Conditions {
     /// The idempotency key of a call, and its encoded request.
@@ -480,5 +485,18 @@ impl Drop for Received {
 impl fmt::Debug for Received {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Received").field("name", &self.name()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: users can pass a request and its reply handle to `catch_unwind`. Method: the compiler checks the bounds.
+    #[test]
+    fn requests_and_reply_handles_are_unwind_safe() {
+        fn require_unwind_safety<T: UnwindSafe + RefUnwindSafe>() {}
+        require_unwind_safety::<Received>();
+        require_unwind_safety::<crate::ReplyTo<std::cell::Cell<u8>>>();
     }
 }

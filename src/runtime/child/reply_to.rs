@@ -3,6 +3,7 @@
 use std::fmt;
 use std::future::poll_fn;
 use std::marker::PhantomData;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -20,6 +21,10 @@ pub struct ReplyTo<R> {
     answering: Answering,
     reply: PhantomData<fn(R)>,
 }
+
+// Users may move a `ReplyTo` into `catch_unwind`. A panic only drops the handle, which tells the caller that there will be no reply.
+impl<R> UnwindSafe for ReplyTo<R> {}
+impl<R> RefUnwindSafe for ReplyTo<R> {}
 
 /// A request that a run has read and not answered.
 pub(super) struct Answering {
