@@ -78,13 +78,26 @@ types() {
 
 # The tool leaves out the hidden module `proto`, and Cargo.toml disables one of its rules.
 types_of() {
-  local version=$1 tree=$2 features=runtime,metrics,doctor
+  local version=$1 tree=$2 features=runtime,metrics,doctor report=$work/types-$1.txt
   if has_store "$version"; then features+=,metrics-0-25,postgres,sqlite; fi
   if has_actors "$version"; then features+=,testing; fi
   if has_singletons "$version"; then features+=,tokio-util; fi
   echo "today's types against $version:"
-  cargo semver-checks --package haulout --baseline-root "$tree" --release-type minor \
-    --only-explicit-features --features "$features"
+  if cargo semver-checks --package haulout --baseline-root "$tree" --release-type minor --color never \
+    --only-explicit-features --features "$features" | tee "$report"; then
+    return
+  fi
+  has_only_the_known_break "$version" "$report" || exit 1
+  echo "that is the one known difference from $version: see docs/upgrading.md"
+}
+
+# Whether the only failure in a report of cargo-semver-checks is the discriminant of `TaskWait::Other`. Three releases gave that variant
+# three different values, so no value agrees with all of them.
+has_only_the_known_break() {
+  local version=$1 report=$2 failures
+  [[ $version == 0.1.[56] ]] || return 1
+  failures=$(awk '/^--- / { is_failure = ($2 == "failure") } is_failure && /^  [^ ]/' "$report")
+  [[ ${failures% in *} =~ ^"  variant TaskWait::Other "(9|13)" -> 14"$ ]]
 }
 
 cluster() {
