@@ -96,10 +96,10 @@ impl Proxy {
     }
 
     async fn count_overlaps(&self, mut near: TcpStream, mut far: TcpStream) -> std::io::Result<()> {
-        const SYNC: &[u8] = b"S\0\0\0\x04";
         const READY_WHILE_IDLE: &[u8] = b"Z\0\0\0\x05I";
         let mut request = vec![0; 1 << 20];
         let mut answer = vec![0; 1 << 20];
+        let mut client_messages = ClientMessages::new();
         loop {
             tokio::select! {
                 len = near.read(&mut request) => {
@@ -107,7 +107,7 @@ impl Proxy {
                     if bytes.is_empty() {
                         return Ok(());
                     }
-                    let syncs = bytes.windows(SYNC.len()).filter(|window| *window == SYNC).count() as u64;
+                    let syncs = client_messages.count_syncs(bytes);
                     self.overlaps.fetch_add(syncs.saturating_sub(1), Relaxed);
                     far.write_all(bytes).await?;
                 }
@@ -148,5 +148,50 @@ impl Proxy {
                 return;
             }
         }
+    }
+}
+
+/// Splits the bytes from a client into messages. A search for the bytes of a Sync would not do, because parameters can contain those bytes.
+struct ClientMessages {
+    /// The beginning of a message whose end has not arrived.
+    unfinished: Vec<u8>,
+}
+
+impl ClientMessages {
+    fn new() -> ClientMessages {
+        // Only the startup message has no type. With this byte in front, it has the same form as the other messages.
+        ClientMessages { unfinished: vec![0] }
+    }
+
+    /// Returns how many Sync messages end in the next bytes from the client.
+    fn count_syncs(&mut self, bytes: &[u8]) -> u64 {
+        self.unfinished.extend(bytes);
+        let mut syncs = 0;
+        while let Some(&[kind, len @ ..]) = self.unfinished.first_chunk::<5>() {
+            // The length counts its own four bytes, but not the type.
+            let message_len = 1 + u32::from_be_bytes(len) as usize;
+            if self.unfinished.len() < message_len {
+                break;
+            }
+            self.unfinished.drain(..message_len);
+            if kind == b'S' {
+                syncs += 1;
+            }
+        }
+        syncs
+    }
+}
+
+#[test]
+fn only_whole_messages_count_as_syncs() {
+    const STARTUP: &[u8] = b"\0\0\0\x09\0\x03\0\0\0";
+    const SYNC: &[u8] = b"S\0\0\0\x04";
+    // A statement has these bytes if the random id of the store ends in `S`, because the length of the next parameter is 4.
+    const BIND: &[u8] = b"B\0\0\0\x09S\0\0\0\x04";
+    let bytes = [STARTUP, BIND, SYNC, BIND, SYNC].concat();
+    for chunk_len in 1..=bytes.len() {
+        let mut messages = ClientMessages::new();
+        let syncs: u64 = bytes.chunks(chunk_len).map(|chunk| messages.count_syncs(chunk)).sum();
+        assert_eq!(syncs, 2, "in chunks of {chunk_len} bytes");
     }
 }
