@@ -108,6 +108,15 @@ pub struct Journal {
     given_away: BTreeMap<usize, Time>,
     /// The version of its child that each run has belonged to last, by index.
     versions: BTreeMap<usize, Dot>,
+    /// The time of the first stop signal of each run in which a stricter signal has replaced that one.
+    replaced_signals: BTreeMap<RunKey, Time>,
+}
+
+/// Identifies a run also in a filtered journal, where its index differs.
+type RunKey = (InstanceId, ScopeId, ChildId, Epoch);
+
+fn key_of(run: &Run) -> RunKey {
+    (run.instance, run.scope, run.id.clone(), run.epoch)
 }
 
 /// Two runs of one child at the same time, on two nodes or on one.
@@ -155,7 +164,8 @@ impl Journal {
     /// Returns the selected runs, without what was recorded about their states.
     pub(crate) fn filtered(&self, counts: impl Fn(&Run) -> bool) -> Self {
         let runs = self.runs.iter().filter(|run| counts(run)).cloned().collect();
-        Journal { runs, unprepared: self.unprepared.clone(), ..Journal::default() }
+        let replaced_signals = self.replaced_signals.clone();
+        Journal { runs, unprepared: self.unprepared.clone(), replaced_signals, ..Journal::default() }
     }
 
     /// Returns the runs that have not ended.
@@ -256,10 +266,21 @@ impl Journal {
             (Some(at), Some(earlier)) => stop_deadline(now, shutdown) < stop_deadline(at, earlier),
             _ => true,
         };
-        if is_stricter {
-            run.signalled = Some(now);
-            run.shutdown = Some(shutdown);
+        if !is_stricter {
+            return;
         }
+        if let Some(replaced) = run.signalled {
+            self.replaced_signals.entry(key_of(run)).or_insert(replaced);
+        }
+        run.signalled = Some(now);
+        run.shutdown = Some(shutdown);
+    }
+
+    /// Returns when a run was first told to stop. [`Run::signalled`] is later if a stricter signal has followed, as at the end of a lease.
+    pub(crate) fn first_signal(&self, run: &Run) -> Option<Time> {
+        let strictest = run.signalled?;
+        let replaced = self.replaced_signals.get(&key_of(run));
+        Some(replaced.copied().unwrap_or(strictest))
     }
 
     /// Records the end of a run.
@@ -381,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_signals_the_strictest_is_noted() {
+    fn of_several_signals_the_first_and_the_strictest_are_noted() {
         let mut journal = journal(&[("x", 0, 1, 0)]);
         let timeout = |secs| Shutdown::Timeout(Duration::from_secs(secs));
         for (second, shutdown, noted) in [
@@ -394,7 +415,10 @@ mod tests {
             journal.signalled(0, at(second), shutdown);
             let run = &journal.runs()[0];
             assert_eq!((run.signalled, run.shutdown), (Some(at(noted.0)), Some(noted.1)));
+            assert_eq!(journal.first_signal(run), Some(at(10)));
         }
+        let filtered = journal.filtered(|_| true);
+        assert_eq!(filtered.first_signal(&filtered.runs()[0]), Some(at(10)));
     }
 
     #[test]

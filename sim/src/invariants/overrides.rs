@@ -182,7 +182,7 @@ pub(super) fn suspended_stays_down(evidence: &Evidence<'_>) -> Checked {
 
             let goes_on = |run: &&Run| {
                 run.began < until
-                    && run.signalled.is_none_or(|signalled| signalled > confirmed)
+                    && view.journal.first_signal(run).is_none_or(|signalled| signalled > confirmed)
                     && run.ended.is_none_or(|ended| ended > confirmed)
                     && orders.keeps_records(suspend.called, run.began.max(confirmed))
             };

@@ -715,7 +715,7 @@ pub(super) const ROWS: &[Row] = &[
         "first-calls-agree",
         runs::first_calls_agree,
         "once the nodes have caught up with any fault, no on-demand run is stopped except as idle, for a move or a leave, by a command, \
-         or because its id has the state of another kind",
+         because its id has the state of another kind, or because its start has skipped a racing call with another spec",
     ),
     row!(
         Safety,

@@ -220,7 +220,7 @@ fn overlaps_are_resolved(facts: &Facts<'_>) -> Checked {
         let (earlier, later) = overlap.runs;
         let pair = [&runs[earlier], &runs[later]];
         let is_temporary = pair.iter().any(|run| run.spec.restart == Restart::Temporary);
-        let stops = pair.iter().filter_map(|run| run.signalled.into_iter().chain(run.ended).min());
+        let stops = pair.iter().filter_map(|run| facts.journal.first_signal(run).into_iter().chain(run.ended).min());
         let stopped = stops.min().unwrap_or(facts.now);
         let talk = facts.undisturbed_since([overlap.earlier, overlap.later], overlap.from, stopped);
         if cases.judges(is_temporary || talk.is_none())

@@ -42,7 +42,8 @@ fn are_stopped(facts: &Facts<'_>) -> Checked {
                     continue;
                 }
                 let is_excused = !is_taken_over(facts, stale, other, pause, report.at);
-                let goes_on = stale.ended.is_none_or(|ended| ended > report.at) && !is_signalled_by(stale, report.at);
+                let is_signalled = facts.journal.first_signal(stale).is_some_and(|signalled| signalled <= report.at);
+                let goes_on = stale.ended.is_none_or(|ended| ended > report.at) && !is_signalled;
                 if cases.judges(is_excused) && goes_on {
                     let detail = format!(
                         "{} also ran on {} when {} learnt that it had been declared down, at {}, and kept running there",
@@ -85,10 +86,6 @@ fn is_taken_over(facts: &Facts<'_>, stale: &Run, other: &Run, pause: &Fault, at:
     // As far as this node knows, a member that settled while it was cut off may not own anything yet.
     let before = pause.from - Duration::from_nanos(1);
     is_member && had_settled && !facts.are_apart([stale.node, other.node], pause.from - HEARD_WITHIN, before)
-}
-
-fn is_signalled_by(run: &Run, at: Time) -> bool {
-    run.signalled.is_some_and(|signalled| signalled <= at)
 }
 
 #[cfg(test)]

@@ -182,7 +182,8 @@ pub(in crate::invariants) fn actors_are_passed_on(evidence: &Evidence<'_>) -> Ch
                 due = due.min(despite_store);
             }
             let is_excused = due >= all.cluster.now() || !has_staying_node(all, leave, due);
-            if cases.judges(is_excused) && run.signalled.or(run.ended).is_none_or(|stopped| stopped > due) {
+            let stopped = all.cluster.journal().first_signal(run).or(run.ended);
+            if cases.judges(is_excused) && stopped.is_none_or(|stopped| stopped > due) {
                 return Err(of_run("actors-are-passed-on", due, run, "still runs on a node that leaves"));
             }
         }

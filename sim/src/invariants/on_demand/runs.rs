@@ -85,12 +85,26 @@ pub(in crate::invariants) fn first_calls_agree(evidence: &Evidence<'_>) -> Check
             let is_excused = all.disturbances.affect(at, at)
                 || is_edited
                 || is_commanded(all, run, at)
-                || has_met_other_kind(all, run, at);
+                || has_met_other_kind(all, run, at)
+                || *reason == StopReason::Updated && may_have_skipped_a_rival(all, run);
             if cases.judges(is_excused) && !is_planned {
                 return Err(of_run("first-calls-agree", at, run, format_args!("was stopped: {reason}")));
             }
         }
         Ok(())
+    })
+}
+
+/// Whether a run began on a node that skips slow members, while another node had an open call for the child with other arguments. Only the
+/// answer of that node would have revealed its version.
+fn may_have_skipped_a_rival(all: &Demands<'_>, run: &Run) -> bool {
+    if !all.cluster.skips_slow_members(run.node) {
+        return false;
+    }
+    all.calls().any(|(_, ask, demand)| {
+        let is_rival = ask.to.1 == run.id && ask.node != run.node && demand.spec.args != run.spec.args;
+        let was_open = ask.asked <= run.began && ask.ended.as_ref().is_none_or(|(ended, _)| *ended >= run.began);
+        is_rival && was_open
     })
 }
 

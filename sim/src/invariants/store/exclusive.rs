@@ -164,7 +164,7 @@ pub(in crate::invariants) fn deletes_stop_exclusive_runs(evidence: &Evidence<'_>
         for holder in by_child.get(id).into_iter().flatten().filter(is_earlier) {
             let is_excused = view.cluster.store_log().may_be_lost(holder.granted(), answered)
                 || has_outsider(view, call.called, answered);
-            let stopped = holder.to().min(holder.run.signalled.unwrap_or(NEVER));
+            let stopped = holder.to().min(view.journal.first_signal(holder.run).unwrap_or(NEVER));
             if cases.judges(is_excused) && stopped > answered {
                 let detail =
                     format!("the delete of {id} has returned, and an earlier exclusive run still serves requests");

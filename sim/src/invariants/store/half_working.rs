@@ -344,7 +344,7 @@ pub(in crate::invariants) fn cut_off_work_ends(evidence: &Evidence<'_>) -> Check
         }
 
         // A stop waits for its save, wherever else the child could run.
-        let is_stopping = run.signalled.is_some_and(|at| at <= to);
+        let is_stopping = view.journal.first_signal(run).is_some_and(|at| at <= to);
         let is_excused = is_stopping || !has_somewhere_to_go(evidence, run, save.asked, to);
         if cases.judges(is_excused) && save.answered.or(run.ended).is_none_or(|at| at > to) {
             let detail = format!("its save from {} still waits, beside a node whose store works", At(save.asked));

@@ -52,7 +52,7 @@ pub(in crate::invariants) fn no_run_stays_ahead(evidence: &Evidence<'_>) -> Chec
     for lead in leads(view) {
         let run = &view.cluster.journal().runs()[lead.run];
         let due = deadline(view, run.node, lead.from);
-        let ended = [run.signalled, run.ended].into_iter().flatten().fold(lead.to, Time::min);
+        let ended = [view.journal.first_signal(run), run.ended].into_iter().flatten().fold(lead.to, Time::min);
         if cases.judges(due > view.cluster.now()) && ended > due {
             let detail = format!("{} still runs, although the store lost its commits at {:?}", run.id, lead.from);
             return Err(Violation::liveness("no-run-stays-ahead", due, detail).on(run.node).of(&run.id));
@@ -73,7 +73,7 @@ pub(in crate::invariants) fn losses_are_reported(evidence: &Evidence<'_>) -> Che
         let run = &view.cluster.journal().runs()[lead.run];
         let due = deadline(view, run.node, lead.from.max(failed));
         let alive_until = life_of(view, run.instance).and_then(|life| life.to).unwrap_or(view.cluster.now());
-        let was_stopped = run.signalled.is_some_and(|signalled| signalled < lead.from.min(failed));
+        let was_stopped = view.journal.first_signal(run).is_some_and(|signalled| signalled < lead.from.min(failed));
         let names_child = |event: &Event| named_by(event).is_some_and(|children| children.contains(&&run.id));
         let is_reported =
             view.events(run.node).any(|(_, at, event)| (lead.from..=due).contains(&at) && names_child(event));

@@ -50,7 +50,7 @@ pub(in crate::invariants) fn no_run_stays_outdated(evidence: &Evidence<'_>) -> C
     let mut cases = Cases::default();
     for (entry, newer) in outdated_runs(view) {
         let run = &view.cluster.journal().runs()[entry];
-        let stopped = [run.signalled, run.ended].into_iter().flatten().fold(NEVER, Time::min);
+        let stopped = [view.journal.first_signal(run), run.ended].into_iter().flatten().fold(NEVER, Time::min);
         // Most runs have stopped before the next one loads.
         if stopped <= newer.from {
             continue;

@@ -166,6 +166,11 @@ fn add_run(story: &mut Story, view: &View<'_>, run: &Run) {
         format!(" (Live nodes that it did not see as members: {names}.)")
     };
     story.add(run.began, format!("{name} began to run it as {epoch} ({}){up}.{unknown}", describe::spec(&run.spec)));
+    if let Some(first) = view.journal.first_signal(run)
+        && Some(first) != run.signalled
+    {
+        story.add(first, format!("{name} first signalled its run {epoch} to stop."));
+    }
     if let Some(at) = run.signalled {
         let how = run.shutdown.map(|how| format!(" ({how:?})")).unwrap_or_default();
         story.add(at, format!("{name} signalled its run {epoch} to stop{how}."));
