@@ -4,8 +4,8 @@
 //! call, so that the lines of different writers do not interleave.
 
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
-use std::io::Write;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -88,7 +88,7 @@ impl Child for Worker {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "simulates a child that blocks its thread")]
+#[allow(clippy::disallowed_methods, reason = "a child blocks on purpose, or waits for the journal in Drop")]
 fn block(time: Duration) {
     std::thread::sleep(time);
 }
@@ -118,16 +118,42 @@ enum Line {
 }
 
 fn write(path: &Path, line: &Line) {
-    // Under Wine, concurrent appends through two handles can overwrite each other.
+    // On Windows, only one writer can have the file open. The threads of one process wait here for their turn.
     static WRITING: Mutex<()> = Mutex::new(());
     let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
 
     let mut text = serde_json::to_string(line).expect("a line can be written as JSON");
     text.push('\n');
     // A test that failed may have taken the directory away before its children ended.
-    if let Ok(mut file) = OpenOptions::new().append(true).create(true).open(path) {
+    if let Ok(mut file) = open_to_append(path) {
         file.write_all(text.as_bytes()).expect("a journal can be written");
     }
+}
+
+#[cfg(not(windows))]
+fn open_to_append(path: &Path) -> io::Result<File> {
+    OpenOptions::new().append(true).create(true).open(path)
+}
+
+/// Waits until no other process writes to the file. Under Wine, concurrent appends through two handles can overwrite each other, and a run
+/// whose last line is lost seems to go on for ever.
+#[cfg(windows)]
+fn open_to_append(path: &Path) -> io::Result<File> {
+    use std::os::windows::fs::OpenOptionsExt;
+
+    const FILE_SHARE_READ: u32 = 1;
+    const FILE_SHARE_DELETE: u32 = 4;
+    const ERROR_SHARING_VIOLATION: i32 = 32;
+
+    let mut options = OpenOptions::new();
+    options.append(true).create(true).share_mode(FILE_SHARE_READ | FILE_SHARE_DELETE);
+    for _ in 0..10_000 {
+        match options.open(path) {
+            Err(error) if error.raw_os_error() == Some(ERROR_SHARING_VIOLATION) => block(Duration::from_millis(1)),
+            result => return result,
+        }
+    }
+    panic!("another process keeps {} open for writing", path.display());
 }
 
 /// A run in progress. Dropping it records the end of the run.
