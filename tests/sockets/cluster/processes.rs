@@ -44,6 +44,15 @@ impl Processes {
         self.config.seeds = self.addrs.iter().map(SocketAddr::to_string).collect();
     }
 
+    /// On Windows, gives a killed process a new address for its next start. The server of Wine 8 sometimes keeps the UDP socket of a killed
+    /// process open for good.
+    fn avoid_leaked_port(&mut self, number: usize) {
+        if cfg!(windows) {
+            self.addrs[number] = free_addr();
+            self.config.seeds[number] = self.addrs[number].to_string();
+        }
+    }
+
     pub(crate) async fn start(&mut self, number: usize) {
         let name = Some(format!("p{number}"));
         let config = Config { name, bind: self.addrs[number], ..self.config.clone() };
@@ -288,6 +297,7 @@ async fn children_that_are_done_stay_done_after_failovers() {
     for number in 0..3 {
         processes.take(&format!("p{number}")).kill(&processes.journal).await;
         processes.quiet(&seal).await;
+        processes.avoid_leaked_port(number);
         processes.start(number).await;
         processes.know_each_other().await;
         processes.quiet(&seal).await;
@@ -322,9 +332,8 @@ async fn when_all_processes_die_at_once_dynamic_children_are_gone_and_the_cluste
     for process in std::mem::take(&mut processes.all) {
         process.kill(&processes.journal).await;
     }
-    if cfg!(windows) {
-        // If processes are killed in quick succession, the server of Wine 8 sometimes keeps one of their UDP sockets open for good.
-        processes.choose_addrs(3);
+    for number in 0..3 {
+        processes.avoid_leaked_port(number);
     }
     for number in 0..3 {
         processes.start(number).await;
