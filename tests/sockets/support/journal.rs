@@ -210,6 +210,10 @@ impl Journal {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let name = format!("haulout-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let dir = std::env::temp_dir().join(name);
+        // A failed test leaves its directory behind, and a later process may get the same process id. Under Wine, that is usual.
+        if dir.exists() {
+            std::fs::remove_dir_all(&dir).expect("the directory of an earlier test can be removed");
+        }
         std::fs::create_dir_all(&dir).expect("a directory for a journal");
         Journal { dir }
     }
