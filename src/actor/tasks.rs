@@ -211,8 +211,7 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// [`limits_for`](Self::limits_for) has an example.
     ///
     /// It is an ordinary handler, and takes effect exactly once for each failure that [counts](TaskOptions::attempts_max), also through a
-    /// crash. The task's next attempt or [`Finish`] waits for it. It is not called if the task is cancelled or replaced first, or if a node
-    /// of haulout 0.1.6 runs the actor meanwhile.
+    /// crash. The task's next attempt or [`Finish`] waits for it. It is not called if the task is cancelled or replaced first.
     ///
     /// [`ActorContext::task_name`] and [`task_input`](ActorContext::task_input) say which task it is,
     /// [`task_failure`](ActorContext::task_failure) what follows, and [`take_prepared_input`](ActorContext::take_prepared_input) what the
@@ -256,8 +255,7 @@ pub trait Finish<T: Task<Self>>: Actor {
 pub enum TaskError {
     /// The last attempt has returned this error. The text includes its sources, and has at most 2 KiB.
     ///
-    /// It is also the error of a task that [an operator](Self::is_cancelled) or [its crashes](Self::is_crashed) have ended. Those have no
-    /// variants of their own, because haulout 0.1.4 could not load a state that holds one.
+    /// It is also the error of a task that [an operator](Self::is_cancelled) or [its crashes](Self::is_crashed) have ended.
     #[error("{0}")]
     Failed(String),
     /// The last attempt has panicked with this message.

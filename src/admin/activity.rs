@@ -13,7 +13,7 @@ use crate::spec::{ChildId, Kind};
 pub struct Activity {
     /// Up to 61 minutes, the oldest first. The last is not over yet. Those that no member remembers are left out.
     pub minutes: Vec<Minute>,
-    /// The members whose part is missing, because they are older than 0.1.3 or have not answered.
+    /// The members whose part is missing, because they have not answered.
     pub missing: Vec<Arc<str>>,
 }
 
@@ -43,13 +43,13 @@ pub struct BusyChildren {
     pub by_rate: Vec<ChildLoad>,
     /// The children with the largest inboxes, the largest first. Empty inboxes are left out.
     pub by_inbox: Vec<ChildLoad>,
-    /// The members whose children are missing, because they are older than 0.1.3 or have not answered.
+    /// The members whose children are missing, because they have not answered.
     pub missing: Vec<Arc<str>>,
     /// The children with the highest [loads](crate::manual::placement#balancing-by-load), the heaviest first. Children that report none are
     /// left out.
     #[serde(default)]
     pub by_load: Vec<HeavyChild>,
-    /// The loads of all members that are later than 0.1.6, by name. Empty if no child has a load.
+    /// The loads of all members that have answered, by name. Empty if no child has a load.
     #[serde(default)]
     pub members: Vec<MemberLoad>,
 }

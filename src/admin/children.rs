@@ -77,7 +77,7 @@ pub struct ChildSummary {
     pub condition: Condition,
     /// The node of its other run if it is doubled, and the node that it goes to if it is moving.
     pub other_node: Option<Arc<str>>,
-    /// Its recent failures, if it is failing. `None` if its node is older than 0.1.3 or has not answered.
+    /// Its recent failures, if it is failing. `None` if its node has not answered.
     #[serde(default)]
     pub failures: Option<Failures>,
     /// Which of the causes of `Unplaced::NotReady` applies to the child.

@@ -35,7 +35,7 @@ pub struct Explanation {
 pub struct Preference {
     /// The [place](crate::MemberInfo::place). For a child that waits for its node, it is the name of that node.
     pub place: Arc<str>,
-    /// The name of the node that holds this place now. `None` if no member does, or a node of 0.1.7 has answered.
+    /// The name of the node that holds this place now. `None` if no member does.
     #[serde(default)]
     pub node: Option<Arc<str>>,
     /// Who has moved the child, or `None` for the balancer.

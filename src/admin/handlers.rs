@@ -22,7 +22,7 @@ pub struct Handlers {
     pub hung: Vec<RunningHandler>,
     /// The number of all such handlers.
     pub hung_count: usize,
-    /// The members whose part is missing, because they are older than 0.1.4 or have not answered.
+    /// The members whose part is missing, because they have not answered.
     pub missing: Vec<Arc<str>>,
 }
 

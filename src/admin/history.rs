@@ -81,7 +81,7 @@ pub enum HistoryEvent {
 pub struct HistoryEntry {
     /// When it happened, or when the first of those that it stands for did.
     pub at: SystemTime,
-    /// When the last of those that it stands for happened. `None` for a single event, and for a summary from a node of 0.1.2.
+    /// When the last of those that it stands for happened. `None` for a single event.
     #[serde(default)]
     pub last_at: Option<SystemTime>,
     /// The node that has recorded it.

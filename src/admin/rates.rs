@@ -27,7 +27,7 @@ pub struct RateStatus {
 }
 
 impl ScopeStatus {
-    /// Returns the shared rates that the members declare in this scope, sorted by name. Members of 0.1.7 report none.
+    /// Returns the shared rates that the members declare in this scope, sorted by name.
     ///
     /// # Example
     /// ```

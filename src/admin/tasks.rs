@@ -31,7 +31,7 @@ pub struct TaskInfo {
     /// Why its last attempt or its `finish` has failed, why it can't be read, or that it keeps being cut off by crashes. A task with an
     /// error needs attention.
     pub error: Option<Arc<str>>,
-    /// Why it waits. `None` if it does not, or if that is not known: the store only has waits for a time, and 0.1.4 reports none.
+    /// Why it waits. `None` if it does not, or if that is not known: the store only has waits for a time.
     #[serde(default)]
     pub wait: Option<TaskWait>,
     /// When that wait ends by the store's clock, if that is known. Under a rate it is when the actor's next task may begin.

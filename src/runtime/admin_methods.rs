@@ -201,8 +201,7 @@ macro_rules! admin_methods {
             /// the old node.
             ///
             /// An actor that is not in use would become dormant instead of moving, so it is [left out](Plan::list_idle_actors). Each node
-            /// is asked which of its actors are in use. If a node does not answer or is older than haulout 0.1.6, all its actors are
-            /// treated as in use.
+            /// is asked which of its actors are in use. If a node does not answer, all its actors are treated as in use.
             ///
             /// # Errors
             /// - [`AdminError::UnknownNode`] if the plan removes a node that is not a member.
@@ -289,7 +288,7 @@ macro_rules! admin_methods {
             /// # Errors
             /// - [`AdminError::NotFound`] if there is no such child.
             /// - [`AdminError::Refused`] if the child is temporary, on demand or an actor, or if its node selector is full. You also get
-            ///   this error if a member runs haulout 0.1.6 or earlier, or if the store fails.
+            ///   this error if the store fails.
             /// - [`AdminError::NotDurable`] if the child is suspended, but the store does not have the change yet.
             /// - [`AdminError::Unanswered`] if a node does not answer. The child may or may not be suspended.
             ///
@@ -345,8 +344,8 @@ macro_rules! admin_methods {
             /// # Errors
             /// - [`AdminError::NotFound`] if there is no such child.
             /// - [`AdminError::UnknownNode`] if no member has that name.
-            /// - [`AdminError::Refused`] if the node can't run the child, if the child is temporary, if 32,768 children already have such a
-            ///   preference, or if a member runs haulout 0.1.6 or earlier.
+            /// - [`AdminError::Refused`] if the node can't run the child, if the child is temporary, or if 32,768 children already have
+            ///   such a preference.
             /// - [`AdminError::Unanswered`] if a node does not answer. It is safe to try again.
             ///
             /// # Example
@@ -379,7 +378,6 @@ macro_rules! admin_methods {
             ///
             /// # Errors
             /// - [`AdminError::NotFound`] if there is no such child.
-            /// - [`AdminError::Refused`] if a member runs haulout 0.1.6 or earlier.
             /// - [`AdminError::Unanswered`] if a node does not answer.
             #[doc(alias = "unpin")]
             pub async fn move_child_back<I>(&self, id: I) -> Result<bool, AdminError>
@@ -404,7 +402,7 @@ macro_rules! admin_methods {
             /// # Errors
             /// Returns [`AdminError::Unanswered`] if a node does not answer. Returns [`AdminError::Refused`] in these cases:
             ///
-            /// - No member has registered the actor's kind, or the actor's node is older than haulout 0.1.5.
+            /// - No member has registered the actor's kind.
             /// - The actor does not answer within 4 s.
             /// - The actor's run ends, or its store is unavailable for a minute, before all tasks are changed.
             ///
@@ -516,8 +514,7 @@ macro_rules! admin_methods {
             /// Permits are then granted at the normal rate again, without a burst. A hold that begins during this call may be ended too.
             ///
             /// # Errors
-            /// - [`AdminError::Refused`] if no member of this scope declares the rate, or if a node of haulout 0.1.7 declares it. Nothing
-            ///   was changed in these cases.
+            /// - [`AdminError::Refused`] if no member of this scope declares the rate. Nothing was changed.
             /// - [`AdminError::Refused`] or [`AdminError::Unanswered`] if a node that declares the rate does not answer. Try again.
             ///
             /// # Example

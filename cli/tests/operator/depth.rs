@@ -72,7 +72,7 @@ async fn deep_arguments_are_exported_and_imported() {
     assert!(children.iter().any(|child| child.spec().as_ref() == Some(&spec)));
 }
 
-/// Method: the lines show their values in full, as 0.1.4 has written them.
+/// Method: the lines show their values in full, as an export of 0.1.4 has them.
 #[tokio::test]
 async fn the_deep_lines_of_an_earlier_export_are_imported() {
     let cluster = Cluster::without_nodes();

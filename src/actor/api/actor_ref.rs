@@ -77,7 +77,7 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// Otherwise no handler runs. A call or a subscription fails with [`Undelivered::NotFound`](crate::Undelivered::NotFound), and a
     /// message is dropped when it is due. A repeat of a call with a key still gets its first reply. The actor is started to find out, which
-    /// costs what any first request does. A node of 0.1.4 refuses such a call, and leaves such a message waiting.
+    /// costs what any first request does.
     ///
     /// # Example
     /// ```no_run
@@ -174,7 +174,7 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// # Errors
     /// [`InDoubt::TimeUp`](crate::InDoubt::TimeUp) if the task has not ended `within` this time, and otherwise as for [`call`](Self::call).
-    /// The task goes on in any case, and it is always safe to wait again. A node of 0.1.4 does not know the request.
+    /// The task goes on in any case, and it is always safe to wait again.
     ///
     /// # Example
     /// ```no_run
@@ -253,7 +253,7 @@ impl Client {
     /// Returns a page of the keys of a kind's stored actors, like [`Supervisor::actor_keys`].
     ///
     /// # Errors
-    /// As for that. The client's node must run haulout 0.1.4 or later.
+    /// The same as for [`Supervisor::actor_keys`].
     pub async fn actor_keys<A: Actor>(&self, after: Option<&str>) -> Result<Vec<String>, AdminError> {
         self.keys_of_kind(A::KIND, after).await
     }

@@ -37,7 +37,7 @@ fn example(lamp: ActorRef<Lamp>, ctx: ActorContext<Lamp>, scope: haulout::ScopeB
 #[doc = with_actor!("compile_fail", "ctx.actor::<Lamp>(1).send(Unhandled)")]
 #[doc = with_actor!("compile_fail", "ctx.alarm(\"a\", ctx.now(), Unhandled)")]
 #[doc = with_actor!("compile_fail", "impl Actor for Lamp<2> { const KIND: &'static str = \"x\"; type Requests = (Listed,); }")]
-// The only request of an actor is inferred, as in 0.1.3.
+// The only request of an actor is inferred.
 #[doc = with_actor!("", "let _ = |make: fn() -> _| lamp.call(make())")]
 #[doc = with_actor!("compile_fail", "impl Actor for Lamp<2> { const KIND: &'static str = \"x\"; type Requests = (haulout::actor::ReadOnly<Listed>,); }")]
 #[doc = with_actor!("compile_fail", "scope.actor::<Lamp<1>>()")]

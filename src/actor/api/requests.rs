@@ -146,8 +146,8 @@ tuples!(
 );
 
 // If only one impl fits a tuple, the compiler infers the request from it, and reports any other as "expected `A`, found `B`". A second impl
-// makes it look at the argument first, and so give the message of `Lists`. Released programs may rely on that inference, so a request with
-// a hand-written `impl Request` keeps it.
+// makes it look at the argument first, and so give the message of `Lists`. A request with a hand-written `impl Request` keeps the
+// inference, because its callers may rely on it.
 macro_rules! decoys {
     ($(<$($bound:ident)?> $listed:ty: $unlisted:ty;)*) => {$(
         #[doc(hidden)]

@@ -92,7 +92,7 @@ impl Untyped {
         if self.if_exists { Envelope::IfExists.around(json) } else { json.to_vec() }
     }
 
-    /// Returns a body that arrives equal through `jsonb`. It is plain JSON if possible, because a node of 0.1.4 reads only that.
+    /// Returns a body that arrives equal through `jsonb`. It is plain JSON if possible, because that form is shorter.
     fn body_for_jsonb(&self) -> Result<Vec<u8>, MessageError> {
         let json = self.request_json()?;
         // PostgreSQL prints `jsonb` in its own way, so the size that counts is that of its form.
@@ -202,7 +202,7 @@ impl<A: Actor> SqlMessage<A> {
     /// Returns the statement for PostgreSQL, and the text for its parameter `$1`. The statement depends only on the schema.
     ///
     /// The request arrives equal. One that `jsonb` would change or make too large is sent in another form, which takes about 260 bytes
-    /// more, and which a node of 0.1.4 leaves waiting.
+    /// more.
     ///
     /// # Errors
     /// [`MessageError`] if the id, the key or the schema is invalid, or if the request exceeds 65,533 bytes as JSON, has more than 127

@@ -69,8 +69,8 @@ struct Inner {
     draft: Option<Box<Draft>>,
     /// The changes of earlier handlers that are not committed yet, the oldest first.
     layers: VecDeque<Arc<RowChanges>>,
-    /// Whether the store may still have rows of a deleted actor with this key. A node of 0.1.2 deletes a state without its rows. So an
-    /// actor without a state ignores the stored rows, and drops them with its first save (W6).
+    /// Whether the store may still have rows of a deleted actor with this key. A store that 0.1.2 has written to can have rows
+    /// without a state. So an actor without a state ignores the stored rows, and drops them with its first save (W6).
     owes_drop: bool,
     /// Why a read has failed (W5). The run has to end.
     failure: Option<Box<LoadError>>,

@@ -83,7 +83,7 @@ impl NodeBuilder {
     /// Default: 1 MiB.
     ///
     /// A child is down while its state is transferred, and its next run keeps the serialized state in memory. A node accepts incoming state
-    /// of up to 64 MiB regardless of its own setting, but nodes of haulout 0.1.1 accept at most 1 MiB.
+    /// of up to 64 MiB regardless of its own setting.
     pub fn state_bytes_max(mut self, bytes: usize) -> Self {
         self.options.state_bytes_max = bytes;
         self

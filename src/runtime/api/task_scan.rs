@@ -274,7 +274,7 @@ impl Scanner {
             for (task, needs_call) in page.into_iter().zip(need_calls.await?) {
                 match self.kind_of(&task) {
                     Some(_) if !needs_call => {}
-                    // The actor also starts for a head that is not deferred although it waits, as 0.1.4 writes it, and then defers it.
+                    // The actor also starts for a head that is not deferred although it waits, as 0.1.4 has stored it, and then defers it.
                     Some(kind) => {
                         kind.timetable.add_start(task.actor, Start { at: now, is_for_owner: false, misses: 1 })
                     }

@@ -109,7 +109,7 @@ enum Fidelity {
     Tidied,
 }
 
-/// Encodes the arguments in postcard, if they survive the round trip. This form is short, and the only one that 0.1.0 reads. It has neither
+/// Encodes the arguments in postcard, if they survive the round trip. This form is short, and is what a closure receives. It has neither
 /// names nor types, so the decoded value has to be compared.
 fn write_plain<C: Arguments>(child: &C, digested: Option<Digested>, is_deep: bool) -> Option<(Vec<u8>, Fidelity)> {
     let write = |child: &C| postcard::to_extend(child, Vec::with_capacity(USUAL_BYTES)).ok();
@@ -167,8 +167,8 @@ pub(crate) fn read<C: Arguments>(forms: Forms<'_>) -> Result<C, String> {
     read.map_err(|error| format!("{error}; give new fields #[serde(default)], or replace the child with or_update"))
 }
 
-/// Returns the same child with its maps in the order of the plain form. Nodes up to 0.1.1 keep the order only there, and that form decodes
-/// as long as the type has not changed.
+/// Returns the same child with its maps in the order of the plain form. Arguments that are stored without a separate order have their order
+/// only there, and that form decodes as long as the type has not changed.
 fn in_plain_order<C: Arguments>(forms: Forms<'_>, sorted: &C) -> Option<C> {
     if forms.order.is_some() {
         return None;

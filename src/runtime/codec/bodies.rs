@@ -119,13 +119,13 @@ mod tests {
         #[derive(Deserialize)]
         struct Ping;
         assert!(read::<Ping>(b"\xc1\x00j{}").is_ok() && read::<u8>(b"\xc1\x00j{}").is_err());
-        assert!(values::read::<IgnoredAny>(b"\xc1\x00j{}").is_err(), "a node of 0.1.3 must not read it");
+        assert!(values::read::<IgnoredAny>(b"\xc1\x00j{}").is_err(), "it must not pass for MessagePack");
     }
 
-    /// Goal: older nodes can't read a newer form, whatever the request's type (O6). Method: 0.1.4 passes JSON to the parser as it is.
-    /// These types accept almost anything.
+    /// Goal: no form can be mistaken for a plain request, whatever the request's type (O6). Method: each form is passed to the plain
+    /// parser, with types that accept almost anything.
     #[test]
-    fn each_form_comes_back_and_0_1_4_reads_none_of_the_new_ones() {
+    fn each_form_comes_back_and_none_passes_for_a_plain_request() {
         #[derive(Deserialize)]
         struct Empty {}
         #[derive(Deserialize)]

@@ -1,7 +1,7 @@
 //! Lets builds with and without serde_json's `arbitrary_precision` read each other's [numbers](json_forms).
 //!
-//! Only states are converted when they are written. Releases up to 0.1.7 recognise a repeated request or an unchanged child by the form
-//! that their own build gives it, so requests and arguments keep that form.
+//! Only states are converted when they are written. Stored keys and children identify a request or a child by the form that
+//! the writer's build gave it, so requests and arguments keep that form.
 
 #[cfg(all(test, feature = "json"))]
 mod tests;

@@ -25,7 +25,7 @@ use crate::proto::store::request_keys::{Digest, REPLY_BYTES_MAX, RecordedCall};
 use crate::proto::wire::json_forms::{NUMBER, with_plain_numbers};
 use crate::proto::wire::values::take_value;
 
-/// What precedes an outline, which follows the recorded reply. Nodes and callers of 0.1.4 ignore all bytes after a reply.
+/// What precedes an outline, which follows the recorded reply. A key that 0.1.4 has recorded has no outline.
 const MARKER: &[u8] = b"\xc1o";
 /// The most fields of a stored outline. Only a recursive type has more.
 const FIELDS_MAX: usize = 1_024;
@@ -72,7 +72,7 @@ struct Outline {
     fields: Vec<Field>,
 }
 
-/// What follows an outline since 0.1.6. It tells requests apart whose outlines are equal.
+/// What follows an outline, unless 0.1.5 has stored the outline. It tells requests apart whose outlines are equal.
 #[derive(Serialize, Deserialize)]
 struct Details {
     /// The hash of the details of the whole decoded request.
@@ -89,8 +89,8 @@ impl Details {
     }
 }
 
-/// What follows the details since 0.1.8, if the request has private numbers: its hashes in a build without `arbitrary_precision`. Such a
-/// build can't compute the other hashes for `19.90`, because it has only `19.9`.
+/// What follows the details if the request has private numbers: its hashes in a build without `arbitrary_precision`. Such a build can't
+/// compute the other hashes for `19.90`, because it has only `19.9`. A key that was recorded before 0.1.8 lacks these hashes.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 struct PlainHashes {
     whole: u64,
@@ -133,7 +133,7 @@ pub(crate) struct RequestRecord {
 }
 
 impl RequestRecord {
-    /// Returns the call to store. It has only as much of the outline as the reply leaves room for, because 0.1.4 could not import more.
+    /// Returns the call to store. It has only as much of the outline as the reply leaves room for, because an import refuses a longer one.
     pub(crate) fn with_reply(self, reply: Bytes) -> RecordedCall {
         let digest = self.digest;
         let Some((mut outline, mut details)) = self.outline else { return RecordedCall { digest, reply } };
@@ -200,7 +200,7 @@ impl KeyedRequest {
         is_repeat.then_some(reply)
     }
 
-    /// The digest ignores all order, and changes with the type. A node of 0.1.4 compares nothing else.
+    /// The digest ignores all order, and changes with the type. A key that 0.1.4 has recorded has nothing else.
     fn digest(&self) -> Digest {
         Digest::of_typed(shapes::digest(self.name, &self.body))
     }

@@ -165,13 +165,13 @@ impl TaskTable {
         };
         let has_crashed_alone = head.is_open && head.is_alone;
         count_crash(&mut head);
-        // Earlier versions store the start time only in `not_before`.
+        // A head that an earlier release has stored may have the start time only in `not_before`.
         if head.attempts == 0 && head.not_before > 0 {
             head.start_time = head.not_before;
         }
 
         // The hold and the usage of the rate were left for the time between two runs. They are taken out of the head, so that its next
-        // commit does not store them again. 0.1.5 stores no reason, and holds tasks only for a rate.
+        // commit does not store them again. A head from 0.1.5 has no reason, and its hold is always for a rate.
         let until = std::mem::take(&mut head.held_until);
         let reason = head.held_for.take().unwrap_or(TaskWait::Rate);
         progress.stored_hold = (until > 0).then_some(Hold { reason, until });
@@ -200,8 +200,8 @@ impl TaskTable {
         }
 
         let has_outcome = progress.outcome.is_some();
-        // 0.1.4 writes the head of a waiting task without deferring it. Every scan would start the actor for such a head, and no node would
-        // start it on time, so it is written again (K10).
+        // The head of a waiting task is not deferred if 0.1.4 has stored it. Every scan would start the actor for such a head, and no node
+        // would start it on time, so it is written again (K10).
         let must_be_deferred = !has_outcome && !is_deferred && head.not_before > now;
         progress.head = head.clone();
         let task = self.new_live_task(&name, task_type, progress);

@@ -1,4 +1,4 @@
-//! The metadata of a durable message follows its encoded request, where nodes up to 0.1.3 ignore it.
+//! The metadata of a durable message follows its encoded request, where the decoder of the request ignores it.
 //!
 //! It is a list of names and values, each followed by a NUL, and then [`END`]. That only spares other messages the search for the end of
 //! their request. A request may end with the same bytes.

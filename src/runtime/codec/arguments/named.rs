@@ -30,7 +30,7 @@ pub(super) struct Named {
 
 type Write<C> = fn(&C, Option<Digested>) -> Result<Written<C>, SpecError>;
 
-/// Encodes arguments as 0.1.1 does, or in the extended encoding if that preserves more of the value.
+/// Encodes arguments as plain MessagePack, or in the extended encoding if that preserves more of the value.
 pub(super) fn write<C: Arguments>(child: &C, digested: Option<Digested>) -> Result<Named, SpecError> {
     let plain = write_plain(child, digested).map_err(|error| {
         // The other writer names the field.
@@ -58,7 +58,7 @@ pub(super) fn write<C: Arguments>(child: &C, digested: Option<Digested>) -> Resu
     Ok(Named { bytes: written.bytes, order: written.order, fidelity })
 }
 
-/// Returns the encoding of 0.1.1.
+/// Returns the arguments as plain MessagePack, with sorted maps.
 fn plain_bytes<C: Arguments>(child: &C, digested: Option<Digested>) -> Result<Sorted, SpecError> {
     let mut bytes = Vec::with_capacity(super::USUAL_BYTES);
     rmp_serde::encode::write_named(&mut bytes, child).map_err(|error| unwritable::<C>(error.to_string()))?;

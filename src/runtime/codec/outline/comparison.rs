@@ -8,8 +8,8 @@ use crate::proto::base::ordered::OrdSet;
 
 /// Whether a request whose whole hash differs from that of the first one is a repeat all the same.
 ///
-/// `has_same_digest` says that both were sent with the same names and values, in any order. `has_details` is false for an outline from
-/// 0.1.5, which is judged as that release would judge it.
+/// `has_same_digest` says that both were sent with the same names and values, in any order. `has_details` is false for an outline that
+/// 0.1.5 has stored, which is compared without details.
 pub(super) fn is_explained(first: &[Field], second: &Reader<'_>, has_same_digest: bool, has_details: bool) -> bool {
     if first.first().is_none_or(|request| request.step != second.field(0).step) {
         return false;

@@ -72,7 +72,7 @@ pub(super) struct Field {
     pub(super) path: u64,
     #[serde(skip)]
     pub(super) variant: Option<Variant>,
-    /// It is stored after all fields, where 0.1.5 reads nothing.
+    /// It is stored after all fields. An outline that 0.1.5 has stored ends before it.
     #[serde(skip)]
     pub(super) detail: Detail,
 }

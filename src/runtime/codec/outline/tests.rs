@@ -312,8 +312,8 @@ fn a_random_default_is_not_compared() {
     assert!(replays(&arriving::<New>(&old()), &arriving::<New>(&New { tags: old().tags, id: 1 })));
 }
 
-/// Goal: a node or a caller of 0.1.4 can use what is recorded, and the other way round. Method: they know only the digest, and read the
-/// reply with whatever follows it.
+/// Goal: a key that 0.1.4 has recorded is recognised, and an outline does not disturb the reply. Method: such a key has only the digest
+/// and the reply. The reply is read with whatever follows it.
 #[test]
 fn the_digest_and_the_reply_stay_as_released() {
     let request = arriving::<(u8, u8)>(&(1, 2));
@@ -348,7 +348,7 @@ fn an_outline_is_small_has_no_values_and_never_changes() {
     assert_eq!(twox_hash::XxHash3_64::oneshot(details), 8_171_870_242_662_069_176);
 }
 
-/// Returns the part of a stored reply that 0.1.5 writes and reads.
+/// Returns the part of a stored reply that 0.1.5 has stored.
 fn as_released(stored: &Bytes) -> Bytes {
     let (_, details) = postcard::take_from_bytes::<Outline>(&stored[REPLY.len() + MARKER.len()..]).unwrap();
     stored.slice(..stored.len() - details.len())

@@ -98,10 +98,10 @@ fn generated_values_arrive_or_are_refused_by_field() {
     assert!((SEEDS / 100..SEEDS / 5).contains(&refused), "{refused}");
 }
 
-/// Goal: nodes of 0.1.1 get the bytes that they would write, and their bytes decode as they do there. Method: generated values, compared
-/// with rmp-serde, which is all that 0.1.1 uses.
+/// Goal: the plain form of a value is ordinary MessagePack, and ordinary MessagePack decodes as usual. Method: generated values, compared
+/// with rmp-serde.
 #[test]
-fn released_nodes_exchange_the_bytes_that_they_always_did() {
+fn the_plain_form_is_what_rmp_serde_writes_and_reads() {
     for seed in 0..SEEDS {
         let value = sample(seed).value;
         let released = rmp_serde::to_vec_named(&value).unwrap();
@@ -151,7 +151,7 @@ fn some_none_and_none_are_different_specs() {
     assert!(!cleared.is_equivalent_to(&left.to_desired(Encoding::Exact)));
 }
 
-/// Goal: the bytes for 0.1.1 and the extensions stay as they are. Method: an ordered map and a `Some(None)`, byte by byte.
+/// Goal: the plain bytes and the extensions stay as they are. Method: an ordered map and a `Some(None)`, byte by byte.
 #[test]
 fn the_encodings_are_what_they_were() {
     let steps = spec(Ordered(vec![("unpack".into(), 1_u8), ("run".into(), 2)])).unwrap();
@@ -186,8 +186,8 @@ fn exact_arguments_are_read_by_a_later_type() {
     }
 }
 
-/// Goal: an ordinary value has the bytes of 0.1.1, and is read back once for its type. Method: an address and a 128-bit number outside of
-/// serde's buffer, beside a field that counts how often it is written and read.
+/// Goal: an ordinary value has the bytes of rmp-serde, and is read back once for its type. Method: an address and a 128-bit number outside
+/// of serde's buffer, beside a field that counts how often it is written and read.
 #[test]
 fn ordinary_values_are_written_once_and_not_read_back() {
     static COUNT: AtomicU32 = AtomicU32::new(0);
