@@ -9,7 +9,6 @@ mod keys;
 mod options;
 mod process;
 mod pulls;
-mod releases;
 pub(crate) mod roles;
 mod scopes;
 mod store;
@@ -29,7 +28,6 @@ use haulout::proto::{
 };
 use haulout::{Event, Key, MemberInfo, Security, Shutdown, Standing, StopReason};
 
-pub use admission::FIRST_RELEASE;
 use clock::Clock;
 use contacts::Contacts;
 pub use faults::firewall::Firewall;
@@ -41,7 +39,6 @@ pub(crate) use options::HostNetwork;
 pub(crate) use options::address;
 pub use options::{NodeOptions, Options, Resume};
 use process::{Input, Process};
-pub(crate) use releases::{RELEASE_LABEL, parse_release};
 pub use store::{Backup, CHECKS, ONLY_LOADS, Passage, SAVES, SAVES_MUCH, STORE, StoreMessage, StorePath};
 pub use traffic::Traffic;
 use workload::commands::LOOK;
@@ -94,10 +91,6 @@ pub struct Cluster {
     streams: Streams,
     slots: Vec<Slot>,
     by_addr: BTreeMap<SocketAddr, NodeIdx>,
-    /// Whether another revision was deployed after the first.
-    is_mixed: bool,
-    /// The instances that ran without [`Rule::ListsAreFollowed`](haulout::proto::Rule), which is how other nodes recognise 0.1.0.
-    without_lists: BTreeSet<InstanceId>,
     /// The version of the service for nodes that start now.
     version: String,
     /// For hosts behind a stateful firewall, when they last sent a datagram to each peer.
@@ -248,8 +241,6 @@ impl Cluster {
             processor: faults::cpu_contention::Processor::default(),
             slots: Vec::new(),
             by_addr: BTreeMap::new(),
-            is_mixed: false,
-            without_lists: BTreeSet::new(),
             version: "1".into(),
             asked_by_datagram: BTreeMap::new(),
             children: Children::new(options.seed),

@@ -77,9 +77,9 @@ pub use checker::time_bounds::Bounds;
 pub use checker::verdict::{Class, Verdict, Violation};
 pub use children::{Plan, Start};
 pub use cluster::{
-    Ask, Backup, CHECKS, Cluster, Datagram, FIRST_RELEASE, Firewall, NameService, NodeOptions, NodeState, ONLY_LOADS,
-    Options, Packet, Passage, Request, Resume, SAVES, SAVES_MUCH, STORE, StoreMessage, StorePath, StreamPlan,
-    Subscription, Traffic, Treatment, Watch,
+    Ask, Backup, CHECKS, Cluster, Datagram, Firewall, NameService, NodeOptions, NodeState, ONLY_LOADS, Options, Packet,
+    Passage, Request, Resume, SAVES, SAVES_MUCH, STORE, StoreMessage, StorePath, StreamPlan, Subscription, Traffic,
+    Treatment, Watch,
 };
 pub use invariants::{CaseCounts, Cases, Evidence, Invariant};
 pub use network::{Class as PacketClass, Link};

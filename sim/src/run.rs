@@ -17,7 +17,7 @@ use crate::base::trace::{At, TraceText};
 use crate::base::wall_clock::Stopwatch;
 use crate::checker::availability;
 use crate::checker::convergence::Listings;
-use crate::checker::history::{Fault, FaultKind, Life};
+use crate::checker::history::{Fault, FaultKind};
 use crate::checker::journal::Run;
 use crate::checker::scope_view::View;
 use crate::checker::time_bounds::Bounds;
@@ -240,26 +240,9 @@ impl<'a> Runner<'a> {
             self.cluster.run_for(self.bounds.aftermath);
             children = self.converge()?;
         }
-        let mut children = self.rest(children)?;
-        self.drop_orphans_of_newer_nodes(&mut children);
+        let children = self.rest(children)?;
         self.converged = Some(children);
         Ok(())
-    }
-
-    /// Takes the on-demand children out of the listings if only nodes of 0.1.0 are left, which can neither run nor remove them.
-    fn drop_orphans_of_newer_nodes(&self, children: &mut Listings) {
-        let cluster = &self.cluster;
-        let is_newer = |life: &Life| {
-            life.to.is_none() && self.core.contains(&life.node) && !cluster.is_first_release(life.instance)
-        };
-        if cluster.history().lives.iter().any(is_newer) {
-            return;
-        }
-        let on_demand: BTreeSet<&ChildId> =
-            cluster.demands().keys().map(|number| &cluster.asks()[*number].to.1).collect();
-        for listing in children.values_mut() {
-            listing.retain(|child| !on_demand.contains(&child.id) || !matches!(child.state, ChildState::Unplaced(_)));
-        }
     }
 
     /// Waits for the last streams, and then for the on-demand children to end as idle or as failing.
@@ -310,7 +293,6 @@ impl<'a> Runner<'a> {
         self.cluster.set_save_interval(None);
         if self.scenario.has_messages() {
             self.cluster.database().correct_clock();
-            self.cluster.end_older_processes();
         }
 
         self.steps.finish_adding_store(&mut self.cluster);

@@ -11,6 +11,8 @@ mod build;
 pub mod faults;
 mod file;
 pub(crate) mod generator;
+#[doc(hidden)]
+pub mod retired;
 pub mod span;
 mod store;
 
@@ -32,7 +34,7 @@ pub use store::STORE_HOST;
 
 use crate::base::random::Range;
 use crate::children::{Plan, Start};
-use crate::cluster::{FIRST_RELEASE, Options, RELEASE_LABEL, Resume, parse_release};
+use crate::cluster::{Options, Resume};
 use crate::network::Link;
 
 /// More nodes must be a typo. They would exhaust the machine's memory before anything runs.
@@ -47,13 +49,6 @@ fn check_seeds(nodes: &[NodePlan]) -> Result<(), ScenarioError> {
         Some(wrong) => Err(ScenarioError(format!("{SEEDS_LABEL} must list IP addresses with ports, not {wrong}"))),
         None => Ok(()),
     }
-}
-
-fn check_releases(nodes: &[NodePlan]) -> Result<(), ScenarioError> {
-    for release in nodes.iter().filter_map(|node| node.labels.get(RELEASE_LABEL)) {
-        parse_release(release).map_err(ScenarioError)?;
-    }
-    Ok(())
 }
 
 /// The complete description of a run.
@@ -401,7 +396,7 @@ impl Scenario {
 
     /// Returns the rules that are disabled.
     pub fn sabotage(&self) -> Rules {
-        self.beside(Rules::default())
+        self.rules().flatten().fold(Rules::default(), Rules::and)
     }
 
     /// Disables these rules too.
@@ -409,19 +404,6 @@ impl Scenario {
         let disabled = Rule::ALL.iter().filter(|rule| rules.and(**rule) == rules);
         self.cluster.without.extend(disabled.map(|rule| format!("{rule:?}")));
         self
-    }
-
-    /// Returns the rules that are disabled at the start. If the scenario has a `deploy` event, nodes behave like 0.1.0 until then.
-    pub(crate) fn initially_disabled_rules(&self) -> Rules {
-        let is_later = self.events.iter().any(|timed| matches!(timed.act, Act::Deploy {}));
-        self.beside(if is_later { FIRST_RELEASE } else { Rules::default() })
-    }
-
-    fn beside(&self, mut rules: Rules) -> Rules {
-        for rule in self.rules().flatten() {
-            rules = rules.and(rule);
-        }
-        rules
     }
 
     /// Returns the fault sites inside nodes, with their probabilities.
@@ -462,7 +444,6 @@ impl Scenario {
 
         self.check_scopes(&nodes)?;
         self.check_kinds(&nodes)?;
-        check_releases(&nodes)?;
         check_seeds(&nodes)?;
         self.check_store()?;
         self.check_on_demand(&nodes)?;

@@ -121,15 +121,6 @@ pub(crate) struct WakeCall {
     pub(crate) has_failed: bool,
 }
 
-/// A wake call has arrived from another node.
-#[derive(Debug)]
-pub(crate) struct ReceivedWakeCall {
-    pub(crate) at: Time,
-    pub(crate) node: NodeIdx,
-    /// Whether the process knew durable messages.
-    pub(crate) is_known: bool,
-}
-
 /// An account was found idle.
 #[derive(Debug)]
 pub(crate) struct IdleStop {
@@ -201,7 +192,6 @@ pub(crate) struct MessageLog {
     /// When an operator has retried the messages to a child.
     pub(crate) retries: Vec<(Time, ChildId)>,
     pub(crate) wake_calls: Vec<WakeCall>,
-    pub(crate) wake_calls_received: Vec<ReceivedWakeCall>,
     pub(crate) idle_stops: Vec<IdleStop>,
     /// The messages that were left when the time for their delivery was over.
     pub(crate) undelivered: Option<Vec<usize>>,

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use haulout::proto::{InstanceId, Node, NodeParams, Rule};
+use haulout::proto::{InstanceId, Node, NodeParams};
 use haulout::{ChildSpec, Config, Standing};
 
 use super::options::address;
@@ -202,7 +202,6 @@ impl Cluster {
 
     #[track_caller]
     pub(super) fn boot(&mut self, node: NodeIdx) {
-        let rules = self.rules_of(node);
         let slot = &mut self.slots[node.0];
         assert!(slot.process.is_none(), "{} runs already", slot.name);
         let drawn = InstanceId::new(slot.boot_random.bits());
@@ -216,7 +215,7 @@ impl Cluster {
             instance,
             seed: slot.boot_random.seed(),
             wall_ms_at_zero: wall_ms.saturating_sub(ahead.as_millis() as u64),
-            rules,
+            rules: self.options.sabotage,
             fault_sites: self.options.fault_sites,
             fanout: self.options.fanout,
         };
@@ -238,9 +237,6 @@ impl Cluster {
         let told_before = slot.events.len();
         let life = Life { node, instance, from: self.now, told_before, entered: None, to: None, end: None };
         self.history.lives.push(life);
-        if self.options.sabotage == self.options.sabotage.and(Rule::ListsAreFollowed) {
-            self.without_lists.insert(instance);
-        }
         self.trace.show(self.now, node, "born", &instance);
 
         self.drain(node);

@@ -3,7 +3,7 @@
 use haulout::proto::{ScopeId, ScopeSetup};
 use haulout::{Kind, MemberInfo};
 
-use super::{ACTORS_LABEL, BALANCE_LABEL, Cluster, ON_DEMAND_MAX_LABEL, RELEASE_LABEL, SKIPS_LABEL};
+use super::{ACTORS_LABEL, BALANCE_LABEL, Cluster, ON_DEMAND_MAX_LABEL, SKIPS_LABEL};
 use crate::NodeIdx;
 
 impl Cluster {
@@ -47,7 +47,6 @@ impl Cluster {
     pub fn join_own_scopes(&mut self, node: NodeIdx) {
         let mut options = self.slots[node.0].options.clone();
         let max = options.labels.remove(ON_DEMAND_MAX_LABEL).and_then(|max| max.parse().ok());
-        options.labels.remove(RELEASE_LABEL);
         super::roles::declare(&mut options, &self.version);
         let load_min = options.labels.remove(BALANCE_LABEL).and_then(|load| load.parse().ok());
         let kinds: Vec<Kind> = options.kinds.iter().map(|kind| Kind::new(kind).expect("a kind")).collect();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use haulout::proto::{Rule, Site, nearest};
 use haulout_sim::scenario::faults::{self, FaultKind};
-use haulout_sim::scenario::{Draw, Profile, Scenario, rule_named, span};
+use haulout_sim::scenario::{Draw, Profile, Scenario, retired, rule_named, span};
 use haulout_sim::wall::any_seed;
 
 use super::Wrong;
@@ -275,6 +275,9 @@ pub(crate) fn probability(text: &str) -> Result<f64, String> {
 
 fn fault_given(text: &str) -> Result<(String, f64), String> {
     let (name, number) = text.split_once('=').ok_or("expected name=number, for example loss=0.1")?;
+    if retired::ignores_fault(name) {
+        return Ok((name.into(), 0.0));
+    }
     let sites: Vec<String> = Site::ALL.iter().map(Site::to_string).collect();
     let fault = faults::named(name);
     if fault.is_none() && !sites.iter().any(|site| site == name) {

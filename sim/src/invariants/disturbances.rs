@@ -65,10 +65,10 @@ impl Disturbances {
         if has_fault_sites(cluster) {
             disturbances.add(Time::ZERO, END);
         }
-        // A node of 0.1.0, or one without the store of the others, keeps fewer promises for as long as it lives.
+        // A node without the store of the others keeps fewer promises for as long as it lives.
         for life in &history.lives {
             let lacks_store = cluster.has_store() && cluster.lease_of(life.instance).is_none();
-            if lacks_store || cluster.is_first_release(life.instance) {
+            if lacks_store {
                 disturbances.add(life.from, life.to.unwrap_or(END));
             }
         }

@@ -91,16 +91,6 @@ impl<'a> Facts<'a> {
         self.cluster.is_some_and(|cluster| node.0 < cluster.options().seed_nodes)
     }
 
-    /// Whether nodes may have to renew the identity under which they introduced themselves to members of 0.1.0.
-    pub(super) fn newcomers_present_themselves(&self) -> bool {
-        self.cluster.is_some_and(Cluster::is_mixed)
-    }
-
-    /// Whether an instance behaved like 0.1.0.
-    pub(super) fn is_first_release(&self, instance: InstanceId) -> bool {
-        self.cluster.is_some_and(|cluster| cluster.is_first_release(instance))
-    }
-
     /// Whether a run was stopped because its lease was ending. `leases-hold` checks the cause.
     pub(super) fn has_lost_lease(&self, run: &Run) -> bool {
         let Some(cluster) = self.cluster else { return false };

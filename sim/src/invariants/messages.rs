@@ -17,7 +17,7 @@ use super::disturbances::Disturbances;
 use super::{Cases, Checked, END, Evidence};
 use crate::base::trace::At;
 use crate::checker::history::{History, Life, LifeEnd};
-use crate::checker::message_log::{Books, IdleStop, MessageLog, ReceivedWakeCall, Transaction, WakeCall};
+use crate::checker::message_log::{Books, IdleStop, MessageLog, Transaction, WakeCall};
 use crate::checker::verdict::Violation;
 
 /// The most open wake calls of a node for one kind: the first ones, and the repeats.
@@ -493,17 +493,6 @@ pub(super) fn wake_calls_are_bounded(evidence: &Evidence<'_>) -> Checked {
     match wake_calls.iter().find(|wake_call| wake_call.open > WAKE_CALLS_MAX) {
         Some(WakeCall { at, node, open, .. }) => {
             Err(Violation::safety("knocks-are-bounded", *at, format!("{open} are open")).on(*node))
-        }
-        None => Ok(Cases::judged(wake_calls.len())),
-    }
-}
-
-/// Checks that no wake call reaches a process of a release without durable messages.
-pub(super) fn wake_calls_are_understood(evidence: &Evidence<'_>) -> Checked {
-    let wake_calls = &evidence.view.cluster.messages.wake_calls_received;
-    match wake_calls.iter().find(|wake_call| !wake_call.is_known) {
-        Some(ReceivedWakeCall { at, node, .. }) => {
-            Err(Violation::safety("knocks-are-understood", *at, "an older node got a wake call").on(*node))
         }
         None => Ok(Cases::judged(wake_calls.len())),
     }

@@ -1070,14 +1070,6 @@ pub(super) const ROWS: &[Row] = &[
     )
     .of_nodes(),
     row!(
-        Safety,
-        "messages",
-        "knocks-are-understood",
-        messages::wake_calls_are_understood,
-        "no wake call is sent to a node of a release without durable messages",
-    )
-    .of_nodes(),
-    row!(
         Liveness,
         "messages",
         "messages-arrive",

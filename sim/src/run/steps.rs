@@ -125,7 +125,7 @@ pub(super) fn options(scenario: &Scenario, trace: TraceText) -> Options {
         link: scenario.network,
         timer_lateness: scenario.cluster.timer_lateness,
         resume: scenario.cluster.resume,
-        sabotage: scenario.initially_disabled_rules(),
+        sabotage: scenario.sabotage(),
         fault_sites,
         fanout: Fanout::at_most(scenario.cluster.fanout),
         contacts: true,
@@ -159,8 +159,8 @@ pub(super) fn add(
 
     if let Some(store) = scenario.store() {
         options.labels.retain(|label, _| !NodePlan::is_store_label(label));
-        if let Some(since) = scenario.messages_since(plan) {
-            cluster.use_messages_on(&plan.name, since);
+        if scenario.has_messages() {
+            cluster.use_messages();
         }
         if let Some((retention, opts_in)) = scenario.outside_on(plan) {
             cluster.use_outside_on(&plan.name, retention, opts_in);
@@ -338,7 +338,7 @@ impl Steps {
                 }
             }
             Act::SetWallClock { by_ms, .. } if is_of_database(&act) => cluster.step_store_clock(*by_ms),
-            Act::Deploy {} => cluster.deploy(self.scenario.sabotage()),
+            Act::Deploy {} => {}
             Act::HandOver {} => cluster.children().hand_over(),
             Act::List { version } => {
                 self.version = *version;

@@ -272,7 +272,7 @@ pub enum Act {
     /// Nodes that start from now on list the start-up children of this version of the service. The initial version is 0. Every other
     /// one drops a child, adds another, and changes the arguments of a third.
     List { version: usize },
-    /// Nodes that start from now on run the current revision. Earlier ones join and admit others as nodes of 0.1.0 do.
+    /// Has no effect. Scenario files of earlier releases contain it, and reading one causes a warning.
     Deploy {},
     /// Runs that end from now on hand over state to the next run of their child.
     HandOver {},

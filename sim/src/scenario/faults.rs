@@ -175,11 +175,6 @@ pub const ALL: &[FaultKind] = &[
         "all nodes share a processor that gives them half to nine tenths of what they need",
     ),
     fault(
-        "upgrade",
-        Family::Process,
-        "the first nodes join and admit as 0.1.0 does, and later ones do not (any number but 0)",
-    ),
-    fault(
         "lists",
         Family::Process,
         "services are deployed with other start-up children, on one node or on all, one after the other, and rolled back",
@@ -205,7 +200,7 @@ pub const ALL: &[FaultKind] = &[
 ];
 
 /// A seed with too few faults gets more from this many first entries. Later entries are excluded, so that existing seeds do not change.
-pub(super) const FILLING: usize = ALL.len() - 16;
+pub(super) const FILLING: usize = ALL.len() - 15;
 
 /// The faults that only scenarios with a store have.
 pub const OF_STORE: &[FaultKind] = &[

@@ -6,17 +6,20 @@ use std::str::FromStr;
 use haulout::proto::nearest;
 use haulout::{Key, Security};
 
-use super::{Scenario, ScenarioError};
+use super::{Scenario, ScenarioError, retired};
 
 impl FromStr for Scenario {
     type Err = ScenarioError;
 
-    /// Parses and validates a scenario.
+    /// Parses and validates a scenario. Settings that only earlier releases of the simulator had cause a warning on standard error.
     fn from_str(text: &str) -> Result<Self, ScenarioError> {
         let mut scenario: Scenario = toml::from_str(text).map_err(|error| explain(&error, text))?;
         use_fixed_key(&mut scenario.config.security);
         // Events at the same time keep their order.
         scenario.events.sort_by_key(|timed| timed.at);
+        for warning in retired::convert(&mut scenario) {
+            retired::warn(warning);
+        }
         scenario.check()?;
         Ok(scenario)
     }

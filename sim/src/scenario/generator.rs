@@ -29,7 +29,7 @@ use haulout::{Config, Limits, Security};
 
 use super::faults::{self, Family};
 use super::{
-    Act, ClusterPlan, EndPlan, Expect, KindPlan, OutcomePlan, RunPlan, Scenario, StartPlan, Timed, Wrong, config, span,
+    Act, ClusterPlan, EndPlan, Expect, KindPlan, OutcomePlan, RunPlan, Scenario, StartPlan, Timed, config, span,
 };
 use crate::base::random::{Random, Range};
 use crate::cluster::Resume;
@@ -129,9 +129,6 @@ impl Draw {
         let mut events = network::events(self, &faults, &plan.names(), &config);
         events.extend(patterns);
         events.extend(plan.events());
-        if faults.contains_key("upgrade") {
-            events.extend(self.upgrade(&plan.names(), &faults));
-        }
         if faults.contains_key("hand-over") {
             events.push(Timed::new(Duration::ZERO, Act::HandOver {}));
         }
@@ -204,25 +201,6 @@ impl Draw {
         faults
     }
 
-    /// Returns the events of an upgrade. In half of the seeds, one later node can receive only replies. That is skipped where most
-    /// datagrams are lost or seconds late: seeds of 0.1.0 do not call back, and a node that gets no answer from them in five seconds is
-    /// admitted untested.
-    fn upgrade(&self, names: &[String], faults: &BTreeMap<String, f64>) -> Vec<Timed> {
-        let mut random = self.stream("upgrade");
-        let is_reached = random.chance(0.5);
-        let at = round(random.duration(Range::new(Duration::ZERO, self.duration / 2)));
-        let is_lossy = ["burst-loss", "weather", "scarce"].iter().any(|name| faults.contains_key(*name));
-
-        let mut events = vec![Timed::new(Duration::ZERO, Act::Deploy {})];
-        if !is_reached
-            && !is_lossy
-            && let Some(node) = names.first().cloned()
-        {
-            events.push(Timed::new(at, Act::Stranger { node, wrong: Wrong::TranslatedDatagrams, lasting: None }));
-        }
-        events
-    }
-
     fn fill_up_to_minimum(&self, faults: &mut BTreeMap<String, f64>) {
         let mut random = self.stream("more faults");
         // Process faults do not count, because they may find no node that can be spared.
@@ -247,7 +225,7 @@ impl Draw {
             // One long run costs as much as a hundred others.
             (Profile::Swarm | Profile::Storm, _) if name == "long" => 0.01,
             (_, _) if name == "keyring" => 0.2,
-            (_, _) if ["rotation", "upgrade", "lists", "groups"].contains(&name) => 0.1,
+            (_, _) if ["rotation", "lists", "groups"].contains(&name) => 0.1,
             (Profile::Gentle, _) if ["leave", "join", "rolling", "loss", "mixed-kinds"].contains(&name) => 0.6,
             (Profile::Gentle, _) if name == "names" || name.starts_with("stranger") => 0.15,
             (Profile::Gentle, _) if ["newcomers", "old-answers", "temporary-moves"].contains(&name) => 0.3,
@@ -511,7 +489,7 @@ fn number(name: &str, family: Family, strength: u64, profile: Profile) -> f64 {
 
 /// Whether any of the faults keeps nodes out of the cluster, temporarily or permanently.
 fn keeps_out(faults: &BTreeMap<String, f64>) -> bool {
-    faults.keys().any(|name| ["names", "upgrade"].contains(&name.as_str()) || name.starts_with("stranger"))
+    faults.keys().any(|name| name == "names" || name.starts_with("stranger"))
 }
 
 /// Rounds down to a tenth of a millisecond, to keep files readable.

@@ -15,7 +15,7 @@ pub const STORE_HOST: &str = "@store";
 pub(super) const LEASE_LABEL: &str = "@lease";
 /// The label of a node that has no store (`none`), has another one than the rest (`other`), or starts before it has connected (`lazy`).
 pub(super) const STORE_LABEL: &str = "@store";
-/// The label with the time from which new processes use durable messages: on the store for all nodes, and on a node for that one.
+/// The label of the store that turns durable messages on for all nodes. Its value is `0s`.
 pub(super) const MESSAGES_LABEL: &str = "@messages";
 /// The label that opts in to messages from outside, with the retention of their keys: on the store for all nodes, and `off` on a node.
 pub(super) const OUTSIDE_LABEL: &str = "@outside";
@@ -92,12 +92,6 @@ impl Scenario {
     /// Whether the main scope uses durable messages.
     pub(crate) fn has_messages(&self) -> bool {
         self.store_host().is_some_and(|store| store.labels.contains_key(MESSAGES_LABEL))
-    }
-
-    /// Returns from when the new processes of a node use durable messages.
-    pub(crate) fn messages_since(&self, node: &NodePlan) -> Option<Duration> {
-        let usual = self.store_host()?.labels.get(MESSAGES_LABEL)?;
-        span::parse(node.labels.get(MESSAGES_LABEL).unwrap_or(usual)).ok()
     }
 
     /// Returns how long the keys of messages from outside are kept, if the scenario has any, and whether a node opts in.

@@ -2,5 +2,7 @@
 
 mod embedding;
 mod readme;
+#[cfg(feature = "cli")]
+mod retired_settings;
 mod scenario_files;
 mod scenarios;

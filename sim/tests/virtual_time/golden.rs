@@ -6,6 +6,7 @@ mod variants;
 
 use std::fmt::Write;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use haulout::proto::Output;
@@ -22,6 +23,9 @@ use variants::variants;
 use crate::determinism::{UPDATE, is_set};
 use crate::input::invalid_messages::refused;
 use crate::single_node::SingleNode;
+
+/// The numbers of the variants of `ScopeMessage` that no node sends. The samples of the later variants show that they stay reserved.
+const UNUSED_SCOPE_MESSAGES: Range<usize> = 14..16;
 
 fn golden(version: u8, file: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/golden/v{version}/{file}.txt"))
@@ -86,9 +90,11 @@ fn deliver(single: &mut SingleNode, message: &[u8]) {
 #[test]
 fn every_wire_variant_has_a_golden_message() {
     let samples = samples();
+    let mut of_scopes = variants::<ScopeMessage>().to_vec();
+    of_scopes.drain(UNUSED_SCOPE_MESSAGES);
     let enums = [
         ("Message", variants::<Message>()),
-        ("ScopeMessage", variants::<ScopeMessage>()),
+        ("ScopeMessage", &of_scopes[..]),
         ("Exchange", variants::<Exchange>()),
         ("Purpose", variants::<Purpose>()),
         ("Refusal", variants::<Refusal>()),

@@ -26,12 +26,10 @@ mod children {
 /// Joining, leaving and observing a cluster.
 mod cluster {
     pub(crate) mod joining;
-    pub(crate) mod joining_old_nodes;
     pub(crate) mod leave_stages;
     pub(crate) mod leaving;
     pub(crate) mod membership;
     pub(crate) mod metrics;
-    pub(crate) mod mixed_versions;
     pub(crate) mod reachability;
 }
 

@@ -376,7 +376,6 @@ impl Cluster {
     pub(in crate::cluster) fn follow_calls(&mut self, at: NodeIdx, boot: u32, output: Output) {
         match output {
             Output::Calls { conn, peer, capabilities, ciphers, .. } => {
-                let capabilities = self.capabilities_of(peer, capabilities);
                 self.with_calls(at, |rpc_state, local, _| {
                     rpc_state.lines.insert(conn, (ciphers, Incoming::default()));
                     match conn.is_accepted() {
@@ -420,7 +419,6 @@ impl Cluster {
 
     fn receive_call_frame(&mut self, at: NodeIdx, boot: u32, conn: ConnId, frame: &[u8]) {
         let mut is_broken = false;
-        let mut has_wake_call = false;
         self.with_calls(at, |rpc_state, local, check_mark| {
             let Some((ciphers, incoming)) = rpc_state.lines.get_mut(&conn) else { return };
             let mut opened = Vec::new();
@@ -431,9 +429,6 @@ impl Cluster {
                 false => incoming.read(&opened, |answer: Answer| answers.push(answer)),
             });
             is_broken = read.is_err();
-            has_wake_call = questions
-                .iter()
-                .any(|question| matches!(question, Question::Ask { request, .. } if request.is_wake_call()));
 
             for question in questions {
                 rpc_state.calls.handle_question(local, conn, question, check_mark);
@@ -443,9 +438,6 @@ impl Cluster {
             }
         });
 
-        if has_wake_call {
-            self.note_wake_call_received(at);
-        }
         if is_broken {
             self.end_calls_on(at, boot, conn);
         }

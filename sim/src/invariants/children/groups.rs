@@ -64,8 +64,8 @@ pub(in crate::invariants) fn groups_are_even(evidence: &Evidence<'_>) -> Checked
     let view = evidence.view;
     let members = view.members(node);
     let names: BTreeSet<&str> = members.iter().map(|member| &*member.name).collect();
-    // Of two members with the same name only one owns children, and nodes of 0.1.0 run no children of groups.
-    let is_excused = names.len() < members.len() || view.cluster.has_first_release();
+    // Of two members with the same name only one owns children.
+    let is_excused = names.len() < members.len();
     let groups = if is_excused { BTreeMap::new() } else { groups(evidence, members) };
     let running: BTreeSet<&str> = view.journal.alive().filter_map(|run| run.spec.group()).collect();
     let mut cases = Cases::excused(running.len() - groups.len());

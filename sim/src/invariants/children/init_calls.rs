@@ -62,8 +62,6 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
         life.to.is_some_and(|to| to <= due)
             && facts.view(call.instance, life.instance, due - BEGUN_WITHIN / 2) == Some(true)
     };
-    // A node of 0.1.0 need not keep this promise.
-    let is_old_release = |life: &Life| facts.is_first_release(life.instance) && life.to.is_none_or(|to| to > call.from);
 
     // After two related crashes, a child that may have caused them can be held for its trial. A decline does not end that.
     let last_tried = runs().filter(|run| run.began <= call.from && run.ending != Some(Ending::Declined)).last();
@@ -78,7 +76,7 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     if facts.has_store_failed(since, due) && needs_store() {
         return true;
     }
-    facts.harmed(since, due) || facts.history.lives.iter().any(|life| is_missed(life) || is_old_release(life))
+    facts.harmed(since, due) || facts.history.lives.iter().any(is_missed)
 }
 
 /// Whether the called child is exclusive, and its last exclusive run has ended with its process. The lock of that run is held until its

@@ -34,7 +34,6 @@ pub(in crate::invariants) fn children_run_where_they_belong(evidence: &Evidence<
     }
 
     let mut runs = Runs::new(view.journal.runs(), members.all);
-    runs.is_mixed = view.cluster.has_first_release();
     runs.failing = view.journal.failing();
     runs.asked = startup_specs(&view.history);
     for (id, entries) in by_child(&view.history) {
@@ -99,8 +98,6 @@ pub(in crate::invariants) fn is_able(spec: &Spec, member: &MemberInfo) -> bool {
 /// What the journal and the commands add to a listing: the specs of running children, the members that declined them, and the specs
 /// that were requested.
 struct Runs<'a> {
-    /// Whether there are nodes of 0.1.0, which run no child that has options.
-    is_mixed: bool,
     asked: BTreeMap<&'a ChildId, Vec<&'a Spec>>,
     /// The instances on which runs of a kind have failed. Such a host takes its children back only after a test, and a test never stops an
     /// exclusive or staying child.
@@ -122,7 +119,7 @@ impl<'a> Runs<'a> {
         // A node that stays cut off may run another version of the child.
         let is_ours = |run: &&Run| members.iter().any(|member| member.instance == run.instance);
         let alive = runs.iter().filter(|run| run.is_alive()).filter(is_ours).map(|run| (&run.id, run)).collect();
-        Runs { is_mixed: false, asked: BTreeMap::new(), failing: BTreeSet::new(), alive, declined }
+        Runs { asked: BTreeMap::new(), failing: BTreeSet::new(), alive, declined }
     }
 
     /// Returns the members that declined each version that a run may belong to, beginning with the version it was started for. If
@@ -142,15 +139,6 @@ impl<'a> Runs<'a> {
     }
 }
 
-/// Whether a child has options that nodes of 0.1.0 do not support.
-fn has_options(spec: &Spec) -> bool {
-    spec.waits_for_node().is_some()
-        || spec.group().is_some()
-        || spec.stays()
-        || spec.inits_first()
-        || spec.leave_stage() != 0
-}
-
 /// Whether a child is placed by the names of nodes, regardless of the places they have taken over.
 pub(in crate::invariants) fn has_home(spec: &Spec) -> bool {
     spec.waits_for_node().is_some() && spec.restart != Restart::Temporary
@@ -168,8 +156,7 @@ fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
         ChildState::Running => {
             let run = runs.alive.get(&child.id)?;
             // The placement of a child in a group depends on the others. `groups` checks it.
-            let may_lack_owner = runs.is_mixed && has_options(&run.spec);
-            if is_never_moved(&run.spec) || run.spec.group().is_some() || may_lack_owner {
+            if is_never_moved(&run.spec) || run.spec.group().is_some() {
                 return None;
             }
 
@@ -198,9 +185,6 @@ fn check_place(child: &ChildInfo, members: &Members<'_>, runs: &Runs<'_>) -> Opt
         ChildState::Unplaced(reason) => {
             let declined: Vec<_> = all.iter().map(|(_, member)| *member).collect();
             let asked = runs.asked.get(&child.id).map_or(&[][..], Vec::as_slice);
-            if runs.is_mixed && asked.iter().any(|spec| has_options(spec)) {
-                return None;
-            }
             let fits_specs =
                 |member: &MemberInfo| asked.iter().all(|spec| spec.kind != child.kind || is_able(spec, member));
             let is_able = |member: &MemberInfo| member.kinds.contains(&child.kind) && fits_specs(member);
@@ -234,10 +218,8 @@ impl Snapshot {
         let runs = view.journal.runs();
         let stays = |run: &&Run| is_never_moved(&run.spec) || run.ending == Some(Ending::Declined);
         let failing: BTreeSet<&Kind> = view.journal.failing().into_iter().map(|(_, kind)| kind).collect();
-        let is_mixed = view.cluster.has_first_release();
-        let is_odd = |spec: &Spec| spec.group().is_some() || is_mixed && has_options(spec);
         let may_be_left = |spec: &Spec| spec.is_exclusive() && failing.contains(&spec.kind);
-        let is_exempt = |run: &&Run| stays(run) || may_be_left(&run.spec) || is_odd(&run.spec);
+        let is_exempt = |run: &&Run| stays(run) || may_be_left(&run.spec) || run.spec.group().is_some();
         let mut exempt: BTreeSet<&ChildId> = runs.iter().filter(is_exempt).map(|run| &run.id).collect();
         exempt.extend(may_be_moved(view, None));
 

@@ -75,8 +75,7 @@ pub(in crate::invariants) fn singletons_are_followed(evidence: &Evidence<'_>) ->
 
     let lives = &view.history.lives;
     let last_change = lives.iter().map(|life| life.to.unwrap_or(life.from)).max();
-    let is_unsettled =
-        view.cluster.has_first_release() || last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN);
+    let is_unsettled = last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN);
     // After a loss, nothing is removed or taken from a user for 10 minutes. Any fault may look like a loss to some member.
     let has_loss = lives.iter().any(|life| life.end.is_some_and(|end| end != LifeEnd::Left))
         || Disturbances::of(view.cluster, evidence.bounds).affect(Time::ZERO, now);

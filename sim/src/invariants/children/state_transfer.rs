@@ -83,17 +83,14 @@ fn what_is_wrong(
         return None;
     }
 
-    // A start that fails takes the state to its node, or drops it if that is of 0.1.0: such nodes neither send nor receive state.
+    // A start that fails takes the state to its node.
     let between = (last_place + 1..place).map(|at| (at, &journal.runs()[at]));
-    let failed = between
+    let mut failed = between
         .filter(|(_, other)| other.scope == run.scope && other.id == run.id && other.epoch.birth == run.epoch.birth);
-    let holder =
-        failed.clone().rfind(|(at, _)| journal.inherited(*at) == Some(last_place)).map_or(last, |(_, other)| other);
-    let is_first_release =
-        failed.map(|(_, other)| other).chain([last, run]).any(|other| facts.is_first_release(other.instance));
+    let holder = failed.rfind(|(at, _)| journal.inherited(*at) == Some(last_place)).map_or(last, |(_, other)| other);
     let has_moved = matches!(run.reason, StartReason::Moved { .. }) && last.instance != run.instance;
     let is_relisted = is_relisted(last, run);
-    if is_first_release || !(has_moved || is_relisted) {
+    if !(has_moved || is_relisted) {
         return None;
     }
     // A fault anywhere may hide a run between the two, or a removal.

@@ -47,15 +47,15 @@ pub(in crate::invariants) fn sets_are_exact(evidence: &Evidence<'_>) -> Checked 
         let known =
             calls.iter().map(|(_, call)| call.answer.as_ref().map_or(now, |(at, _)| *at + facts.gossip_time())).max();
         let is_disturbed = if let (Some(first), Some(known)) = (first, known) {
-            let lives = || view.history.lives.iter().filter(|life| life.to.is_none_or(|to| to >= first));
+            let mut lives = view.history.lives.iter();
             let is_kept =
-                lives().any(|life| life.from < first && life.to.is_none() && evidence.core.contains(&life.node));
-            unrest.was_between(first, known) || !is_kept || lives().any(|life| facts.is_first_release(life.instance))
+                lives.any(|life| life.from < first && life.to.is_none() && evidence.core.contains(&life.node));
+            unrest.was_between(first, known) || !is_kept
         } else {
             true
         };
         // An apply without a reply may not have happened. If members fail or join while a revision spreads, children of another one may
-        // remain. The set is also lost with the last node that had it, and nodes of 0.1.0 do not keep this promise.
+        // remain. The set is also lost with the last node that had it.
         if !cases.judges(!is_sure || is_disturbed) {
             continue;
         }

@@ -12,7 +12,6 @@ use haulout::{ChildId, ChildState, Restart, Spec};
 use crate::checker::verdict::Violation;
 use crate::invariants::children::singletons::is_singleton;
 use crate::invariants::command_index::{by_child, startup_specs};
-use crate::invariants::facts::Facts;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Longer than all members must agree on a list before it takes effect, including the intervals between checks.
@@ -36,35 +35,6 @@ fn lists<'a>(evidence: &Evidence<'a>) -> Vec<List<'a>> {
     setups.map(|setup| setup.children.iter().map(|child| (child.id(), child.spec())).collect()).collect()
 }
 
-/// Whether nodes whose list lacks a child stopped it while a node of 0.1.0 was hidden from them. When that node is gone, nobody can
-/// tell this from a terminate.
-fn was_removed_early(evidence: &Evidence<'_>, id: &ChildId) -> bool {
-    let view = evidence.view;
-    let facts = Facts::of(evidence.view, evidence.bounds);
-    let joins_without_child = |command: &Command| {
-        let (Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)) = command else { return false };
-        haulout::proto::ScopeId::of(&setup.name) == view.scope && setup.children.iter().all(|child| child.id() != id)
-    };
-    let lacks_child = |instance| {
-        view.history.calls.iter().any(|call| call.instance == Some(instance) && joins_without_child(&call.command))
-    };
-
-    // The side of the old node may run the child until the removal reaches it.
-    let last_start = view.journal.of(id).map(|run| run.began).max();
-    let old = || {
-        let lives = view.history.lives.iter().filter(|life| view.cluster.is_first_release(life.instance));
-        lives.filter(|life| life.to.is_none() || life.to > last_start)
-    };
-    view.journal.of(id).filter(|run| lacks_child(run.instance)).any(|run| {
-        let is_hidden = |at| {
-            old().any(|life| {
-                life.to.is_none_or(|to| to > at) && facts.view(run.instance, life.instance, at) != Some(true)
-            })
-        };
-        run.signalled.is_some_and(is_hidden)
-    })
-}
-
 /// Compares the converged listing with the lists of the core. A child that users have sent commands about is excused, because those may
 /// override the lists.
 pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Checked {
@@ -76,8 +46,8 @@ pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Chec
     let lists = lists(evidence);
     let calls = by_child(&view.history);
     let ever = startup_specs(&view.history);
-    // Beside a node of 0.1.0, lists may behave as in that release. After a recent change of members, a list may not have taken effect yet.
-    if view.cluster.has_first_release() || last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN) {
+    // After a recent change of members, a list may not have taken effect yet.
+    if last_change.is_some_and(|at| now.since(at) < FOLLOWED_WITHIN) {
         return Ok(Cases::excused(ever.len()));
     }
 
@@ -91,11 +61,7 @@ pub(in crate::invariants) fn lists_are_followed(evidence: &Evidence<'_>) -> Chec
     let broken =
         |id: &ChildId, what: &str| Err(Violation::safety("lists-are-followed", now, format!("{id} {what}")).of(id));
     for (id, spec) in lists.iter().flatten() {
-        if !listing.contains(id)
-            && !is_users(id)
-            && spec.restart == Restart::Permanent
-            && !was_removed_early(evidence, id)
-        {
+        if !listing.contains(id) && !is_users(id) && spec.restart == Restart::Permanent {
             return broken(id, "is listed by a member but does not run");
         }
     }

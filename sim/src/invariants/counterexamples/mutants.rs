@@ -50,7 +50,7 @@ const COMMANDS: &[Mutant] = &[
     ("no-start-lost", Rule::SeenAsRanges, "child-stays-when-its-owner-joins"),
     ("singletons-are-followed", Rule::RolesFollowTheirLists, "two-roles-are-deployed"),
     ("singletons-are-followed", Rule::SingletonsReplaceStartedChildren, "two-roles-are-deployed"),
-    ("lists-are-followed", Rule::ListsAreFollowed, "lists-change-in-a-deploy"),
+    ("lists-are-followed", Rule::ListedAgainIsNew, "state-through-a-rollback"),
 ];
 
 const CALLS: &[Mutant] = &[
@@ -156,7 +156,6 @@ const MESSAGES: &[Mutant] = &[
     ("kinds-wake-apart", Rule::WakeCallLimitIsPerKind, "messages-to-a-kind-that-cannot-start"),
     ("callers-go-first", Rule::CallersGoFirst, "messages-fill-the-limit-of-a-kind"),
     ("messages-arrive", Rule::PollsRescanFromStart, "message-is-retried-behind-the-cursor"),
-    ("knocks-are-understood", Rule::WakeCallsNeedCapability, "message-waits-for-an-upgrade"),
     ("messages-arrive", Rule::UncalledRunsFetch, "message-to-a-child-that-starts-slowly"),
     ("rows-match-state", Rule::RowsAreFenced, "rows-are-written-from-both-sides"),
     ("reads-match-state", Rule::ReadsAreFenced, "rows-are-written-from-both-sides"),

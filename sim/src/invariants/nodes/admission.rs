@@ -212,7 +212,7 @@ mod tests {
     /// Goal: a node that can't be admitted is not a member to any other. Method: as above.
     #[test]
     fn a_node_that_nobody_hears_is_no_member() {
-        let rules = Rules::without(Rule::DatagramsBeforeJoin).and(Rule::JoinersMustReceiveUdp);
+        let rules = Rules::without(Rule::DatagramsBeforeJoin);
         let detail = broken(rules, |options, around| {
             options.children.clear();
             around.firewall = Firewall { outgoing: true, incoming: true, ..Firewall::default() };

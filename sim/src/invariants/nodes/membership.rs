@@ -142,7 +142,7 @@ fn renewals_were_forced(facts: &Facts<'_>) -> Checked {
 
     for (instance, renewals) in facts.renewals() {
         let Some(life) = facts.life(instance) else { continue };
-        let inherited = inherited(facts, life.node, life.from) + usize::from(facts.newcomers_present_themselves());
+        let inherited = inherited(facts, life.node, life.from);
         for (before, at) in renewals.iter().enumerate() {
             let inherited = inherited + left_by_twins(facts, life.node, *at);
             let declared = deaths.get(&instance).map_or(0, |times| times.partition_point(|death| death <= at));

@@ -14,7 +14,6 @@ use super::{Demands, check, of_run};
 use crate::checker::history::Life;
 use crate::checker::journal::Run;
 use crate::checker::message_log::{MessageLog, Transaction};
-use crate::checker::time_bounds::Bounds;
 use crate::invariants::disturbances::Disturbances;
 use crate::invariants::facts::Spans;
 use crate::invariants::store::half_working::ACTORS_AWAIT_STORE_FOR;
@@ -31,20 +30,12 @@ fn runs_of_actors<'a>(all: &Demands<'a>) -> impl Iterator<Item = (usize, &'a Run
 }
 
 /// Returns the indices of the runs that have woken an actor or created it, as opposed to those after a move, an update or a failure.
-pub(super) fn woken_actors(all: &Demands<'_>, bounds: &Bounds) -> BTreeSet<usize> {
-    // Beside a node of 0.1.0 no actor is dormant.
-    let mut old_nodes = Disturbances::none(all.cluster, bounds);
-    for life in all.cluster.history().lives.iter().filter(|life| all.cluster.is_first_release(life.instance)) {
-        old_nodes.add(life.from, life.to.unwrap_or(END));
-    }
-
+pub(super) fn woken_actors(all: &Demands<'_>) -> BTreeSet<usize> {
     let mut woken = BTreeSet::new();
-    let mut last_ends = BTreeMap::new();
     for (entry, run) in runs_of_actors(all) {
-        let last_end = last_ends.insert(&run.id, run.ended).flatten().map_or(run.began, |ended| ended.min(run.began));
         let follows_run =
             matches!(run.reason, StartReason::Moved { .. } | StartReason::Updated | StartReason::Restarted { .. });
-        if !follows_run && !old_nodes.affect(last_end, run.began) {
+        if !follows_run {
             woken.insert(entry);
         }
     }

@@ -211,7 +211,7 @@ pub(in crate::invariants) fn nodes_keep_their_limit(evidence: &Evidence<'_>) -> 
         let awaited: BTreeSet<_> =
             all.calls().filter(|(.., demand)| demand.by.is_some()).map(|(_, ask, _)| &ask.to.1).collect();
         let mut alive: BTreeMap<_, Vec<&Run>> = BTreeMap::new();
-        let woken = woken_actors(all, evidence.bounds);
+        let woken = woken_actors(all);
         for (_, run) in all.runs().filter(|(entry, run)| run.epoch.run == 1 || woken.contains(entry)) {
             let Some(max) = all.limit(run.instance, &run.spec.kind) else { continue };
             let others = alive.entry((run.instance, &run.spec.kind)).or_default();

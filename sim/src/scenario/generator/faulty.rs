@@ -8,7 +8,6 @@ use super::store::pick;
 use super::workload::{GROUP, NODE_WAIT, STAYS};
 use super::{Draw, round};
 use crate::base::random::{Random, Range};
-use crate::cluster::RELEASE_LABEL;
 use crate::scenario::{Act, Scenario, SpecPlan};
 
 /// When the healthy children start, on a cluster that has settled.
@@ -38,8 +37,6 @@ impl Draw {
         scenario.cluster.fanout = pick(&mut random, &[scenario.cluster.fanout, scenario.cluster.fanout, 3]);
         scenario.network.delay = self.ordinary_delay();
         scenario.network.loss = pick(&mut random, &[0.0, 0.0, 0.01]);
-
-        add_older_node(&mut scenario, &mut self.stream("release"));
 
         let options =
             [None, None, Some((GROUP, "all")), Some((GROUP, "all")), Some((STAYS, "")), Some((NODE_WAIT, "15000"))];
@@ -84,18 +81,6 @@ impl Draw {
     pub fn faulty_options(&self) -> Vec<(String, String)> {
         Draw::options_of(&self.faulty_scenario(), "faulty", &BTreeMap::new())
     }
-}
-
-/// In a fifth of the cases, lets one node play an earlier release that has the quarantine.
-fn add_older_node(scenario: &mut Scenario, random: &mut Random) {
-    if !random.chance(0.2) {
-        return;
-    }
-    let mut nodes = scenario.nodes();
-    let older = random.below(nodes.len());
-    nodes[older].labels.insert(RELEASE_LABEL.into(), pick(random, &["0.1.6", "0.1.6", "0.1.7"]).into());
-    scenario.cluster.count = 0;
-    scenario.cluster.nodes = nodes;
 }
 
 /// Starts a child like the others, but for its arguments.

@@ -27,7 +27,7 @@ impl Draw {
     /// ```
     pub fn messages_scenario(&self) -> Scenario {
         let setup = self.messages_setup();
-        let mut scenario = self.without_first_release().cluster_for_calls(&setup);
+        let mut scenario = self.cluster_for_calls(&setup);
         if !setup.has_store {
             scenario = scenario.with_store(STORE.lease);
             // Both sides of a lasting partition would keep taking an account from each other.
@@ -62,7 +62,7 @@ impl Draw {
     /// Like [`options`](Self::options), for the [`messages_scenario`](Self::messages_scenario).
     pub fn messages_options(&self) -> Vec<(String, String)> {
         let setup = self.messages_setup();
-        let (faults_of, faults) = self.without_first_release().faults_for_calls(&setup);
+        let (faults_of, faults) = self.faults_for_calls(&setup);
         let own = [
             ("faults_of", faults_of.into()),
             ("accounts", setup.ids.to_string()),
@@ -82,13 +82,6 @@ impl Draw {
         pick(&mut self.stream("messages: outside"), &[None, None, Some(5), Some(3_600)]).map(Duration::from_secs)
     }
 
-    /// Nodes of 0.1.0 can't have a store.
-    fn without_first_release(&self) -> Draw {
-        let mut draw = self.clone();
-        draw.faults.insert("upgrade".into(), 0.0);
-        draw
-    }
-
     fn messages_setup(&self) -> Setup {
         let usual = self.on_demand_setup();
         let random = &mut self.stream("messages");
@@ -103,13 +96,12 @@ impl Draw {
         }
     }
 
-    /// In some seeds, a node is of an older release until it is restarted, and the store's clock is stepped.
+    /// In some seeds, a node is restarted, and the store's clock is stepped.
     fn add_faults_of_messages(&self, scenario: &mut Scenario) {
         let mut random = self.stream("messages: faults");
         let during = Range::new(Duration::ZERO, self.duration);
         if random.chance(0.25) {
             let at = round(random.duration(during)).min(self.duration);
-            set_label(scenario, "node-0", MESSAGES_LABEL, at);
             scenario.events.push(Timed::new(at, Act::leave("node-0", Duration::from_millis(100))));
         }
         for _ in 0..pick(&mut random, &[0, 0, 3]) {

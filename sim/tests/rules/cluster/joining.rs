@@ -3,7 +3,7 @@
 use haulout::proto::{Reply, Rule, Rules};
 use haulout::{Standing, Unavailable};
 use haulout_sim::journal::Run;
-use haulout_sim::{FIRST_RELEASE, Firewall, NameService, NodeOptions, PacketClass, STORE};
+use haulout_sim::{NameService, NodeOptions, PacketClass, STORE};
 
 use crate::support::*;
 
@@ -80,7 +80,7 @@ fn a_quick_restart_delays_no_exclusive_child() {
 /// behind a firewall that passes only TCP, while a child starts on a healthy member.
 #[test]
 fn a_node_without_udp_delays_no_start() {
-    needs_one_of(Rule::DatagramsBeforeJoin, Rule::JoinersMustReceiveUdp, |rules| {
+    needs(Rule::DatagramsBeforeJoin, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         let newcomer = cluster.add_node("c");
         for other in [A, B] {
@@ -94,22 +94,6 @@ fn a_node_without_udp_delays_no_start() {
             true => Ok(()),
             false => Err("the child has not started after a second".into()),
         }
-    });
-}
-
-/// Goal: a node that can't receive unsolicited datagrams does not become a member, because it would declare all others down and run every
-/// child again. Method: it joins a cluster of 0.1.0 nodes, and its datagrams come from another address than it advertises.
-#[test]
-fn a_node_without_unsolicited_udp_is_not_admitted() {
-    needs(Rule::GreetedBeforeJoin, |rules| {
-        let mut cluster = cluster(FIRST_RELEASE, &["a", "b", "c"]);
-        run_child(&mut cluster, A, spec("seal", ""));
-        cluster.deploy(rules);
-        let options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
-        let newcomer = cluster.add_node_with("d", options);
-        cluster.set_firewall(newcomer, Firewall { translated: true, ..Firewall::default() });
-        cluster.run_for(secs(60));
-        no_overlap(&cluster)
     });
 }
 

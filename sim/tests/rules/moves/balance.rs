@@ -291,18 +291,15 @@ fn overlapping_restarts_keep_the_balance() {
     });
 }
 
-/// Goal: a deploy to nodes with the capabilities of 0.1.7, and one from them, keep the balance. Method: each node restarts under its name
-/// with another version, so they exchange their places.
+/// Goal: two deploys in a row keep the balance. Method: each node restarts under its name with another version, so they exchange their
+/// places.
 #[test]
 #[ignore = "slow"]
-fn a_rollback_and_an_upgrade_keep_the_balance() {
+fn two_deploys_keep_the_balance() {
     let (mut cluster, ids) = with_loads(Rules::default(), &[1.0; 6], plain);
     cluster.run_for(secs(330));
-    for (version, release) in [("2", Some("0.1.7")), ("3", None)] {
+    for version in ["2", "3"] {
         for node in [A, B, C] {
-            let options = cluster.node_options_mut(node);
-            options.labels.remove("@release");
-            options.labels.extend(release.map(|release| ("@release".into(), release.into())));
             restart_as(&mut cluster, node, version);
         }
         cluster.run_for(secs(60));

@@ -102,29 +102,6 @@ fn a_kept_state_does_not_replace_a_newer_one() {
     scenario_needs(Rule::ResumedRunsFollowTheirState, "suspended-start-up-child-gets-other-arguments");
 }
 
-/// Goal: the commands are refused with the reason while an older member is present, and that member ends no suspension.
-#[test]
-fn an_older_member_is_named_and_ends_no_suspension() {
-    needs(Rule::OverridesAreAnnounced, |rules| {
-        let mut cluster = cluster(rules, &["a", "b"]);
-        run_child(&mut cluster, A, spec("x", "old"));
-        carry_out(&mut cluster, A, "x", Override::Suspend).map_err(|error| error.to_string())?;
-
-        cluster.deploy(Rules::without(Rule::OverridesAreAnnounced).and(Rule::UpdatesKeepSuspensions));
-        let old = cluster.add_node("c");
-        cluster.converge(RECOVERY);
-        for change in [Override::Suspend, Override::Resume, Override::Move(Some("b".into()))] {
-            let refusal = carry_out(&mut cluster, A, "x", change).unwrap_err().to_string();
-            assert!(refusal.contains("c runs an older haulout"), "{refusal}");
-        }
-        let update = cluster.update(old, spec("x", "new"));
-        _ = cluster.wait(update);
-        is_suspended(&mut cluster, "x")?;
-        assert_eq!(runs(&cluster, "x").len(), 1);
-        Ok(())
-    });
-}
-
 /// Goal: a suspend and a resume count as updates, as the guarantees say, and a second terminate ends the child for good. Method: each of
 /// them, or nothing, beyond a partition from the terminate.
 #[test]

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use haulout::proto::wire::ScopeMessage;
 use haulout::proto::{Reply, Rule, Rules};
 use haulout::{Config, LeaveError, StateStatus};
 use haulout_sim::{Cluster, Link, NodeIdx, Options, PacketClass, Plan, Range};
@@ -256,31 +255,4 @@ fn the_state_of_an_aborted_run_is_unknown() {
     run_child(&mut cluster, A, spec(&id_owned(&["a", "b"], &[(2, "a")]), ""));
     assert_eq!(leave(&mut cluster, A), Ok(()));
     assert_eq!((count_with_status(&cluster, StateStatus::Unknown), cluster.total_stats().states_lost), (1, 0));
-}
-
-/// Goal: 0.1.1 nodes send and receive states up to 1 MiB, and get no message that they do not know. A larger state is counted as lost.
-/// Method: a child moves to such a node and back.
-#[test]
-fn a_node_of_0_1_1_gets_what_it_can_take() {
-    for (bytes, inherited, lost) in [(1 << 20, 2, 0), ((1 << 20) + 1, 0, 2)] {
-        let mut cluster = cluster(Rules::default(), &["a"]);
-        cluster.children().hand_over_bytes(bytes);
-        let id = id_owned(&["a", "b"], &[(1, "a"), (2, "b")]);
-        run_child(&mut cluster, A, spec(&id, ""));
-        cluster.drop_if(|packet| {
-            assert!(!has_message(packet, |it| matches!(
-                it,
-                ScopeMessage::StateChunk { .. } | ScopeMessage::StateReceipt(..)
-            )));
-            false
-        });
-        cluster.deploy(Rules::without(Rule::StateIsChunked));
-        let b = cluster.add_node("b");
-        cluster.expect(secs(10), "it has moved", |cluster| runs_on(cluster, &id, b));
-        assert_eq!(leave(&mut cluster, b), Ok(()));
-        assert_eq!(
-            (count_with_status(&cluster, StateStatus::Inherited), cluster.total_stats().states_lost),
-            (inherited, lost)
-        );
-    }
 }

@@ -150,21 +150,22 @@ fn settling_takes_an_exchange() {
     });
 }
 
-/// Goal: a terminated start-up child stays terminated, even without a placeholder. Method: another 0.1.0 node joins that lists it.
+/// Goal: a terminate also ends the copy of a start-up child that another node has started. Method: two nodes that list the child start on
+/// different sides of a partition, and the child is terminated on one side.
 #[test]
 fn a_start_up_child_has_one_version() {
     needs(Rule::StartupChildHasOneVersion, |rules| {
-        let mut cluster = Cluster::new(Options { sabotage: rules.and(Rule::ListsAreFollowed), ..Options::default() });
-        let with_children = |cluster: &mut Cluster, name| {
+        let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
+        for name in ["a", "b"] {
             let mut options = cluster.node_options();
             options.children = vec![spec("boot", "")];
             cluster.add_node_with(name, options);
-        };
-        with_children(&mut cluster, "a");
-        cluster.converge(RECOVERY);
+        }
+        cluster.cut(A, B);
+        cluster.expect(RECOVERY, "both run it", |cluster| runs_on(cluster, "boot", A) && runs_on(cluster, "boot", B));
         let terminate = cluster.terminate(A, "boot");
         accepted(&mut cluster, terminate);
-        with_children(&mut cluster, "b");
+        cluster.heal();
         is_gone(&mut cluster, "boot")
     });
 }

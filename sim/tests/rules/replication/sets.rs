@@ -115,29 +115,23 @@ fn a_lost_batch_of_starts_is_resent() {
     });
 }
 
-/// Goal: a 0.1.0 node can decode a whole batch, while the other nodes use deltas among themselves. Method: 300 children. The test counts
-/// the messages that each node rejects.
+/// Goal: a batch travels as deltas, and every node can decode them. Method: 300 children. The test counts the messages that each node
+/// rejects.
 #[test]
-fn deltas_go_only_to_nodes_that_support_them() {
-    needs(Rule::DeltasOnlyToReaders, |rules| {
-        let mut cluster = cluster(rules, &["a", "b"]);
-        cluster.deploy(rules.and(Rule::ListsAreFollowed));
-        cluster.add_node("c");
-        cluster.converge(RECOVERY);
-        let deltas = Rc::new(Cell::new(0));
-        let counted = deltas.clone();
-        cluster.drop_if(move |packet| {
-            counted
-                .update(|count| count + messages(packet).iter().filter(|it| matches!(it, Message::Delta(_))).count());
-            false
-        });
-        let ids: Vec<_> = (0..300).map(|number| format!("set/{number}")).collect();
-        let call = apply(&mut cluster, A, 1, &ids.iter().map(String::as_str).collect::<Vec<_>>());
-        assert!(matches!(cluster.wait(call), Reply::Applied(Ok(_))));
-        cluster.run_for(millis(100));
-        assert!(deltas.get() > 300, "{} sequels", deltas.get());
-        let refused = [A, B, C].map(|node| cluster.stats(node).refused_malformed);
-        let running = ids.iter().filter(|id| runs(&cluster, id).len() == 1).count();
-        if (refused, running) == ([0; 3], 300) { Ok(()) } else { Err(format!("{refused:?} refused, {running} run")) }
+fn a_batch_is_sent_as_deltas() {
+    let mut cluster = cluster(Rules::default(), &["a", "b", "c"]);
+    let deltas = Rc::new(Cell::new(0));
+    let counted = deltas.clone();
+    cluster.drop_if(move |packet| {
+        counted.update(|count| count + messages(packet).iter().filter(|it| matches!(it, Message::Delta(_))).count());
+        false
     });
+    let ids: Vec<_> = (0..300).map(|number| format!("set/{number}")).collect();
+    let call = apply(&mut cluster, A, 1, &ids.iter().map(String::as_str).collect::<Vec<_>>());
+    assert!(matches!(cluster.wait(call), Reply::Applied(Ok(_))));
+    cluster.run_for(millis(100));
+    assert!(deltas.get() > 300, "{} deltas", deltas.get());
+    let refused = [A, B, C].map(|node| cluster.stats(node).refused_malformed);
+    let running = ids.iter().filter(|id| runs(&cluster, id).len() == 1).count();
+    assert_eq!((refused, running), ([0; 3], 300));
 }

@@ -42,11 +42,9 @@ fn restart(cluster: &mut Cluster, node: NodeIdx, ids: &[&str]) {
 /// Goal: a start-up child that no version lists any more ends. Method: a deploy that lists none.
 #[test]
 fn start_up_children_follow_the_lists() {
-    needs(Rule::ListsAreFollowed, |rules| {
-        let mut cluster = two_listing(rules, "boot");
-        deploy(&mut cluster, &[]);
-        is_gone(&mut cluster, "boot")
-    });
+    let mut cluster = two_listing(Rules::default(), "boot");
+    deploy(&mut cluster, &[]);
+    assert_eq!(is_gone(&mut cluster, "boot"), Ok(()));
 }
 
 /// Goal: a child that a rollback lists again runs again. Method: a deploy that drops a child, and one that brings it back.
@@ -79,14 +77,6 @@ fn a_terminated_start_up_child_leaves_a_placeholder() {
     });
 }
 
-/// Goal: a terminated start-up child stays terminated while members disagree on whether a 0.1.0 node is back.
-#[test]
-fn a_member_that_is_last_to_see_an_old_node_return_starts_nothing() {
-    needs_one_of(Rule::RelistAfterSync, Rule::LostPlaceholdersReturn, |rules| {
-        run_scenario("terminate-while-old-node-is-paused", rules)
-    });
-}
-
 /// Goal: a node that has the removal of a start-up child, but not yet its placeholder, does not start it again.
 #[test]
 #[ignore = "slow"]
@@ -102,20 +92,6 @@ fn a_placeholder_that_is_left_to_a_pull_is_not_lost() {
     needs_one_of(Rule::IgnoredPlaceholdersCount, Rule::RelistAfterSync, |rules| {
         run_scenario("terminate-during-a-stalled-pull", rules)
     });
-}
-
-/// Goal: a start-up child stays terminated if its placeholder loses against one that was removed elsewhere.
-#[test]
-#[ignore = "slow"]
-fn a_lost_placeholder_is_written_again() {
-    scenario_needs(Rule::LostPlaceholdersReturn, "placeholder-loses-to-a-removed-one");
-}
-
-/// Goal: a child that was terminated beside a 0.1.0 node is not started by a node that was still settling when that one left.
-#[test]
-#[ignore = "slow"]
-fn a_newcomer_writes_the_placeholders_when_it_settles() {
-    scenario_needs(Rule::NewcomersWritePlaceholders, "old-node-leaves-before-a-newcomer-settles");
 }
 
 /// Goal: a terminate holds for a start-up child that a user has updated, on nodes that have missed the update or have another list.

@@ -250,22 +250,10 @@ fn a_member_that_returns_from_a_partition_is_not_skipped() {
 }
 
 #[test]
-fn an_older_node_is_skipped_only_outside_the_scope() {
-    let is_skipped = |rules, joins| {
-        let mut cluster = steady_with(rules, 3, |node, options| {
-            if node == C {
-                options.labels.insert("@release".into(), "0.1.7".into());
-                options.joins = joins;
-            }
-        });
-        cluster.pause(C);
-        starts_within(&mut cluster, SLOW)
-    };
-    assert!(is_skipped(Rules::default(), false));
-    needs(
-        Rule::OlderMembersAreNotSkipped,
-        |rules| if is_skipped(rules, true) { Err("skipped".into()) } else { Ok(()) },
-    );
+fn a_node_outside_the_scope_is_skipped() {
+    let mut cluster = steady_with(Rules::default(), 3, |node, options| options.joins = node != C);
+    cluster.pause(C);
+    assert!(starts_within(&mut cluster, SLOW));
 }
 
 #[test]

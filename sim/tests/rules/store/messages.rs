@@ -25,11 +25,6 @@ fn a_backlog_does_not_flood_the_cluster_with_wake_calls() {
 }
 
 #[test]
-fn an_older_node_gets_no_wake_call() {
-    scenario_needs(Rule::WakeCallsNeedCapability, "message-waits-for-an-upgrade");
-}
-
-#[test]
 fn an_alarm_that_is_cancelled_after_its_fetch_is_not_delivered() {
     scenario_needs(Rule::CancelsReachFetched, "alarms-are-cancelled");
 }

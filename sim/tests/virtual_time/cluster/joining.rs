@@ -32,7 +32,7 @@ const WRONGS: [Wrong; 7] = [
     Wrong::Names,
 ];
 
-pub(crate) fn keyed(seed: u64) -> Options {
+fn keyed(seed: u64) -> Options {
     let security = Security::Keyring { keys: ring(&[7]), file: None, env: None };
     Options { config: Config { security, ..Config::default() }, ..Options::seeded(seed) }
 }
@@ -66,7 +66,7 @@ fn newcomer(cluster: &mut Cluster, wrong: Wrong, children: &[String]) -> NodeIdx
     node
 }
 
-pub(crate) fn standings(cluster: &Cluster, node: NodeIdx) -> Vec<Standing> {
+fn standings(cluster: &Cluster, node: NodeIdx) -> Vec<Standing> {
     let standing = |event: &Event| match event {
         Event::Standing(standing) => Some(standing.clone()),
         _ => None,
@@ -127,6 +127,42 @@ fn a_node_joins_once_its_datagrams_pass() {
         assert_eq!(standings(&cluster, newcomer).last(), Some(&Standing::Member));
         assert_eq!(cluster.journal().overlaps(), []);
     }
+}
+
+/// Goal: a node that can't receive unsolicited datagrams runs nothing, reports why and is not a member, and starts do not wait for it. It
+/// joins once it is reachable. Method: clusters of one to eight nodes, and both kinds of firewall. With a single member, only one kind can
+/// be detected.
+#[test]
+fn an_unreachable_node_stays_out_until_it_can_be_reached() {
+    for_each_seed(0..=15, |seed| {
+        let nodes = 1 + seed as usize / 2 % 8;
+        let unasked = seed % 2 == 0 && nodes > 1;
+        let mut cluster = cluster_with(keyed(seed), nodes);
+        let mut wanted = start_many(&mut cluster, 12);
+        let before = cluster.journal().runs().len();
+        let children = wanted.iter().map(|id| spec(id)).collect();
+        let newcomer = cluster.add_node_with("newcomer", NodeOptions { children, ..cluster.node_options() });
+        cluster.set_firewall(newcomer, Firewall { unasked, translated: !unasked, ..Firewall::default() });
+        cluster.run_for(millis(seed * 50));
+        wanted.push("meanwhile".into());
+        start(&mut cluster, A, spec("meanwhile"));
+        let runs = |cluster: &mut Cluster| cluster.journal().of(&id("meanwhile")).any(Run::is_running);
+        assert!(cluster.run_until(secs(1), runs), "seed {seed}: a child waits for the newcomer");
+        cluster.run_for(secs(40));
+        let reported = standings(&cluster, newcomer);
+        assert!(matches!(reported[..], [Standing::Unheard { .. }]), "seed {seed}: {reported:?}");
+        assert_eq!(cluster.journal().runs().len(), before + 1, "seed {seed}: children moved or ran twice");
+        for node in cluster.up() {
+            let mut events = cluster.events(node).iter();
+            let is_of_newcomer =
+                |event: &Event| matches!(event, Event::MemberUp(member) if member.name.as_ref() == "newcomer");
+            assert!(!events.any(|(.., event)| is_of_newcomer(event)), "seed {seed}: it is a member");
+        }
+        cluster.set_firewall(newcomer, Firewall::default());
+        converge_to(&mut cluster, RECOVERY, &wanted);
+        assert_eq!(standings(&cluster, newcomer).last(), Some(&Standing::Member));
+        assert_no_overlap(&cluster);
+    });
 }
 
 /// Goal: slow DNS does not split a cluster. Method: four nodes start together, and the seed names resolve at a different time for each.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use haulout::proto::crdt::comparison::SeenStep;
 use haulout::proto::crdt::replica::{Record, Span};
 use haulout::proto::crdt::trie::Sums;
-use haulout::proto::crdt::{Capabilities, ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
+use haulout::proto::crdt::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
 use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::evidence::{Batch, Down, DownCause, DownReport, Release, SuspectReport, Suspicion};
 use haulout::proto::wire::preferences::{BUCKETS, Load, LoadDetails, Mover, NodeLoad, Preference, PreferenceReport};
@@ -206,7 +206,7 @@ fn of_members() -> Vec<Sample> {
         ("Message::CallBack", Message::CallBack(300)),
         ("Message::Settled", Message::Settled(true)),
         ("Message::Delta", Message::Delta(Delta { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
-        ("Message::Capabilities", Message::Capabilities(Capabilities::V0_1_1)),
+        ("Message::Capabilities", Message::Capabilities(postcard::from_bytes(&[0b11]).expect("two capabilities"))),
         ("Message::CheckCalls", Message::CheckCalls(7)),
         ("Message::CallsServed", Message::CallsServed(7)),
     ]
@@ -229,8 +229,6 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::Find", ScopeMessage::Find(9, key())),
         ("ScopeMessage::Found", ScopeMessage::Found(9, key(), Some(plain()))),
         ("ScopeMessage::Exchange", ScopeMessage::Exchange(Exchange::More { session: 1 })),
-        ("ScopeMessage::State", ScopeMessage::State(key(), Epoch { birth: 3, run: 2 }, vec![1, 2].into())),
-        ("ScopeMessage::StateHeld", ScopeMessage::StateHeld(key(), Epoch { birth: 3, run: 2 })),
         ("ScopeMessage::Succeed", ScopeMessage::Succeed),
         ("ScopeMessage::Absent", ScopeMessage::Absent { record: member_record(), ago: Duration::from_millis(1_500) }),
         ("ScopeMessage::Inquiry", ScopeMessage::Inquiry(9, key())),

@@ -2,7 +2,7 @@
 
 use haulout::proto::{Reply, Rules};
 use haulout::{ChildSpec, ChildState, GROUP_CHILDREN_MAX, SpecError, StartError, Unplaced, UpdateError};
-use haulout_sim::{Cluster, FIRST_RELEASE, NodeIdx, Options};
+use haulout_sim::{Cluster, NodeIdx, Options};
 
 use crate::support::*;
 
@@ -134,38 +134,4 @@ fn a_group_that_was_filled_twice_is_spread_as_far_as_it_may_be() {
     assert_eq!(cluster.converge(RECOVERY).len(), 400);
     let numbers = numbers(&cluster);
     assert!(numbers.iter().all(|number| (64..=64 + 144).contains(number)), "{numbers:?}");
-}
-
-/// Goal: 0.1.0 nodes never run a child of a group, and lose none. Method: two such nodes and a current one, which leaves and returns. Then
-/// the old nodes are replaced.
-#[test]
-fn children_of_groups_wait_for_nodes_that_know_them() {
-    let mut cluster = cluster_with(Options { sabotage: FIRST_RELEASE, ..Options::seeded(5) }, 2);
-    cluster.deploy(Rules::default());
-    let c = cluster.add_node("c");
-    cluster.converge(RECOVERY);
-    let ids = ids(4);
-    for id in &ids {
-        assert!(start(&mut cluster, c, consumer(id)));
-    }
-    converge_to(&mut cluster, RECOVERY, &ids);
-    assert_eq!(numbers(&cluster), [0, 0, 4]);
-    let leave = cluster.leave(c);
-    cluster.wait(leave);
-    cluster.run_for(secs(5));
-    assert_eq!(state(&mut cluster, A, &ids[0]), Some(ChildState::Unplaced(Unplaced::NodeSelector)));
-    for node in [c, A, B] {
-        if cluster.up().contains(&node) {
-            let leave = cluster.leave(node);
-            cluster.wait(leave);
-        }
-        cluster.restart(node);
-        cluster.converge(RECOVERY);
-    }
-    converge_to(&mut cluster, RECOVERY, &ids);
-    assert_eq!(numbers(&cluster), [1, 1, 2]);
-    let is_old = |node: NodeIdx| node == A || node == B;
-    let first = cluster.journal().runs().iter().find(|run| is_old(run.node)).expect("they run there in the end");
-    assert!(first.began > cluster.now() - secs(120));
-    assert_no_overlap(&cluster);
 }

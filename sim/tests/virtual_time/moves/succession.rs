@@ -3,7 +3,7 @@
 use haulout::MemberInfo;
 use haulout::proto::{Reply, Rule, Rules};
 use haulout_sim::deploys::{Deploy, measure};
-use haulout_sim::{Cluster, FIRST_RELEASE, NodeIdx, Options};
+use haulout_sim::{Cluster, NodeIdx, Options};
 
 use crate::support::*;
 
@@ -138,28 +138,6 @@ fn a_crash_in_the_middle_of_a_deployment_loses_nothing() {
         assert_stays_idle(&mut cluster, secs(60));
         assert_invariants(&cluster);
     }
-}
-
-/// Goal: while a 0.1.0 node is present, which does not support places, no node takes one and all agree on the owners. Method: an older node
-/// of each sort leaves, and a 0.1.0 node returns to a cluster in which places were taken.
-#[test]
-fn with_a_node_of_0_1_0_places_are_names() {
-    let (mut cluster, ids) = before_deploy(3, 60);
-    cluster.add_node("d");
-    converge_to(&mut cluster, RECOVERY, &ids);
-    leave(&mut cluster, B);
-    converge_to(&mut cluster, RECOVERY, &ids);
-    assert_eq!(&*member(&cluster, A, "d").place, "b");
-    cluster.deploy(FIRST_RELEASE);
-    cluster.restart(B);
-    converge_to(&mut cluster, RECOVERY, &ids);
-    assert_eq!(&*member(&cluster, A, "d").place, "d");
-    assert!([B, D].iter().all(|node| !running_on(&cluster, *node).is_empty()));
-    cluster.deploy(Rules::default());
-    cluster.add_node("e");
-    converge_to(&mut cluster, RECOVERY, &ids);
-    assert!(!member(&cluster, A, "e").waits_for_place);
-    assert_no_overlap(&cluster);
 }
 
 /// Goal: successors that do not answer do not delay a leave, with or without the rule. Method: the link between the two nodes is cut.

@@ -39,13 +39,13 @@ subject! {
 
     /// Handed-over state goes to the next run, and to no later one.
     ///
-    /// Without it: A child that has since run on a 0.1.0 node resumes from an old state.
+    /// Without it: A child whose last run has crashed resumes from the state of an earlier run.
     ///
     /// - Protects: safety
     /// - Code: `src/proto/scope/state.rs` `is_last_run`
     /// - Test: `sim/tests/rules/moves/handed_over_state.rs` `a_child_that_has_run_elsewhere_gets_no_old_state`
-    /// - Scenario: `sim/regressions/state-outdated-by-an-old-node.toml`
     /// - Profile: `swarm`
+    /// - Unnoticed in random runs: the later run must end with its node, and that fault excuses an older state
     StateGoesOnlyToNextRun = LastRunLeaves,
 
     /// A state survives when its child gets a new record that continues the old one.

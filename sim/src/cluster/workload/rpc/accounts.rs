@@ -31,15 +31,13 @@ pub(crate) const ACCOUNT: &str = "account";
 /// Which processes use durable messages, and the accounts that run there.
 #[derive(Default)]
 pub(in crate::cluster) struct Accounts {
-    /// From when the new processes of each node know durable messages.
-    since: BTreeMap<String, Time>,
+    /// Whether processes with a store use durable messages.
+    is_on: bool,
     /// The retention of the keys of messages from outside, and the nodes that sweep, each with whether it opts in to those.
     retention: Duration,
     outside: BTreeMap<String, bool>,
     /// The accounts for which a user has asked for a delete with keys.
     without_keys: BTreeSet<ChildId>,
-    /// The instances that started before they knew durable messages, and so behave like 0.1.2.
-    pub(super) older: BTreeSet<InstanceId>,
     users: BTreeSet<InstanceId>,
     /// What the store's clock showed at the local time zero of each instance, by its own estimate.
     clocks: BTreeMap<InstanceId, u64>,
@@ -52,25 +50,13 @@ pub(in crate::cluster) struct Accounts {
 }
 
 impl Cluster {
-    /// Turns durable messages on in the processes of a node that start from this time on.
-    pub(crate) fn use_messages_on(&mut self, name: &str, since: Duration) {
-        self.accounts.since.insert(name.into(), Time::ZERO + since);
+    /// Turns durable messages on in the processes that start from now on.
+    pub(crate) fn use_messages(&mut self) {
+        self.accounts.is_on = true;
     }
 
     pub(crate) fn uses_messages(&self, instance: InstanceId) -> bool {
         self.accounts.users.contains(&instance)
-    }
-
-    /// Kills the processes that do not know durable messages. All later ones do.
-    pub(crate) fn end_older_processes(&mut self) {
-        for since in self.accounts.since.values_mut() {
-            *since = Time::ZERO;
-        }
-        for node in self.nodes() {
-            if self.instance(node).is_some_and(|instance| self.accounts.older.contains(&instance)) {
-                self.crash(node);
-            }
-        }
     }
 
     /// Lets the account that takes the next call take these steps.
@@ -82,11 +68,8 @@ impl Cluster {
 
     /// Turns durable messages on in the main scope of a node that has just joined it with a store.
     pub(in crate::cluster) fn begin_messages(&mut self, at: NodeIdx) {
-        let Some(since) = self.accounts.since.get(self.name(at)) else { return };
         let Some(instance) = self.instance(at) else { return };
-        if self.now < *since {
-            self.accounts.older.insert(instance);
-        } else if self.lease_of(instance).is_some() {
+        if self.accounts.is_on && self.lease_of(instance).is_some() {
             let scope = self.scope();
             self.accounts.users.insert(instance);
             self.with_node(at, |node, _| node.use_messages(scope, Vec::new()));

@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use haulout::CallError;
-use haulout::proto::InstanceId;
-use haulout::proto::crdt::{Capabilities, Capability};
 use haulout::proto::rpc::{Request, Target};
 
 use super::Due;
 use crate::NodeIdx;
-use crate::checker::message_log::{ReceivedWakeCall, WakeCall};
+use crate::checker::message_log::WakeCall;
 use crate::cluster::{Cluster, Scheduled};
 
 /// The number of the first wake call. The calls of users count from 0.
@@ -57,15 +55,5 @@ impl Cluster {
         self.messages.wake_calls[number - FIRST_WAKE_CALL].has_failed = result.is_err();
         self.trace.show(self.now, at, "knocked", &(to.id(), &result));
         self.with_node(at, |node, local| node.handle_wake_call_result(local, to.scope(), to.id().clone(), result));
-    }
-
-    /// Returns what a peer would have announced in its handshake, given its release.
-    pub(super) fn capabilities_of(&self, peer: InstanceId, announced: Capabilities) -> Capabilities {
-        if self.accounts.older.contains(&peer) { announced.without(Capability::WakeCalls) } else { announced }
-    }
-
-    pub(super) fn note_wake_call_received(&mut self, at: NodeIdx) {
-        let is_known = self.instance(at).is_some_and(|instance| !self.accounts.older.contains(&instance));
-        self.messages.wake_calls_received.push(ReceivedWakeCall { at: self.now, node: at, is_known });
     }
 }

@@ -112,9 +112,8 @@ fn has_other_trouble(view: &View<'_>, from: Time, to: Time) -> bool {
         log.may_be_lost(from, to) || log.faults.iter().any(|fault| fault.from <= to && from <= fault.to);
     let is_unusual = |life: &Life| {
         let lacks_store = view.cluster.has_store() && view.cluster.lease_of(life.instance).is_none();
-        let is_old = view.cluster.is_first_release(life.instance) && life.to.is_none();
         let is_ended_by_child = is_killed(view, life) && life.to <= Some(to);
-        (lacks_store || is_old || is_ended_by_child) && life.from <= to && life.to.is_none_or(|end| end >= from)
+        (lacks_store || is_ended_by_child) && life.from <= to && life.to.is_none_or(|end| end >= from)
     };
     has_store_failed
         || view.history.faults.iter().any(is_other_fault)

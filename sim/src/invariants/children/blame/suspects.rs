@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use haulout::proto::crdt::Capability;
 use haulout::proto::{Command, Time};
 use haulout::{ChildId, Restart};
 
@@ -108,15 +107,13 @@ fn wait_max(view: &View<'_>, outage: &Outage<'_>, at: Time) -> Option<(Duration,
     let first_crash = outage.cut[0].ended?;
     let lives = || view.history.lives.iter();
     let survivors = || lives().filter(|life| life.from + SETTLED_WITHIN < at && is_alive_at(life, outage.ended));
-    // Beside 0.1.6, nodes follow its rules: no conviction is taken back, and suspects do not share a new process.
-    let is_lenient = !view.cluster.has_node_without(Capability::LenientTrials);
     let has_two = survivors().count() >= 2;
 
     let has_run_it = |life: &Life| outage.cut.iter().any(|run| run.instance == life.instance);
     let is_deploy_ruled_out = lives().any(|life| life.from + SETTLED_WITHIN > first_crash && has_run_it(life));
     if is_deploy_ruled_out {
         let convictions = outage.cut.len() - CRASHES_OF_SUSPECT;
-        let is_acquitted = is_lenient && has_two && convictions <= 1 + unexplained_crashes(view, outage)?;
+        let is_acquitted = has_two && convictions <= 1 + unexplained_crashes(view, outage)?;
         return is_acquitted.then_some((FIRST_PAUSE + PATIENCE, "processes have crashed without it"));
     }
 
@@ -125,7 +122,7 @@ fn wait_max(view: &View<'_>, outage: &Outage<'_>, at: Time) -> Option<(Duration,
     let is_new = |life: &Life| life.from > previous + NOTICED_WITHIN && downs_of(view, life.node, at) < 3;
     // One survivor is kept free, and a suspect of earlier crashes may take the other.
     let has_place = survivors().count() >= 2 + usize::from(outage.has_older_suspect);
-    if is_lenient && has_place && at == outage.began && survivors().any(is_new) {
+    if has_place && at == outage.began && survivors().any(is_new) {
         return Some((Duration::ZERO, "a new process can take it"));
     }
     // A process that comes after the shorter wait has ended can't have prolonged it.
