@@ -24,6 +24,7 @@ use crate::config::ConfigError;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
 use crate::debug_with_message::debug_with_message;
+use crate::proto::previous::{LABELS_ADVICE, OUTDATED_RELEASES, RELEASE};
 use crate::spec::{ChildId, GROUP_CHILDREN_MAX, Kind, Spec};
 pub use admin::AdminError;
 #[cfg(feature = "runtime")]
@@ -361,9 +362,20 @@ pub enum Unavailable {
          HAULOUT_BIND=0.0.0.0:7946 and the same HAULOUT_SECURITY_KEYS, made once with `{HOW_TO_MAKE}`"
     )]
     Loopback,
+    /// A member of the scope runs a release of haulout before the previous one. The log and the node's health name that member.
+    /// [Upgrade](crate::manual::upgrading) through each release in turn, or stop all nodes.
+    ///
+    /// The node reports this as soon as it has met that member. It stays in the cluster, and settles when the member has gone.
+    #[error(
+        "a member runs haulout {OUTDATED_RELEASES}, so this node runs no children: upgrade through {RELEASE}, or stop all nodes and \
+         upgrade them together. The log names the member. {LABELS_ADVICE}"
+    )]
+    OutdatedMember,
 }
 
-debug_with_message!(Unavailable: NodeGone, Leaving, Busy, Refused, Unheard, OtherIpVersion, Store, Loopback);
+debug_with_message!(
+    Unavailable: NodeGone, Leaving, Busy, Refused, Unheard, OtherIpVersion, Store, Loopback, OutdatedMember
+);
 
 /// The error returned by `Supervisor::start_child`.
 #[derive(Clone, Error, PartialEq, Eq)]
@@ -574,10 +586,11 @@ pub enum JoinScopeError {
         /// The length in bytes.
         len: usize,
     },
-    /// This node's kinds, labels and version are too large to send to every member. The limits are 8,192 bytes in total and 16 labels.
+    /// This node's kinds, labels and version are too large to send to every member, together with the labels that haulout adds. Nothing
+    /// was joined. Up to 11 labels and 8,000 bytes in total always fit.
     #[error(
-        "kinds, labels and version total {bytes} bytes with {labels} labels: at most 8192 bytes and 16 labels are \
-         allowed"
+        "kinds, labels and version total {bytes} bytes with {labels} labels, which leaves no room for the labels of haulout: use at \
+         most 11 labels and 8000 bytes"
     )]
     RecordTooLarge {
         /// Their total size in bytes.

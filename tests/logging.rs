@@ -231,34 +231,6 @@ async fn two_services_in_one_scope_name_each_other() {
     first.leave().await.unwrap();
 }
 
-/// Goal: a rollback to 0.1.0 logs the start-up children that 0.1.0 does not start again. Method: the children that an earlier version lists
-/// end when it is gone. Then a node joins whose labels leave no room to announce more than a 0.1.0 node does.
-#[tokio::test]
-#[ignore = "slow"]
-async fn start_up_children_that_a_rollback_does_not_bring_back_are_named() {
-    let lines = lines();
-    let join = async |name: &str, listed: &[&str], labels: usize, seeds: Vec<String>| {
-        let config =
-            Config { name: Some(name.into()), seeds, settle_timeout: Some(Duration::ZERO), ..Config::default() };
-        let node = Node::builder(config).start().await.unwrap();
-        let listed = listed.iter().map(|id| ChildSpec::raw(*id, "kind", "").unwrap());
-        let scope = node.scope("main").kind_fn("kind", |ctx, _| until_stopped(ctx)).children(listed);
-        let scope = (0..labels).fold(scope, |scope, label| scope.label(label.to_string(), ""));
-        (scope.join().await.unwrap(), node)
-    };
-    let (_, next) = join("next", &["kept"], 0, Vec::new()).await;
-    let seeds = vec![next.addr().to_string()];
-    let (supervisor, earlier) = join("earlier", &["kept", "dropped"], 0, seeds.clone()).await;
-    supervisor.ready().await.unwrap();
-    supervisor.wait_until_running("dropped", LONG).await.unwrap();
-    earlier.leave().await.unwrap();
-    logged(&lines, &["start-up children follow the list", "name=\"next\"", "ended=1"]).await;
-    let (_, old) = join("old", &["kept", "dropped"], 16, seeds).await;
-    logged(&lines, &["do not start these children again", "WARN", "name=\"next\"", "children=[dropped]"]).await;
-    old.leave().await.unwrap();
-    next.leave().await.unwrap();
-}
-
 /// Goal: a world-readable key file causes a warning, and a private one does not. Method: both. No line may contain a key.
 #[cfg(unix)]
 #[tokio::test]

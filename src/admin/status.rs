@@ -30,7 +30,7 @@ pub struct ScopeStatus {
     pub children: Counts,
     /// Up to 100 children of each condition other than `Running` and `Dormant`, the most urgent condition first.
     pub examples: Vec<ChildSummary>,
-    /// The children of up to 1,000 kinds. Empty if `node` is older than 0.1.3.
+    /// The children of up to 1,000 kinds.
     #[serde(default)]
     pub kinds: BTreeMap<Kind, Counts>,
     /// A few actors that can't load their states, each with its first failure and the error. The asking side adds them.
@@ -57,7 +57,7 @@ pub struct MemberStatus {
 pub enum Report {
     /// It has answered.
     Answered(NodeReport),
-    /// It runs haulout 0.1.0 or 0.1.1, or has [too many labels](crate::MemberInfo::labels) to announce that it can answer.
+    /// It runs a release of haulout before the previous one, and can't be asked. That is a [problem](ScopeStatus::problems).
     TooOld,
     /// It has not answered within a second.
     Silent,
@@ -82,23 +82,21 @@ pub struct NodeReport {
     /// The overdue messages of the whole scope, as it last counted them. `None` if there are none, or if it does not use durable messages.
     #[serde(default)]
     pub overdue_messages: Option<OverdueMessages>,
-    /// The messages from outside that wait to be moved, as it last counted them. `None` if there are none, or if it is older than 0.1.5.
+    /// The messages from outside that wait to be moved, as it last counted them. `None` if there are none.
     #[serde(default)]
     pub unmoved_messages: Option<UnmovedMessages>,
-    /// The [fingerprints](crate::Key::fingerprint) of its keys. It encrypts with the first. Empty in plaintext mode, and `None` if it is
-    /// older than 0.1.7.
+    /// The [fingerprints](crate::Key::fingerprint) of its keys. It encrypts with the first. Empty in plaintext mode. Always `Some`.
     #[serde(default)]
     pub keys: Option<Vec<String>>,
-    /// `None` if it is older than 0.1.3.
     #[serde(default)]
     pub(crate) observations: Option<Box<Observations>>,
-    /// 0.1.7 sends none.
     #[serde(default)]
     pub(crate) rates: Vec<RateStatus>,
 }
 
 /// The trouble that one node sees in a scope.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Observations {
     /// Each with how long ago it was lost, the oldest first.
     pub(crate) lost: Vec<(LostMember, Duration)>,
@@ -107,53 +105,31 @@ pub(crate) struct Observations {
     pub(crate) behind: Vec<ChildLoad>,
     pub(crate) behind_count: usize,
     pub(crate) store_failing_since: Option<SystemTime>,
-    /// A few of the handlers that hang, each with when it began, and the number of all. 0.1.3 sends neither.
-    #[serde(default)]
+    /// A few of the handlers that hang, each with when it began, and the number of all.
     pub(crate) hung: Vec<(RunningHandler, SystemTime)>,
-    #[serde(default)]
     pub(crate) hung_count: usize,
-    /// A few actors whose states may be unreadable, each with its first failure. 0.1.3 sends none.
-    #[serde(default)]
+    /// A few actors whose states may be unreadable, each with its first failure.
     pub(crate) suspects: Vec<(ChildId, SystemTime)>,
-    /// A failing task of each of a few types, and the number of all. 0.1.3 sends neither.
-    #[serde(default)]
+    /// A failing task of each of a few types, and the number of all.
     pub(crate) failing_tasks: Vec<TaskInfo>,
-    #[serde(default)]
     pub(crate) failing_task_count: usize,
-    /// A stored task of each of a few types that it does not know, and the kind and the name of each type that it knows. 0.1.4 sends
-    /// neither.
-    #[serde(default)]
+    /// A stored task of each of a few types that it does not know, and the kind and the name of each type that it knows.
     pub(crate) unknown_tasks: Vec<TaskInfo>,
-    #[serde(default)]
     pub(crate) task_types: Option<Vec<(Kind, Arc<str>)>>,
-    /// 0.1.4 sends none.
-    #[serde(default)]
     pub(crate) lost_commits: Option<LostCommits>,
-    /// Its `limits.children_max`. 0.1.5 sends none.
-    #[serde(default)]
+    /// Its `limits.children_max`.
     pub(crate) children_max: Option<u64>,
-    /// 0.1.6 sends none.
-    #[serde(default)]
     pub(crate) halted_rollout: Option<HaltedRollout>,
-    /// The children whose requests the node has lately refused, and the kinds whose starts it has lately refused. 0.1.6 sends neither.
-    #[serde(default)]
+    /// The children whose requests the node has lately refused, and the kinds whose starts it has lately refused.
     pub(crate) overloaded: Vec<ChildId>,
-    #[serde(default)]
     pub(crate) overloaded_kinds: Vec<Kind>,
-    /// The error with which it has lately failed to create a socket. 0.1.6 sends none.
-    #[serde(default)]
+    /// The error with which it has lately failed to create a socket.
     pub(crate) shortage: Option<Arc<str>>,
-    /// Which of several writable database servers its store has lately chosen, in words. 0.1.7 sends none.
-    #[serde(default)]
+    /// Which of several writable database servers its store has lately chosen, in words.
     pub(crate) server_choice: Option<Arc<str>>,
-    /// The moved children for whose first permits its readiness check waits. 0.1.7 sends none.
-    #[serde(default)]
+    /// The moved children for whose first permits its readiness check waits.
     pub(crate) rollout_waiters: u32,
-    /// 0.1.7 sends none.
-    #[serde(default)]
     pub(crate) list_failures: Vec<ListFailure>,
-    /// 0.1.8 sends none.
-    #[serde(default)]
     pub(crate) singleton_problems: Vec<SingletonProblem>,
 }
 
@@ -298,7 +274,7 @@ impl ScopeStatus {
         self.reports().filter_map(|(_, report)| report.observations.as_deref())
     }
 
-    /// Returns up to 64 members that have crashed or were declared down, the oldest first. Members of 0.1.3 and later remember them.
+    /// Returns up to 64 members that have crashed or were declared down, the oldest first.
     ///
     /// Each is listed until it returns or a new member takes its place, and for at most an hour. A member that was leaving or drained is
     /// not listed.

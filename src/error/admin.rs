@@ -25,8 +25,8 @@ pub enum AdminError {
         /// The names of the members, separated by commas. A long list is cut, and ends with how many are left out.
         members: Arc<str>,
     },
-    /// The node that has to answer runs haulout 0.1.0 or 0.1.1.
-    #[error("{node} is too old to answer: upgrade haulout on that node, and give it at most 11 labels")]
+    /// The node that has to answer runs a release of haulout before the previous one.
+    #[error("{node} is too old to answer: upgrade haulout on that node")]
     TooOld {
         /// The name of the node.
         node: Arc<str>,

@@ -58,7 +58,7 @@ pub enum ClientError {
 
 debug_with_message!(ClientError: AlreadyStarted, NotFound, Refused, NoNode, Unanswered, NotDurable; wraps Spec);
 
-/// Marks the reason of an unsent reply as [`ClientError::NotDurable`]. Clients of 0.1.1 report that as `Unanswered`.
+/// Marks the reason of an unsent reply as [`ClientError::NotDurable`].
 pub(crate) const NOT_DURABLE: &str = "not durable: ";
 
 impl ClientError {

@@ -8,24 +8,24 @@
 //! This module does not read a clock, know which members are alive, or decide where children run.
 
 pub mod bucket_map;
-pub mod capabilities;
 mod claim_text;
 pub mod comparison;
 pub mod placeholders;
 pub mod ranges;
 pub mod records;
 pub mod replica;
+pub mod reserved_labels;
 pub mod revisions;
 pub mod seen;
 pub mod trie;
 
 pub use bucket_map::{BucketMap, Key};
-pub(crate) use capabilities::HostBlame;
-pub use capabilities::{Capabilities, Capability, StoreLabel};
 pub(crate) use claim_text::ClaimWait;
 pub use comparison::Comparison;
 pub use placeholders::EntryName;
 pub use ranges::Ranges;
 pub use records::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey};
 pub use replica::{Merge, Record, RecordStore, Replica};
+pub(crate) use reserved_labels::HostBlame;
+pub use reserved_labels::StoreLabel;
 pub use seen::Seen;

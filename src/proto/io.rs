@@ -37,7 +37,7 @@ pub const HELLO_BYTES_MAX: usize = 2_048;
 /// The largest state that a run can hand over to the next run, in bytes.
 pub const STATE_BYTES_MAX: usize = 64 << 20;
 
-/// The default limit on handed-over state. It fits into one frame, and is the most that 0.1.1 accepts.
+/// The default limit on handed-over state. It fits into one frame.
 pub const STATE_BYTES_DEFAULT: usize = 1 << 20;
 
 /// The default time for which a state transfer may make no progress.
@@ -660,8 +660,6 @@ pub enum Output {
         conn: ConnId,
         /// The node or client at the other end.
         peer: InstanceId,
-        /// The peer's capabilities.
-        capabilities: super::crdt::Capabilities,
         /// The ciphers for its frames.
         ciphers: Ciphers,
         /// The scope, if the other end is a client.

@@ -29,7 +29,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::crdt::Capabilities;
 pub use super::packet::call_encryption::{Ciphers, Decryptor, Encryptor, Malformed};
 use super::{ConnId, Epoch, InstanceId, Rules, RunId, ScopeId, Start, Stats, Time};
 use crate::error::{CallError, Unavailable, Undelivered};
@@ -253,23 +252,23 @@ impl<C, W> Calls<C, W> {
     }
 
     /// Registers a connection that this node has dialled.
-    pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId, capabilities: Capabilities) {
-        self.conns.open.insert(conn, Connection::new(host, capabilities));
+    pub fn opened(&mut self, now: Time, host: InstanceId, conn: ConnId) {
+        self.conns.open.insert(conn, Connection::new(host));
         self.calling().opened(now, host, conn);
         self.settle(now, &unsure);
     }
 
     /// Registers a connection from another node.
-    pub fn accepted(&mut self, conn: ConnId, caller: InstanceId, capabilities: Capabilities) {
-        self.conns.open.insert(conn, Connection::new(caller, capabilities));
+    pub fn accepted(&mut self, conn: ConnId, caller: InstanceId) {
+        self.conns.open.insert(conn, Connection::new(caller));
         if self.is_draining {
             self.conns.answer(conn, Answer::Bye);
         }
     }
 
     /// Registers a connection from a client, whose requests are relayed.
-    pub fn accepted_client(&mut self, now: Time, conn: ConnId, client: InstanceId, capabilities: Capabilities) {
-        self.accepted(conn, client, capabilities);
+    pub fn accepted_client(&mut self, now: Time, conn: ConnId, client: InstanceId) {
+        self.accepted(conn, client);
         self.relays.add(now, conn);
     }
 

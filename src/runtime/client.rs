@@ -19,7 +19,7 @@ use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{AdminError, CallError, ClientError, ConnectError, SetKeyringError, SpecError};
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::{Command, Reply, ScopeId};
+use crate::proto::{Command, Reply, ScopeId, previous};
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::{ChildInfo, MemberInfo, NotRunning};
 
@@ -105,7 +105,7 @@ impl Client {
     }
 
     /// Returns the names of the cluster's scopes, sorted. It asks a seed, and through it every other node. A scope is missing if none of
-    /// its members answers within a second, or all run haulout 0.1.0 or 0.1.1.
+    /// its members answers within a second.
     ///
     /// # Errors
     /// As for [`connect`](Self::connect).
@@ -131,7 +131,7 @@ impl Client {
     /// Returns the live members of the scope, sorted by name, as known to the connected node.
     ///
     /// # Errors
-    /// [`AdminError`] if that node does not answer, or runs haulout 0.1.1.
+    /// [`AdminError`] if that node does not answer.
     pub async fn members(&self) -> Result<Vec<MemberInfo>, AdminError> {
         self.admin().members().await
     }
@@ -228,7 +228,7 @@ impl Client {
     /// Terminates a child and deletes its saved state, like [`Supervisor::delete_child`](crate::Supervisor::delete_child).
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if nothing was changed, for example because the connected node runs haulout 0.1.2 or earlier. After any
+    /// [`ClientError::Refused`] if nothing was changed. After any
     /// other [`ClientError`] the state may still be there, so call this again. Errors are returned within 20 s.
     ///
     /// # Example
@@ -253,7 +253,7 @@ impl Client {
     /// Deletes an actor with its idempotency keys, like [`Supervisor::delete_child_with_keys`](crate::Supervisor::delete_child_with_keys).
     ///
     /// # Errors
-    /// [`ClientError::Refused`] if nothing was changed, for example because the connected node runs haulout 0.1.4 or earlier. After any
+    /// [`ClientError::Refused`] if nothing was changed. After any
     /// other [`ClientError`] the state and the keys may still be there, so call this again. Errors are returned within 20 s.
     ///
     /// # Example
@@ -281,12 +281,17 @@ impl Client {
     /// [`ClientError`] if one of these round trips is not answered within 5 s.
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, ClientError> {
         'anew: for _ in 0..LISTINGS_MAX {
-            let mut listed =
-                self.gateway.ask(List { end: None, reads_dormant: true, reads_suspended: true }, CALL_TIMEOUT).await?;
+            let mut listed = self
+                .gateway
+                .ask(List { end: None, reads_dormant: previous::True, reads_suspended: previous::True }, CALL_TIMEOUT)
+                .await?;
             while listed.next.is_some() {
                 let more = self
                     .gateway
-                    .ask(List { end: listed.next, reads_dormant: true, reads_suspended: true }, CALL_TIMEOUT)
+                    .ask(
+                        List { end: listed.next, reads_dormant: previous::True, reads_suspended: previous::True },
+                        CALL_TIMEOUT,
+                    )
                     .await?;
                 if more.by != listed.by || more.next >= listed.next {
                     continue 'anew;

@@ -26,7 +26,7 @@ impl ChildSpec {
     /// - After a crash, the child starts again only when the dead node's lease has expired, 10 s by default. A planned move does not wait.
     /// - If a node cannot renew its lease for seven tenths of its length, its exclusive children are stopped. At nine tenths they are
     ///   aborted, whatever their [`Shutdown`](crate::Shutdown) policy is.
-    /// - Nodes without the store, including those of haulout 0.1.0 and 0.1.1, do not run the child.
+    /// - Nodes without the store do not run the child.
     ///
     /// The option is stored in the node selector under `haulout:options`, which counts as one of its 8 labels.
     ///

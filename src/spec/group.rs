@@ -69,7 +69,6 @@ impl ChildSpec {
     /// - Starting or ending a child may move other children of its group, usually one or two, so start a group's children together.
     ///   [`manual::placement`](crate::manual::placement) has measurements.
     /// - A [`Temporary`](crate::Restart::Temporary) child is never moved, so such a group stays balanced only until a child ends.
-    /// - Nodes of haulout 0.1.0 do not run children that have a group.
     ///
     /// The group is placed again whenever one of its children or a member is added or removed, which takes microseconds. The name is stored
     /// in the node selector as `haulout:group` and counts as one of its 8 labels.

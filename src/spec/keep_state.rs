@@ -20,7 +20,6 @@ impl ChildSpec {
     /// - The state is kept if either the old or the new spec has this option, so it also survives a rollback. To discard it, terminate the
     ///   child and start it again.
     /// - Start-up children do not need this option: they always keep their state when their list changes.
-    /// - Nodes of haulout 0.1.0 and 0.1.1 do not run children with this option.
     ///
     /// The option is stored in the node selector under `haulout:options`, which counts as one of its 8 labels.
     ///

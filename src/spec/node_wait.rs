@@ -59,7 +59,6 @@ impl ChildSpec {
     /// - The child is tied to the node's name: in a rolling update, a new node that replaces an older one does not take it over.
     /// - A node that joins while the child's node is leaving may not know about the wait yet, and then starts the child.
     /// - A [`Temporary`](crate::Restart::Temporary) child never waits, because it is never restarted.
-    /// - Nodes of haulout 0.1.0 do not run children with this option.
     ///
     /// The time is stored in the node selector as `haulout:node-wait`, in milliseconds, and counts as one of its 8 labels.
     ///

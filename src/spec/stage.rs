@@ -34,7 +34,6 @@ impl ChildSpec {
     /// - Each stage may delay the following ones by an equal share of the remaining `leave_timeout`: 5 s with two stages and the default of
     ///   10 s. So a child that does not stop, or does not start elsewhere, cannot block the others.
     /// - When `leave_timeout` expires, all remaining children receive the stop signal at once.
-    /// - Nodes of haulout 0.1.0 do not run children with a stage other than 0.
     ///
     /// Each stage adds a few milliseconds to a leave. There is no cost if all children of a node have the same stage. A stage other than 0
     /// is stored in the node selector as `haulout:leave-stage` and counts as one of its 8 labels.

@@ -1,35 +1,59 @@
-//! Nodes whose labels leave no room for their capabilities.
+//! Nodes whose labels leave little or no room for those of haulout.
 
 use haulout::testing::Host;
-use haulout::{ChildSpec, Node};
+use haulout::{ChildSpec, JoinScopeError, Node, ScopeBuilder};
 
 use crate::{secs, seeds};
 
-/// Goal: the node joins, and the error does not send its user to an upgrade that would not help.
-#[test]
-fn an_on_demand_call_names_the_labels_that_prevent_it() {
-    for count in [13, 14, 16] {
-        let service = async move |host: Host| {
-            let node = Node::builder(host.config()).start().await?;
-            let mut scope = node.scope("s").kind_fn("room", |ctx, _| async move {
-                let mut inbox = ctx.inbox();
-                while let Some((body, reply)) = inbox.next().await.and_then(|received| received.into_raw()) {
-                    reply.send_raw(body);
-                }
-                Ok(())
-            });
-            for number in 0..count {
-                scope = scope.label(format!("label-{number}"), "yes");
-            }
-            Ok(scope.join().await?)
-        };
-        seeds(1, async |cluster| {
-            let nodes = cluster.start(2, service).await?;
-            let room = nodes[0].supervisor().on_demand(ChildSpec::raw("room/1", "room", "")?);
-            let error = room.call_raw("echo", "hello", secs(5)).await.err().map(|error| error.to_string());
-            assert_eq!(error.is_some(), count > 13, "{error:?}");
-            assert!(error.is_none_or(|error| error.contains("too many labels") && !error.contains("upgrade")));
-            Ok(())
-        });
+fn scope_with_labels(node: &Node, count: usize) -> ScopeBuilder {
+    let mut scope = node.scope("s").kind_fn("room", |ctx, _| async move {
+        let mut inbox = ctx.inbox();
+        while let Some((body, reply)) = inbox.next().await.and_then(|received| received.into_raw()) {
+            reply.send_raw(body);
+        }
+        Ok(())
+    });
+    for number in 0..count {
+        scope = scope.label(format!("label-{number}"), "yes");
     }
+    scope
+}
+
+/// Goal: the refusal of too many labels hits no node whose labels fit.
+#[test]
+fn nodes_with_as_many_labels_as_fit_serve_on_demand_calls() {
+    let service = async |host: Host| {
+        let node = Node::builder(host.config()).start().await?;
+        Ok(scope_with_labels(&node, 13).join().await?)
+    };
+    seeds(1, async |cluster| {
+        let nodes = cluster.start(2, service).await?;
+        let room = nodes[0].supervisor().on_demand(ChildSpec::raw("room/1", "room", "")?);
+        assert_eq!(room.call_raw("echo", "hello", secs(5)).await?, "hello");
+        Ok(())
+    });
+}
+
+/// Goal: a node does not join without the labels that show its release, because other nodes would refuse to start beside it.
+#[test]
+fn join_refuses_labels_that_leave_no_room() {
+    seeds(1, async |cluster| {
+        let node = Node::builder(cluster.config()).start().await?;
+        let listed = ChildSpec::raw("room/1", "room", "")?;
+        let too_full = [
+            scope_with_labels(&node, 14),
+            scope_with_labels(&node, 13).children([listed.clone()]),
+            scope_with_labels(&node, 0).label("long", "x".repeat(8_150)),
+        ];
+        for scope in too_full {
+            let error = scope.join().await.unwrap_err();
+            assert!(matches!(error, JoinScopeError::RecordTooLarge { .. }), "{error}");
+            assert!(error.to_string().contains("at most 11 labels"), "{error}");
+        }
+
+        // The refusals have left nothing behind, and the limits that the error names do fit.
+        let fullest = scope_with_labels(&node, 10).label("long", "x".repeat(7_869)).children([listed]);
+        fullest.join().await?.ready().await?;
+        Ok(())
+    });
 }

@@ -185,22 +185,6 @@ fn a_hold_is_shown_and_is_ended_on_every_node_without_a_burst() {
     });
 }
 
-/// Method: a node joins the hidden scope without the label that later versions have.
-#[test]
-fn no_hold_is_ended_beside_0_1_7() {
-    seeds(1, async |cluster| {
-        let nodes = cluster.start(1, service(per_second(5))).await?;
-        let old = Node::builder(haulout::Config { name: Some("old".into()), ..cluster.config() }).start().await?;
-        old.scope("haulout:rate:provider").join().await?.ready().await?;
-        rates(&cluster)[0].hold(secs(60)).await?;
-        cluster.advance(secs(1)).await;
-        let error = nodes[0].supervisor().end_hold("provider").await.unwrap_err();
-        assert!(error.to_string().starts_with("old runs haulout 0.1.7"), "{error}");
-        assert_eq!(permit_within(rates(&cluster).remove(0), secs(1)).await, None);
-        Ok(())
-    });
-}
-
 /// Method: the number of nodes decides whether the canary runs the keeper.
 #[test]
 #[ignore = "slow"]

@@ -6,7 +6,7 @@ fn addr(number: u8) -> SocketAddr {
 }
 
 fn accepts(number: u8, is_settled: bool) -> SeedReply {
-    SeedReply::Accepts { who: member(number.into()), is_settled, calls_back: true }
+    SeedReply::Accepts { who: member(number.into()), is_settled }
 }
 
 fn refuses(is_settled: bool) -> SeedReply {
@@ -86,28 +86,6 @@ fn a_seed_is_joined_when_datagrams_pass_both_ways() {
     admission.take_number(at(201), question(0));
     assert_eq!(admission.steps(at(201), false, Rules::default()), Steps { join: vec![addr(0)], ..Steps::default() });
     assert_eq!(admission.steps(at(202), false, Rules::default()), Steps::default(), "once");
-}
-
-/// Goal: if seeds only answer, an unsolicited datagram must arrive first. Method: two seeds of 0.1.0. This node asks one, and presents
-/// itself to the other until it is greeted.
-#[test]
-fn a_seed_that_only_answers_is_joined_after_a_greeting() {
-    let old = |number| SeedReply::Accepts { who: member(number), is_settled: true, calls_back: false };
-    let mut admission = visited(&[old(0), old(1)]);
-    admission.greeting.choose_hosts(member(0), vec![member(0), member(1)], &mut |_| 0);
-    let steps = |admission: &mut Admission, millis| admission.steps(at(millis), false, Rules::default());
-    assert_eq!(steps(&mut admission, 1), Steps { ask: vec![(addr(0), question(0))], ..Steps::default() });
-    admission.take_number(at(2), question(0));
-    assert_eq!(steps(&mut admission, 2), Steps { present: vec![member(1)], ..Steps::default() });
-    admission.greeting.note_gone(member(9));
-    assert_eq!(steps(&mut admission, 3), Steps::default(), "it may be on its way");
-    assert_eq!(admission.standing(at(3_001), false), Standing::Unheard { seed: addr(0) });
-    assert!(!admission.take_greeting(at(3_002), member(0)), "that may be an answer");
-    assert!(admission.greeting.defers_membership(at(3_002)) && admission.take_greeting(at(3_002), member(1)));
-    let expected =
-        Steps { join: vec![addr(0)], gone: Some(member(9)), ask: vec![(addr(1), question(1))], ..Steps::default() };
-    assert_eq!(steps(&mut admission, 3_003), expected);
-    assert!(admission.greeting.defers_membership(at(3_501)) && !admission.greeting.defers_membership(at(3_502)));
 }
 
 /// Goal: if TCP passes and UDP does not, the node reports that and runs nothing. A pause of the process does not count.

@@ -1,6 +1,6 @@
 //! The text of a [`Claim`], which is either the child's last error or what its member waits for.
 //!
-//! Both share one field, because older versions would reject a claim with another. So the texts of the waits are part of the wire format,
+//! Both share one field, because a node of another release would reject a claim with an extra field. So the texts of the waits are part of the wire format,
 //! and an error that reads like a wait is escaped with a leading space.
 
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl<'a> ClaimWait<'a> {
         }
     }
 
-    /// Returns the text for a claim. Older versions show it as it is.
+    /// Returns the text for a claim.
     pub(crate) fn text(self) -> Arc<String> {
         shortened(match self {
             ClaimWait::Lock(holder) => format!("{LOCK_HELD_BY}{holder}"),

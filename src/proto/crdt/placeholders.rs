@@ -19,7 +19,7 @@ const ENDED: &str = "haulout:ended";
 /// the plain encoding of a map has a different order in each process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryName {
-    /// The hash without field names, which 0.1.0 does not support.
+    /// The hash without field names. It identifies the stored records whose arguments lack those names.
     pub plain: u64,
     /// The hash with field names, if the arguments have any.
     pub named: Option<u64>,

@@ -55,7 +55,7 @@ impl RefusedHosts {
     pub(crate) fn note_refusal(&mut self, now: Time, ip: IpAddr, refusal: &Refusal) {
         match refusal {
             Refusal::Cluster(_) => self.note(now, ip, OTHER_CLUSTER),
-            Refusal::Placement => self.note(now, ip, OTHER_VERSION),
+            Refusal::Placement | Refusal::Protocol(_) => self.note(now, ip, OTHER_VERSION),
             Refusal::Name(..) => self.note(now, ip, NAME_TAKEN),
             Refusal::Full | Refusal::Scope | Refusal::NotReady => {}
         }

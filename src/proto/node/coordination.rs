@@ -15,7 +15,7 @@ use crate::proto::membership::Change;
 use crate::proto::packet::Refused;
 use crate::proto::scope::{CrashCauses, Scope};
 use crate::proto::transport::links::Ended;
-use crate::proto::wire::{Purpose, Refusal};
+use crate::proto::wire::{Protocol, Purpose, Refusal};
 use crate::proto::{ConnId, Identity, InstanceId, Output, Rule, ScopeId, Time, Wakeup};
 use crate::status::{Event, RefusalReason};
 
@@ -321,6 +321,9 @@ impl Node {
                 self.auth.refuse(cx, request.from, Refused::OtherCluster);
             }
             return Some(refusal);
+        }
+        if request.protocol.is_some_and(|protocol| !protocol.is_accepted()) {
+            return Some(Refusal::Protocol(Protocol::CURRENT));
         }
 
         match hello.purpose {

@@ -7,8 +7,8 @@ use crate::error::{JoinScopeError, SpecError, StoreError, Unavailable};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::store_gate::CAN_HAVE_STORE;
 use crate::proto::context::Context;
-use crate::proto::crdt::capabilities::{BYTES_FOR_STORE, LABELS_FOR_STORE};
 use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
+use crate::proto::crdt::reserved_labels::{BYTES_FOR_STORE, LABELS_FOR_STORE};
 use crate::proto::endpoint::packer::ScopeHeaders;
 use crate::proto::scope::Scope;
 use crate::proto::store::{LEASE_RANGE, StoreSetup};
@@ -70,7 +70,8 @@ pub(super) fn join(
     }
     check_store(&setup, store)?;
 
-    scopes.insert(id, Scope::new(cx, setup, store));
+    let scope = Scope::new(cx, setup, store)?;
+    scopes.insert(id, scope);
     cx.add_scope(id);
     if cx.size() == 1
         && let Some(refusal) = cx.last_refusal().cloned()

@@ -6,8 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::config::Config;
-use crate::proto::crdt::records::LABELS_MAX;
+use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, MemberRecord, Owned};
+use crate::proto::scope::Scope;
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{
     ChildEvent, Command, ConnId, Dot, Epoch, Identity, InstanceId, Node, NodeParams, Output, Reply, RequestId, RunId,
@@ -154,12 +155,6 @@ impl Nodes {
         Self::joined(number, cluster, now, Vec::new(), Vec::new())
     }
 
-    /// Creates a node whose record looks like one of 0.1.0: its labels leave no room for capabilities.
-    pub(crate) fn old_node(number: usize, now: Time) -> Node {
-        let labels = (0..LABELS_MAX).map(|label| (label.to_string(), String::new()));
-        Self::joined(number, "haulout", now, labels.collect(), Vec::new())
-    }
-
     /// Creates a node with these labels.
     pub(crate) fn labelled(number: usize, cluster: &str, now: Time, labels: Vec<(String, String)>) -> Node {
         Self::joined(number, cluster, now, labels, Vec::new())
@@ -247,8 +242,13 @@ impl Nodes {
         self.carry_all();
     }
 
-    pub(crate) fn scope(&mut self, node: usize) -> &mut crate::proto::scope::Scope {
+    pub(crate) fn scope(&mut self, node: usize) -> &mut Scope {
         self.nodes[node].scopes.get_mut(&ScopeId::of(SCOPE)).unwrap()
+    }
+
+    pub(crate) fn scope_with_context(&mut self, node: usize) -> (&mut Scope, &mut Context) {
+        let node = &mut self.nodes[node];
+        (node.scopes.get_mut(&ScopeId::of(SCOPE)).unwrap(), &mut node.cx)
     }
 
     /// Hands a message to a node as if another had sent it.

@@ -1,7 +1,7 @@
 //! Tells a dialler why its connection was refused when it can't read a normal packet: it has another wire version, no key or a wrong key.
 //!
-//! All versions can read the five bytes: `h`, a 0 in place of the version, the reason, and the range of supported versions. A sixth byte,
-//! which 0.1.0 ignores, says whether the refusing node has settled. Hints are not authenticated, so they cause only a log line and an
+//! All versions can read the five bytes: `h`, a 0 in place of the version, the reason, and the range of supported versions. A sixth byte
+//! says whether the refusing node has settled. Hints are not authenticated, so they cause only a log line and an
 //! event.
 
 use super::Refused;
@@ -30,7 +30,7 @@ pub(crate) struct RefusalHint {
     reason: Reason,
     /// The lowest and highest wire version that the refusing node supports.
     versions: [u8; 2],
-    /// Whether the refusing node has settled in a scope. 0.1.0 does not send this.
+    /// Whether the refusing node has settled in a scope. `None` if the frame has only five bytes.
     pub(crate) is_settled: Option<bool>,
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::error::InDoubt;
 use crate::proto::testing::at;
-use crate::proto::wire::values::EXTENDED;
 use crate::proto::{Dot, ScopeId};
 use crate::spec::ChildId;
 
@@ -62,8 +61,8 @@ impl Pair {
         let dialled = Vec::new();
         let outrun = Vec::new();
         let mut pair = Pair { nodes, ended, sought, dialled, outrun };
-        pair.nodes[0].opened(at(0), me(1), CONN, Capabilities::ALL);
-        pair.nodes[1].accepted(CONN, me(0), Capabilities::ALL);
+        pair.nodes[0].opened(at(0), me(1), CONN);
+        pair.nodes[1].accepted(CONN, me(0));
         pair
     }
 
@@ -369,38 +368,9 @@ fn calls_wait_only_for_their_own_child_while_a_connection_drains() {
 fn draining_an_accepted_connection_sends_bye() {
     let mut part = Part::new(me(0), Rules::default());
     let conn = ConnId::accepted(1);
-    part.accepted(conn, me(1), Capabilities::ALL);
+    part.accepted(conn, me(1));
     part.part(at(0), conn);
     assert_eq!(sent::<Answer>(&mut part, conn), [Answer::Bye]);
-}
-
-/// Goal: a 0.1.1 node or client gets the encoding that it knows, and a current one the exact value. Method: a request and a reply with a
-/// mark, on a connection to each.
-#[test]
-fn extended_values_reach_only_peers_that_read_them() {
-    let extended = Bytes::from([&EXTENDED[..], b"\xc1\x01\xc0"].concat());
-    for (capabilities, expected) in
-        [(Capabilities::ALL, extended.clone()), (Capabilities::V0_1_1, Bytes::from_static(b"\xc0"))]
-    {
-        let mut part = Part::new(me(0), Rules::default());
-        let accepted = ConnId::accepted(1);
-        let mut bodies = Vec::new();
-        part.opened(at(0), me(1), CONN, capabilities);
-        part.call(at(0), at(1_000), &child("c"), Request { body: extended.clone(), ..request("") }, 1, &unsure);
-        part.found(at(0), &child("c"), Ok(me(1)), &unsure);
-        let frame = part.next_frame(at(0), CONN, || "sender").unwrap();
-        let note = |question| {
-            bodies.extend(if let Question::Ask { request, .. } = question { Some(request.body) } else { None })
-        };
-        Incoming::default().read(&frame, note).unwrap();
-
-        part.accepted_client(at(0), accepted, me(2), capabilities);
-        part.answer(at(0), accepted, Answer::Replied { call: 1, run: RunMark::NONE, body: extended.clone() });
-        let frame = part.next_frame(at(0), accepted, || "sender").unwrap();
-        let note = |answer| bodies.extend(if let Answer::Replied { body, .. } = answer { Some(body) } else { None });
-        Incoming::default().read(&frame, note).unwrap();
-        assert_eq!(bodies, [expected.clone(), expected]);
-    }
 }
 
 /// Goal: a call waits for earlier ones on every draining connection. Method: the child moves between two calls, and both connections drain,
@@ -414,8 +384,8 @@ fn a_call_waits_for_all_draining_connections() {
     let seeks = |calls: &mut Part| {
         std::iter::from_fn(|| calls.poll_output()).filter(|output| matches!(output, CallOutput::Seek { .. })).count()
     };
-    calls.opened(at(0), me(1), old, Capabilities::ALL);
-    calls.opened(at(0), me(2), new, Capabilities::ALL);
+    calls.opened(at(0), me(1), old);
+    calls.opened(at(0), me(2), new);
     calls.hold(&to);
     calls.call(at(0), at(5_000), &to, request("1"), 1, &unsure);
     calls.call(at(0), at(5_000), &to, request("2"), 2, &unsure);
@@ -438,20 +408,4 @@ fn a_call_waits_for_all_draining_connections() {
     assert_eq!(seeks(&mut calls), 0, "call 2 has not been taken");
     calls.handle_answer(at(0), new, Answer::Taken { call: 2 });
     assert_eq!(seeks(&mut calls), 1);
-}
-
-/// Goal: a caller that does not know the error for an overload gets the one for a request that was not taken.
-#[test]
-fn an_older_caller_is_told_that_its_request_was_not_taken() {
-    let overloaded = Answer::Failed { call: 1, error: Undelivered::Overloaded.into() };
-    let older = Capabilities::ALL.without(crate::proto::crdt::Capability::Shedding);
-    for (capabilities, expected) in
-        [(Capabilities::ALL, overloaded.clone()), (older, Answer::Ended { call: 1, how: Ended::TimeUp })]
-    {
-        let mut part = Part::new(me(0), Rules::default());
-        let conn = ConnId::accepted(1);
-        part.accepted(conn, me(1), capabilities);
-        part.answer(at(0), conn, overloaded.clone());
-        assert_eq!(sent::<Answer>(&mut part, conn), [expected]);
-    }
 }

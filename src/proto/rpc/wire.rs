@@ -152,7 +152,7 @@ impl Request {
     }
 }
 
-/// What a request can ask for since 0.1.2.
+/// What a request can ask for beyond a reply.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestOptions {
     /// Whether the caller waits for a stream.
@@ -223,14 +223,14 @@ pub enum Question {
     },
     /// A keepalive: the caller has received nothing for a while.
     Ping,
-    /// Asks for [`Answer::Taken`] when this request no longer waits in an inbox. Only to peers with `Capability::CallChecks`.
+    /// Asks for [`Answer::Taken`] when this request no longer waits in an inbox.
     Track {
         /// The number of the call.
         call: CallNo,
         /// The child.
         to: Target,
     },
-    /// The wire form of an `Ask` whose request has options. Only to peers with the capabilities for those.
+    /// The wire form of an `Ask` whose request has options.
     AskWith {
         /// The number of the call.
         call: CallNo,
@@ -252,7 +252,7 @@ pub enum Question {
         /// The cost of those items.
         bytes: u32,
     },
-    /// Like `AskWith`, for an on-demand call. Only to peers with `Capability::KindChecks`.
+    /// Like `AskWith`, for an on-demand call.
     AskKind {
         /// The number of the call.
         call: CallNo,
@@ -430,7 +430,7 @@ pub enum Returned {
     Behind,
     /// Earlier requests were returned, and this one must not overtake them.
     AfterReturned,
-    /// Like `Full`, in a scope that has shedding off, so the caller must refuse nothing either. It needs `Capability::OptionalShedding`.
+    /// Like `Full`, in a scope that has shedding off, so the caller must refuse nothing either.
     FullWithoutShedding,
 }
 

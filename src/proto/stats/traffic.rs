@@ -27,6 +27,7 @@ impl Message {
             | Message::Refuse(_)
             | Message::CallBack(_)
             | Message::Capabilities(_)
+            | Message::Protocol(_)
             | Message::Settled(_) => Topic::Handshake,
             Message::Suspected(..)
             | Message::YouAreDown(..)
@@ -61,8 +62,8 @@ impl ScopeMessage {
             ScopeMessage::Lead { .. }
             | ScopeMessage::Ask(_)
             | ScopeMessage::Answer(_)
-            | ScopeMessage::State(..)
-            | ScopeMessage::StateHeld(..)
+            | ScopeMessage::Unused14(_)
+            | ScopeMessage::Unused15(_)
             | ScopeMessage::StateChunk { .. }
             | ScopeMessage::StateReceipt(..)
             | ScopeMessage::Succeed

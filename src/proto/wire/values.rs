@@ -1,14 +1,14 @@
 //! The encoding of requests, replies, state and named arguments: MessagePack, extended for values that it can't express.
 //!
-//! Most values are plain MessagePack, as in 0.1.1. An extended value begins with `EXTENDED` and contains marks. A mark is the one byte
-//! that MessagePack never uses, followed by the `Mark`. [`to_plain`] removes the marks, for 0.1.1 and for users who read raw bytes.
+//! Most values are plain MessagePack. An extended value begins with `EXTENDED` and contains marks. A mark is the one byte
+//! that MessagePack never uses, followed by the `Mark`. [`to_plain`] removes the marks, for users who read raw bytes.
 //!
 //! This module does not know Rust types. The runtime serializes and deserializes them (`src/runtime/codec/values.rs`). The program
 //! `haulout` uses its tokens to edit a saved state.
 
 use bytes::Bytes;
 
-/// The prefix of an extended value. It is not valid MessagePack, so 0.1.1 can't misread it, and it is long enough that a user's raw
+/// The prefix of an extended value. It is not valid MessagePack, so no reader of plain values can misread it, and it is long enough that a user's raw
 /// bytes don't begin with it by chance.
 pub const EXTENDED: [u8; 8] = [MARK, 0xff, 0x68, 0x6c, 0x9d, 0xe4, 0x17, 0x01];
 
@@ -105,8 +105,7 @@ pub fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(&all[..all.len() - from.len()])
 }
 
-/// Converts a value to plain MessagePack, exactly as 0.1.1 writes it. It is used for peers without
-/// [`Capability::ExactValues`](crate::proto::crdt::Capability::ExactValues), and for raw requests and replies.
+/// Converts a value to plain MessagePack, for raw requests and replies.
 ///
 /// Anything but a well-formed extended value is returned as it is, at the cost of one comparison. An extended value costs one pass
 /// and a copy, and the result is shorter.
@@ -137,7 +136,7 @@ mod tests {
         [&EXTENDED[..], value].concat().into()
     }
 
-    /// Goal: a 0.1.1 node gets plain MessagePack. Method: both marks, nested, beside a string that contains the mark byte.
+    /// Goal: a reader of raw bytes gets plain MessagePack. Method: both marks, nested, beside a string that contains the mark byte.
     #[test]
     fn marks_are_removed_for_version_0_1_1() {
         let value = extended(b"\x93\xc1\x01\xc1\x01\xc0\xc1\x02\x92\xa1a\xa1b\x91\xc1\x02\xa1c\x07\xa2\xc1\x01");

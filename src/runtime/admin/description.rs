@@ -27,14 +27,14 @@ pub struct ChildDescription {
     pub inbox_len: Option<usize>,
     /// The size of its saved state in bytes, or 0 if it has none. `None` without a store, and if the store has not answered.
     pub saved_bytes: Option<usize>,
-    /// The version of an actor's saved state. `None` if it has none or is no actor, and if no member of 0.1.4 or later has read it.
+    /// The version of an actor's saved state. `None` if it has none or is no actor, and if no member has read it.
     pub saved_version: Option<u32>,
     /// Why an actor can't load its saved state, whether or not it runs. Up to three members with its kind try that for this description,
     /// of different service versions if there are several. `None` if one of them can, or none has answered.
     pub load_error: Option<Arc<str>>,
     /// Its first five pending messages and alarms, by due time.
     pub messages: Vec<PendingMessage>,
-    /// Their number, up to 1,000 or 8 MiB. `None` without a store, and if no member of 0.1.4 or later could list them.
+    /// Their number, up to 1,000 or 8 MiB. `None` without a store, and if no member could list them.
     pub messages_pending: Option<usize>,
     /// Its handlers that are running, however briefly. An actor has at most one, unless it runs twice.
     pub handlers: Vec<RunningHandler>,

@@ -70,7 +70,7 @@ impl Admin {
         Ok(all)
     }
 
-    /// Asks these nodes. One that is older than 0.1.4 refuses, and adds nothing.
+    /// Asks these nodes. A node that does not answer adds nothing.
     pub(super) async fn child_handlers(&self, nodes: Vec<InstanceId>, id: &ChildId) -> ChildHandlers {
         let request = GetChildHandlers { scope: self.access.scope, id: id.clone() };
         let answers = self.ask_each(nodes.into_iter().map(|node| (node, request.clone())).collect()).await;

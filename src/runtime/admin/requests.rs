@@ -14,7 +14,7 @@ use crate::admin::{
     HistoryEntry, Minute, NodeReport, PeriodicStatus, Plan, PlannedMove, RunningHandler, ScopeStatus, TaskInfo,
 };
 use crate::proto::rpc::{self, Ended};
-use crate::proto::{InstanceId, Override, ScopeId};
+use crate::proto::{InstanceId, Override, ScopeId, previous};
 use crate::runtime::codec::values;
 use crate::runtime::observe::history::Legacy;
 use crate::runtime::rpc::Request;
@@ -53,19 +53,16 @@ macro_rules! requests {
 requests! {
     "scopes" ListScopes {} -> Scopes, by scopes;
     "members" ListMembers { scope: ScopeId } -> Vec<Member>, by members;
-    /// Members that can answer are `Silent` in the reply, and their reports are asked for next. `reads_dormant` is missing if the caller
-    /// does not know dormant actors, which are then left out like those that have ended as idle.
-    /// Without `reads_suspended`, suspended children are shown as unplaced.
-    "survey" Survey { scope: ScopeId, reads_dormant: Option<bool>, reads_suspended: Option<bool> } -> ScopeStatus, by survey;
-    /// `reads_overdue` is missing if the caller does not know `NodeReport::overdue_messages`.
-    "report" GetReport { scope: ScopeId, reads_overdue: Option<bool> } -> NodeReport, by report;
+    /// Members that can answer are `Silent` in the reply, and their reports are asked for next.
+    "survey" Survey { scope: ScopeId, reads_dormant: previous::True, reads_suspended: previous::True } -> ScopeStatus, by survey;
+    "report" GetReport { scope: ScopeId, reads_overdue: previous::True } -> NodeReport, by report;
     "metrics" GetMetrics {} -> String, by metrics;
-    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize>, reads_dormant: Option<bool>, reads_suspended: Option<bool> }
+    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize>, reads_dormant: previous::True, reads_suspended: previous::True }
         -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;
     /// For each child, whether it is an actor that runs on that node and would become dormant in place of a move.
     "are-unused" AreUnused { scope: ScopeId, ids: Vec<ChildId> } -> Vec<bool>, by are_unused;
-    "explain" Explain { scope: ScopeId, id: ChildId, reads_dormant: Option<bool>, reads_flapping: Option<bool>, reads_suspended: Option<bool> }
+    "explain" Explain { scope: ScopeId, id: ChildId, reads_dormant: previous::True, reads_flapping: previous::True, reads_suspended: previous::True }
         -> Option<Explanation>, by explain;
     /// The recent failures of one child on that node, or of all.
     "failures" GetFailures { scope: ScopeId, id: Option<ChildId> } -> Vec<(ChildId, Failures)>, by failures;
@@ -123,8 +120,7 @@ pub(super) struct Member {
 pub(super) struct ChildHandlers {
     pub(super) running: Vec<RunningHandler>,
     pub(super) last_error: Option<HandlerError>,
-    /// Its ticks, if it is a periodic job that runs on this node. 0.1.8 sends none.
-    #[serde(default)]
+    /// Its ticks, if it is a periodic job that runs on this node.
     pub(super) periodic: Option<PeriodicStatus>,
 }
 
@@ -167,7 +163,5 @@ pub(super) struct Part<T> {
     /// How many items were counted and not sent.
     pub(super) left_out: usize,
     pub(super) next: Option<usize>,
-    /// `false` from a node of 0.1.2, which knows neither the order of a filter nor that it may ignore case.
-    #[serde(default)]
-    pub(super) knows_order: bool,
+    pub(super) knows_order: previous::True,
 }

@@ -9,7 +9,7 @@ use super::answers::{Answer, Answers};
 use super::handle::Admin;
 use super::requests::{ChangeActorTasks, GetTasks};
 use crate::admin::{TaskInfo, TaskState, TaskWait};
-use crate::error::{AdminError, CallError, InDoubt, Undelivered};
+use crate::error::{AdminError, CallError, InDoubt};
 use crate::logging::{Escaped, target};
 use crate::proto::InstanceId;
 use crate::proto::base::sort::sort_by;
@@ -65,9 +65,6 @@ impl Answers<'_> {
         let actor = Access::of_node(self.0, scope).on_demand(spec);
         let result = match actor.call(changes.clone()).within(CHANGE_TIMEOUT).await {
             Ok(count) => Ok(count),
-            Err(CallError::Undelivered(Undelivered::UnknownRequest)) => {
-                return Err("the actor's node is too old for this: upgrade haulout on that node".into());
-            }
             Err(CallError::Undelivered(why)) => return Err(format!("no task was changed: {why}")),
             Err(CallError::InDoubt(why)) => {
                 Err(format!("the change was interrupted or is still under way, and can be repeated: {why}"))
@@ -87,7 +84,7 @@ impl Answers<'_> {
 }
 
 impl Admin {
-    /// Asks these nodes, and one of them for the store's tasks too. A node that is older than 0.1.4 refuses, and adds nothing.
+    /// Asks these nodes, and one of them for the store's tasks too. A node that does not answer adds nothing.
     pub(super) async fn tasks(&self, nodes: &[InstanceId], id: &ChildId, may_be_stored: bool) -> Vec<TaskInfo> {
         let request = |reads_store| GetTasks { scope: self.access.scope, id: id.clone(), reads_store };
         let mut answers = self.ask_each(nodes.iter().map(|node| (*node, request(false))).collect()).await;

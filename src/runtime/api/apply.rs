@@ -40,8 +40,7 @@ impl Supervisor {
     /// both versions have, and no child is restarted. The children get the values of new fields with the next revision.
     ///
     /// Only members that can reach each other compare revisions. If each side of a network partition applies a revision, the higher
-    /// revision is kept when the partition heals. Apply that revision again afterwards. Revisions are not stored while a node of haulout
-    /// 0.1.0 is in the scope.
+    /// revision is kept when the partition heals. Apply that revision again afterwards.
     ///
     /// # Errors
     /// - [`ApplyError::Outdated`] if a higher revision was applied.

@@ -264,9 +264,6 @@ impl ScopeBuilder {
     /// The lists never become equal if several roles, such as web servers and workers, share the scope and list different children. A child
     /// is then updated once the nodes that have registered its kind agree.
     ///
-    /// While a node of haulout 0.1.0 is in the scope, each start-up child is only started once, and later changes to the list have no
-    /// effect on that child.
-    ///
     /// # Commands take precedence
     /// If you terminate a start-up child, the child is not started again until its entry in the list changes. If you update a start-up
     /// child, the child keeps the spec that you gave it. A [`Transient`](crate::Restart::Transient) child that has completed does not run
@@ -486,13 +483,12 @@ impl ScopeBuilder {
     /// Adds a label to this node. Operators can see labels, and a child can require them with a
     /// [node selector](crate::ChildSpec::node_selector). Keys that begin with `haulout:` are reserved.
     ///
-    /// Use at most 11 labels. A node has room for 16, but haulout needs the remaining labels to announce the node's capabilities. With more
-    /// than 11 labels, the node may [lack features](crate::manual::upgrading#node-labels), and then logs a warning. With 13 or more labels,
-    /// the node can't join a scope with a store. With 14 or more, or with 13 and start-up children, the node runs no on-demand children.
+    /// Use at most 11 labels. A node has room for 16, and haulout needs the rest. With 12 or 13 labels, a rolling update may move children
+    /// twice, and the stages of a leave may be slower. With 13 labels, the node can have neither a store nor start-up children.
     ///
     /// # Errors
-    /// [`join`](Self::join) returns [`JoinScopeError::RecordTooLarge`] for more than 16 labels, or if the node's kinds, labels and version
-    /// total more than 8,192 bytes.
+    /// [`join`](Self::join) returns [`JoinScopeError::RecordTooLarge`] if the labels leave no room for those that haulout needs, or if the
+    /// node's kinds, labels and version total more than about 8,000 bytes.
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.setup.labels.push((key.into(), value.into()));
         self

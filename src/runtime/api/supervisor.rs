@@ -279,14 +279,13 @@ impl Supervisor {
     /// same as calls through [`child`](Self::child).
     ///
     /// haulout marks the child as on demand with the label `haulout:options` in its node selector. That label counts towards the selector's
-    /// limit of 8 labels. Nodes of haulout 0.1.0 and 0.1.1 run no on-demand children.
+    /// limit of 8 labels.
     ///
     /// # Errors
     /// This method does not fail, but calls through the handle can. A call that fails with one of these errors leaves no child behind:
     ///
     /// - [`NotRunning`](crate::Undelivered::NotRunning) if no member could run the child.
     /// - [`NotStarted`](crate::Undelivered::NotStarted) if the store is down, the scope is full, or the id belongs to another kind.
-    /// - [`Unsupported`](crate::Undelivered::Unsupported) if the nodes run a version of haulout that is too old.
     ///
     /// # Example
     /// ```no_run
@@ -347,6 +346,7 @@ impl Supervisor {
     ///   [`Standing`](crate::Standing) for 30 s. The node keeps trying to join, so you can call this method again.
     /// - [`Unavailable::Store`] or [`Unavailable::Loopback`] if the store keeps the node from settling. The node keeps trying in this case
     ///   too.
+    /// - [`Unavailable::OutdatedMember`] while a member runs a release of haulout before the previous one.
     /// - [`Unavailable::NodeGone`] or [`Unavailable::Leaving`] if the node has left or is leaving.
     ///
     /// # Example

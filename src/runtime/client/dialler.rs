@@ -10,12 +10,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use twox_hash::XxHash3_64;
 
-use super::handshake::{Caller, Opened, TOO_OLD};
+use super::handshake::{Caller, Opened};
 use crate::config::key::{KEYS_MAX, Key};
 use crate::config::{Config, ConfigError, Security};
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
 use crate::proto::base::ordered::OrdSet;
-use crate::proto::crdt::Capability;
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
 use crate::runtime::net::keyring;
 use crate::runtime::rpc::{Dispatcher, Gateway, LoopRequest, Outage, Upgrade};
@@ -122,8 +121,8 @@ impl Dialler {
 
     async fn dial(&mut self) -> Result<(), Arc<str>> {
         self.dialled += 1;
-        let Opened { stream, rest, ciphers, capabilities, .. } = self.search().await?;
-        let upgrade = Upgrade::new(Dispatcher::GATEWAY, capabilities, ciphers, Some(self.caller.scope));
+        let Opened { stream, rest, ciphers, .. } = self.search().await?;
+        let upgrade = Upgrade::new(Dispatcher::GATEWAY, ciphers, Some(self.caller.scope));
         upgrade.complete(ConnId(self.dialled), stream, rest, &self.dispatcher);
         Ok(())
     }
@@ -143,7 +142,7 @@ impl Dialler {
                 addr => addr,
             };
             if let Some(addr) = next_addr {
-                let opening = open(self.caller.clone(), addr, self.members.is_some());
+                let opening = open(self.caller.clone(), addr);
                 steps.spawn(async { Ok(Step::Opened(Box::new(opening.await?))) });
             } else if let Some(seed) = seeds.pop() {
                 steps.spawn(resolve(seed));
@@ -186,11 +185,8 @@ async fn resolve(seed: String) -> Result<Step, String> {
     lookup::resolve_in_time(&seed).await.map(Step::Resolved).map_err(|why| format!("{seed}: {why}"))
 }
 
-pub(super) async fn open(caller: Caller, addr: SocketAddr, is_operator: bool) -> Result<Opened, String> {
+pub(super) async fn open(caller: Caller, addr: SocketAddr) -> Result<Opened, String> {
     match timeout(HANDSHAKE_MAX, caller.open(addr)).await {
-        Ok(Ok(opened)) if is_operator && !opened.capabilities.has(Capability::Admin) => {
-            Err(format!("{addr}: {TOO_OLD}"))
-        }
         Ok(Ok(opened)) => Ok(opened),
         Ok(Err(why)) => Err(format!("{addr}: {why}")),
         Err(_) => Err(format!("{addr}: it has not answered within {HANDSHAKE_MAX:?}")),

@@ -29,7 +29,7 @@ impl Client {
         let caller = Caller { cluster, scope: ScopeId::none(), security, instance };
         let mut visits = JoinSet::new();
         for addr in seeds.iter().filter_map(|seed| seed.parse::<SocketAddr>().ok()) {
-            let opening = open(caller.clone(), addr, true);
+            let opening = open(caller.clone(), addr);
             visits.spawn(async move { (addr, opening.await.map(|opened| opened.node)) });
         }
 

@@ -101,8 +101,8 @@ impl Driver {
                 self.connections.close(conn);
                 self.dispatcher.drain(conn);
             }
-            Output::Calls { conn, peer, capabilities, ciphers, client_of } => {
-                self.upgrades.insert(conn, Upgrade::new(peer, capabilities, ciphers, client_of));
+            Output::Calls { conn, peer, ciphers, client_of } => {
+                self.upgrades.insert(conn, Upgrade::new(peer, ciphers, client_of));
                 self.connections.upgrade(conn);
             }
             Output::CallFrame { conn, bytes } => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::limit::{RateLimit, TIME_MAX};
-use crate::proto::Time;
+use crate::proto::{Time, previous};
 
 /// How long before its time a permit is granted, at most. It has to cover a round trip, or a single node could not use the whole rate.
 pub(super) const AHEAD_MAX: Duration = Duration::from_millis(100);
@@ -17,19 +17,16 @@ pub(super) struct Schedule {
     /// it was granted.
     last: Time,
     last_age: Duration,
-    /// No permit is due before these times, and so none collects for a burst.
-    not_before: Time,
+    /// No permit is due before this time, and so none collects for a burst.
     pub(super) held_until: Time,
 }
 
-/// The state that a keeper hands over. Without `causes` it has the form of a `Duration`, which is all that 0.1.7 writes and reads.
+/// The state that a keeper hands over.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Handover {
-    /// The wait for the next permit.
-    secs: u64,
-    nanos: u32,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    causes: Option<Causes>,
+    secs: previous::Zero<u64>,
+    nanos: previous::Zero<u32>,
+    causes: Causes,
 }
 
 /// What a wait consists of, so that the next keeper can apply another limit, or end the hold. The fields are those of [`Schedule`], as
@@ -38,29 +35,15 @@ pub(super) struct Handover {
 struct Causes {
     last: Duration,
     last_age: Duration,
-    not_before: Duration,
+    not_before: previous::Zero<Duration>,
     hold: Duration,
-}
-
-impl Handover {
-    fn into_causes(self, limit: RateLimit) -> Causes {
-        if let Some(causes) = self.causes {
-            return causes;
-        }
-        let wait = Duration::from_secs(self.secs).saturating_add(Duration::from_nanos(self.nanos.into()));
-        // Only a wait that the limit can't explain is certainly a hold.
-        let Some(last_age) = (limit.interval + AHEAD_MAX).checked_sub(wait) else {
-            return Causes { last: AHEAD_MAX, hold: wait, ..Causes::default() };
-        };
-        Causes { last: AHEAD_MAX, last_age, not_before: wait, hold: Duration::ZERO }
-    }
 }
 
 impl Schedule {
     /// Returns the schedule of a keeper whose predecessor has left this, or nothing.
     pub(super) fn new(limit: RateLimit, now: Time, handover: Option<Handover>) -> Self {
         let causes = match handover {
-            Some(handover) => handover.into_causes(limit),
+            Some(handover) => handover.causes,
             // A predecessor may have granted permits just before it crashed.
             None => Causes { last: AHEAD_MAX, ..Causes::default() },
         };
@@ -68,27 +51,25 @@ impl Schedule {
             limit,
             last: now + causes.last.min(TIME_MAX),
             last_age: causes.last_age,
-            not_before: now + causes.not_before.min(TIME_MAX),
             held_until: now + causes.hold.min(TIME_MAX),
         }
     }
 
-    pub(super) fn handover(&self, now: Time, has_causes: bool) -> Handover {
-        let wait = self.next(now).since(now);
+    pub(super) fn handover(&self, now: Time) -> Handover {
         let causes = Causes {
             last: self.last.since(now),
             last_age: self.last_age.saturating_add(now.since(self.last)),
-            not_before: self.not_before.since(now),
+            not_before: previous::Zero::default(),
             hold: self.held_until.since(now),
         };
-        Handover { secs: wait.as_secs(), nanos: wait.subsec_nanos(), causes: has_causes.then_some(causes) }
+        Handover { secs: previous::Zero::default(), nanos: previous::Zero::default(), causes }
     }
 
     /// Returns when the next permit is due. It is in the past if permits have collected.
     pub(super) fn next(&self, now: Time) -> Time {
         let oldest = earlier(now, self.limit.collected_for());
         let after_last = earlier(self.last + self.limit.interval, self.last_age);
-        after_last.max(oldest).max(self.not_before).max(self.held_until)
+        after_last.max(oldest).max(self.held_until)
     }
 
     /// Takes up to `count` permits that are due within [`AHEAD_MAX`], and returns their delays.
@@ -108,10 +89,9 @@ impl Schedule {
         }
     }
 
-    /// Ends the hold, also one that 0.1.7 has handed over as a plain wait. The interval after the last permit still applies.
+    /// Ends the hold. The interval after the last permit still applies.
     pub(super) fn end_hold(&mut self, now: Time) {
         self.held_until = self.held_until.min(now);
-        self.not_before = self.not_before.min(now);
     }
 }
 

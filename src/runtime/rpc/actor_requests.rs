@@ -44,7 +44,7 @@ pub(crate) enum TaskChange {
 pub(crate) struct ChangeTasks {
     pub(crate) name: Option<Arc<str>>,
     pub(crate) change: TaskChange,
-    /// The number under which the operator asks for its progress, if it takes longer than a call. Nodes before 0.1.6 pass none on.
+    /// The number under which the operator asks for its progress, if it takes longer than a call.
     #[serde(default)]
     pub(crate) number: u64,
 }

@@ -17,7 +17,6 @@ use super::Dispatcher;
 use super::clients::client_server::ClientServer;
 use super::connections::Signals;
 use crate::logging::line;
-use crate::proto::crdt::Capabilities;
 use crate::proto::rpc::{Answer, Ciphers, Decryptor, Encryptor, Incoming, Question};
 use crate::proto::{ConnId, InstanceId, ScopeId};
 use crate::runtime::net::frames::{self, Decoder};
@@ -33,7 +32,6 @@ const PINGS_MAX: u32 = 5;
 /// A connection that has completed its handshake and is being passed from the protocol loop to the dispatcher.
 pub(in crate::runtime) struct Upgrade {
     pub(in crate::runtime) peer: InstanceId,
-    capabilities: Capabilities,
     ciphers: Ciphers,
     /// The scope, if either end is a client.
     client_of: Option<ScopeId>,
@@ -44,13 +42,8 @@ pub(in crate::runtime) struct Upgrade {
 }
 
 impl Upgrade {
-    pub(in crate::runtime) fn new(
-        peer: InstanceId,
-        capabilities: Capabilities,
-        ciphers: Ciphers,
-        client_of: Option<ScopeId>,
-    ) -> Self {
-        Upgrade { peer, capabilities, ciphers, client_of, early: Vec::new(), is_closing: false }
+    pub(in crate::runtime) fn new(peer: InstanceId, ciphers: Ciphers, client_of: Option<ScopeId>) -> Self {
+        Upgrade { peer, ciphers, client_of, early: Vec::new(), is_closing: false }
     }
 
     /// Registers the connection and spawns its task.
@@ -63,9 +56,9 @@ impl Upgrade {
     ) {
         // Before the task runs, so that the next output of the protocol loop finds the connection.
         dispatcher.with(|calls, now| match (conn.is_accepted(), self.client_of) {
-            (true, Some(_)) => calls.accepted_client(now, conn, self.peer, self.capabilities),
-            (true, None) => calls.accepted(conn, self.peer, self.capabilities),
-            (false, _) => calls.opened(now, self.peer, conn, self.capabilities),
+            (true, Some(_)) => calls.accepted_client(now, conn, self.peer),
+            (true, None) => calls.accepted(conn, self.peer),
+            (false, _) => calls.opened(now, self.peer, conn),
         });
 
         let guard = CloseGuard { dispatcher: dispatcher.clone(), conn };

@@ -14,7 +14,7 @@ use crate::runtime::store::messages_and_keys::checked_key;
 const KEYED: &str = "haulout:keyed";
 const IF_EXISTS: &str = "haulout:if-exists";
 /// The name in the metadata that marks haulout's own retry of a call with a key. Its value is how old the call will be when this
-/// attempt times out, in milliseconds. The attempt may wait on its way, and only the time that it has left shows for how long. Older nodes ignore metadata, and would refuse another wrapper.
+/// attempt times out, in milliseconds. The attempt may wait on its way, and only the time that it has left shows for how long.
 pub(in crate::runtime) const RETRY: &str = "haulout-retry";
 
 fn is_named(request: &Request, name: &str) -> bool {
@@ -107,22 +107,22 @@ pub(in crate::runtime) fn age_of_retry(metadata: &Metadata, left: Duration) -> O
 
 /// Names the causes that only a call with a key has.
 pub(super) fn explain_keyed(error: CallError) -> CallError {
-    explain_unknown(error, "with a key", "0.1.4")
+    explain_unknown(error, "with a key")
 }
 
 /// Does the same for a call that is only for an existing actor, and restores the error for one that does not exist.
 pub(super) fn explain_if_exists(error: CallError) -> CallError {
     match error {
         CallError::Undelivered(Undelivered::Refused(why)) if &*why == NO_SUCH_ACTOR => Undelivered::NotFound.into(),
-        other => explain_unknown(other, "with if_exists", "0.1.5"),
+        other => explain_unknown(other, "with if_exists"),
     }
 }
 
-fn explain_unknown(error: CallError, how: &str, version: &str) -> CallError {
+fn explain_unknown(error: CallError, how: &str) -> CallError {
     if error != Undelivered::UnknownRequest.into() {
         return error;
     }
-    let causes = format!("it lacks the request, is not an actor, or its node is older than {version}");
+    let causes = "it lacks the request, or is not an actor";
     Undelivered::Refused(format!("{OWN_REFUSAL}it does not handle this request {how}: {causes}").into()).into()
 }
 

@@ -155,7 +155,7 @@ fn a_failure_records_nothing_and_does_not_end_a_doubt() {
     });
 }
 
-/// Goal: O6. A plain child reads its inbox as the actors of 0.1.3 do.
+/// Goal: O6. A plain child reads its inbox itself, and can't record a key.
 #[test]
 fn a_plain_child_refuses_a_key() {
     async fn plain(ctx: ChildContext) -> Result<(), BoxError> {

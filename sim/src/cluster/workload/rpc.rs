@@ -375,12 +375,12 @@ impl Cluster {
     /// Handles the outputs of a node that concern connections for calls.
     pub(in crate::cluster) fn follow_calls(&mut self, at: NodeIdx, boot: u32, output: Output) {
         match output {
-            Output::Calls { conn, peer, capabilities, ciphers, .. } => {
+            Output::Calls { conn, peer, ciphers, .. } => {
                 self.with_calls(at, |rpc_state, local, _| {
                     rpc_state.lines.insert(conn, (ciphers, Incoming::default()));
                     match conn.is_accepted() {
-                        true => rpc_state.calls.accepted(conn, peer, capabilities),
-                        false => rpc_state.calls.opened(local, peer, conn, capabilities),
+                        true => rpc_state.calls.accepted(conn, peer),
+                        false => rpc_state.calls.opened(local, peer, conn),
                     }
                 });
                 self.send_calls(at, conn);

@@ -5,7 +5,6 @@ use bytes::Bytes;
 use super::*;
 use crate::proto::Epoch;
 use crate::proto::base::hash::fmix64;
-use crate::proto::crdt::Capabilities;
 use crate::proto::rpc::tests::{self, me, request};
 use crate::proto::rpc::{Incoming, Request, RequestName, unsure};
 
@@ -76,10 +75,10 @@ impl Chain {
                     let next = &mut self.parts[part + 1];
                     let conn = ConnId::accepted(self.streams[part]);
                     match part {
-                        CLIENT => next.accepted_client(NOW, conn, me(part), Capabilities::ALL),
-                        _ => next.accepted(conn, me(part), Capabilities::ALL),
+                        CLIENT => next.accepted_client(NOW, conn, me(part)),
+                        _ => next.accepted(conn, me(part)),
                     }
-                    self.parts[part].opened(NOW, host, ConnId(self.streams[part]), Capabilities::ALL);
+                    self.parts[part].opened(NOW, host, ConnId(self.streams[part]));
                 }
                 CallOutput::Ended { caller, result } => assert!(self.calls[caller].1.replace(result).is_none()),
                 CallOutput::Failed { from: (conn, call), error, .. } => {

@@ -16,7 +16,7 @@ impl Pair {
 fn choked(requests: u32) -> Pair {
     let mut pair = Pair::with_inbox();
     pair.nodes[1].conns.choked_bytes = 1_000;
-    pair.nodes[1].accepted(OTHER, me(2), Capabilities::ALL);
+    pair.nodes[1].accepted(OTHER, me(2));
     for n in 0..requests {
         pair.call(n, &n.to_string());
     }

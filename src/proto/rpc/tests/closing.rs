@@ -33,7 +33,7 @@ fn a_draining_connection_returns_new_requests() {
     let mut part = Part::new(me(0), Rules::default());
     let conn = ConnId::accepted(1);
     let ask = |call| Question::Ask { call, to: child("c"), left_ms: 5_000, seen: None, request: request("x") };
-    part.accepted(conn, me(1), Capabilities::ALL);
+    part.accepted(conn, me(1));
     part.open_inbox(at(0), child("c"), run(1, 1));
     part.handle_question(at(0), conn, ask(1), &unsure);
     part.part(at(0), conn);
@@ -71,15 +71,6 @@ fn a_busy_peer_is_not_a_dead_connection() {
     assert_eq!([false; 5].map(confirmed_tick), [true, true, true, true, false]);
     pair.follow(0);
     assert_eq!((&pair.ended[&1], &pair.dialled[..]), (&Err(InDoubt::Lost.into()), &[me(1)][..]));
-}
-
-/// Goal: a dead connection to a 0.1.1 node is replaced too, without sending it unknown messages. Method: silent ticks.
-#[test]
-fn silence_alone_ends_a_connection_to_version_0_1_1() {
-    let mut part = Part::new(me(0), Rules::default());
-    part.opened(at(0), me(1), CONN, Capabilities::V0_1_1);
-    assert_eq!((0..60).position(|_| part.tick(at(0), CONN, false).is_none()), Some(11));
-    assert!(!part.outputs.iter().any(|output| matches!(output, CallOutput::Check { .. })));
 }
 
 /// Goal: an upload that takes long is not silence. Method: 10 kB arrive every 100 ms, and complete no message.

@@ -1,4 +1,4 @@
-//! Streams and on-demand calls beside peers that are too old for them, or that ignore the rules.
+//! Streams and on-demand calls on one connection, also with a peer that ignores the rules.
 
 use std::task::Poll;
 
@@ -21,8 +21,8 @@ fn on_demand() -> RequestOptions {
     RequestOptions { start: Some(spec.into()), ..RequestOptions::default() }
 }
 
-fn connected(mut node: Part, capabilities: Capabilities) -> Part {
-    node.opened(at(0), me(1), CONN, capabilities);
+fn connected(mut node: Part) -> Part {
+    node.opened(at(0), me(1), CONN);
     node
 }
 
@@ -34,34 +34,21 @@ fn result(node: &mut Part) -> Option<Result<Bytes, CallError>> {
 }
 
 #[test]
-fn a_subscription_to_a_released_node_fails_at_once() {
-    let mut node = connected(Calls::new(me(0), Rules::default()), Capabilities::V0_1_1);
-    call_with(&mut node, subscription());
-    assert!(matches!(result(&mut node), Some(Err(CallError::Undelivered(Undelivered::Unsupported(_))))));
-    assert_eq!(sent::<Question>(&mut node, CONN), [Question::Anew]);
-}
-
-/// Goal: only a client sends a spec, and only to a node that reads it. A released node still relays calls to a child that exists.
-#[test]
-fn a_spec_is_sent_only_by_a_client_to_a_current_node() {
+fn only_a_client_sends_the_spec_of_an_on_demand_call() {
     let node = || Calls::new(me(0), Rules::default());
-    for (node, capabilities, has_spec) in [
-        (node(), Capabilities::ALL, false),
-        (node().of_client(), Capabilities::ALL, true),
-        (node().of_client(), Capabilities::V0_1_1, false),
-    ] {
-        let mut node = connected(node, capabilities);
+    for (node, has_spec) in [(node(), false), (node().of_client(), true)] {
+        let mut node = connected(node);
         let call = call_with(&mut node, on_demand());
-        assert_eq!(matches!(sent::<Question>(&mut node, CONN)[1], Question::AskWith { .. }), has_spec);
+        let is_sent = matches!(sent::<Question>(&mut node, CONN)[1], Question::AskWith { .. });
+        assert_eq!(is_sent, has_spec);
         node.handle_answer(at(0), CONN, Answer::Failed { call, error: Undelivered::NotFound.into() });
-        let is_too_old = matches!(result(&mut node), Some(Err(CallError::Undelivered(Undelivered::Unsupported(_)))));
-        assert_eq!(is_too_old, capabilities == Capabilities::V0_1_1);
+        assert_eq!(result(&mut node), Some(Err(Undelivered::NotFound.into())));
     }
 }
 
 #[test]
 fn a_host_that_sends_without_credit_is_disconnected() {
-    let mut node = connected(Calls::new(me(0), Rules::default()), Capabilities::ALL);
+    let mut node = connected(Calls::new(me(0), Rules::default()));
     let call = call_with(&mut node, subscription());
     node.handle_answer(at(0), CONN, Answer::Opened { call, run: run(1, 1) });
     let body = Bytes::from(vec![0; WINDOW_BYTES as usize]);

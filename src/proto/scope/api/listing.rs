@@ -142,7 +142,7 @@ impl<'a> Listing<'a> {
         Some(Location { node: member.record.name.clone(), addr: member.addr, epoch: claim.epoch })
     }
 
-    /// Like [`why_not_running`](Self::why_not_running), with the reasons that clients of 0.1.1 could not decode.
+    /// Like [`why_not_running`](Self::why_not_running), with more exact reasons for waits that concern room or the store.
     pub(crate) fn explain(self, now: Time, key: &ChildKey) -> Option<NotRunning> {
         let reason = self.why_not_running(now, key)?;
         let spec = &self.0.table.live(key)?.value.spec;

@@ -44,7 +44,6 @@ impl Roster {
             roster.members.insert(instance, member);
         }
 
-        roster.capabilities = roster.common_capabilities();
         for (instance, member) in &roster.members {
             roster.names.entry(member.record.name.clone()).or_default().insert(*instance);
             let list = if member.is_fallback() { &mut roster.fallbacks } else { &mut roster.candidates };

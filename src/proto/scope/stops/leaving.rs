@@ -5,7 +5,7 @@
 //!
 //! The node publishes in its member record up to which stage it is draining, so that no member asks for the other children yet. There may
 //! be a hundred thousand of them, and their rounds would take all start slots of the new owners. An ask that arrives anyway, from a member
-//! that has not seen the record or runs 0.1.0, is remembered.
+//! that has not seen the record, is remembered.
 
 use std::time::Duration;
 

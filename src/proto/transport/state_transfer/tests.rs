@@ -25,7 +25,7 @@ fn len_of(chunk: &Chunk) -> usize {
 fn transfer(sizes: &[usize], rate: usize, mut is_lost: impl FnMut() -> bool) -> (Duration, Duration) {
     let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
     for (number, len) in sizes.iter().enumerate() {
-        outgoing.add(Time::ZERO, &key(number), state(number, *len), false);
+        outgoing.add(Time::ZERO, &key(number), state(number, *len));
     }
     let mut link = VecDeque::new();
     let mut credit = 0;
@@ -85,7 +85,7 @@ fn states_arrive_despite_loss() {
 #[test]
 fn a_transfer_resumes_where_the_receiver_is() {
     let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
-    outgoing.add(Time::ZERO, &key(0), state(0, 3 * CHUNK_BYTES), false);
+    outgoing.add(Time::ZERO, &key(0), state(0, 3 * CHUNK_BYTES));
     assert_eq!(outgoing.poll_chunks(Time::ZERO).len(), 3);
     outgoing.acknowledge(Time::ZERO, &key(0), Receipt::Partial(2 * CHUNK_BYTES as u32));
     outgoing.acknowledge(Time::ZERO, &key(0), Receipt::Partial(0));
@@ -99,10 +99,10 @@ fn a_transfer_resumes_where_the_receiver_is() {
 #[test]
 fn a_retry_comes_before_the_timeout() {
     let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
-    outgoing.add(at(0), &key(0), state(0, 10), false);
+    outgoing.add(at(0), &key(0), state(0, 10));
     outgoing.poll_chunks(at(0));
     outgoing.acknowledge(at(1_000), &key(0), Receipt::Complete);
-    outgoing.add(at(1_000), &key(1), state(1, 10), false);
+    outgoing.add(at(1_000), &key(1), state(1, 10));
     let sent = (1_000..3_000).step_by(50).map(|millis| {
         outgoing.handle_tick(at(millis), STEP, STATE_TIMEOUT);
         outgoing.poll_chunks(at(millis)).len()
@@ -114,7 +114,7 @@ fn a_retry_comes_before_the_timeout() {
 #[test]
 fn announcements_are_repeated_rarely() {
     let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
-    outgoing.add(Time::ZERO, &key(0), state(0, 10), false);
+    outgoing.add(Time::ZERO, &key(0), state(0, 10));
     let announced = (0..1_000).filter_map(|millis| outgoing.announcement(Time::ZERO + millis * STEP, &key(0)));
     assert_eq!(announced.count(), 3);
 }
@@ -130,8 +130,8 @@ fn chunks_beyond_their_state_or_the_limit_are_invalid() {
 #[test]
 fn an_ignored_state_does_not_block_later_ones() {
     let mut outgoing = Outgoing::new(Window::new(Profile::Lan, usize::MAX));
-    outgoing.add(Time::ZERO, &key(0), state(0, 100_000), false);
-    outgoing.add(Time::ZERO, &key(1), state(1, 10), false);
+    outgoing.add(Time::ZERO, &key(0), state(0, 100_000));
+    outgoing.add(Time::ZERO, &key(1), state(1, 10));
     let sent_at = (0..10_000).step_by(50).map(Duration::from_millis).find(|&elapsed| {
         outgoing.handle_tick(Time::ZERO + elapsed, STEP, STATE_TIMEOUT);
         outgoing.poll_chunks(Time::ZERO + elapsed).iter().any(|(sent, _)| *sent == key(1))

@@ -39,12 +39,20 @@ fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
     }
 }
 
-fn batch(is_reader: bool, push: impl FnOnce(&mut Outbox, Identity)) -> Batch {
+fn batch(push: impl FnOnce(&mut Outbox, Identity)) -> Batch {
     let to = member(1);
     let mut outbox = Outbox::default();
-    outbox.readers.extend(is_reader.then_some(to.instance));
     push(&mut outbox, to);
     outbox.pop().unwrap()
+}
+
+/// Returns the size of messages without deltas.
+fn whole_bytes(messages: impl IntoIterator<Item = ScopeMessage>) -> usize {
+    let mut bytes = Vec::new();
+    for message in messages {
+        encode(&mut bytes, &Message::Scoped(message));
+    }
+    bytes.len()
 }
 
 /// Decodes each item separately, because it may be alone in its packet.
@@ -74,7 +82,7 @@ fn deltas_lose_nothing() {
     let mut draws = (1..).map(fmix64);
     let mut off = || draws.next().filter(|draw| draw % 41 == 0).map_or(0, |draw| draw >> (draw % 64));
     let mut queued = Vec::new();
-    let batch = batch(true, |outbox, to| {
+    let batch = batch(|outbox, to| {
         for n in (0..20_000u64).map(|n| n.wrapping_sub(10_007)) {
             let scope = ScopeId::of(&off().to_string());
             let message = message(n.wrapping_add(9) / 50, n, &mut off);
@@ -91,8 +99,8 @@ fn deltas_lose_nothing() {
     assert!(batch.items().count() < 15_000, "too few were deltas");
 }
 
-/// Goal: deltas halve the size of a batch, and it still goes over TCP. Method: for each kind, as many messages as now fit into two
-/// datagrams.
+/// Goal: deltas halve the size of a batch, and it still goes over TCP. Method: for each kind, as many messages as fit into two
+/// datagrams as deltas.
 #[test]
 fn deltas_shorten_a_batch_that_still_goes_over_tcp() {
     for kind in 0..4 {
@@ -102,9 +110,10 @@ fn deltas_shorten_a_batch_that_still_goes_over_tcp() {
                 outbox.push_scoped(to, ScopeId::LOWEST, one);
             }
         };
-        let [short, whole] = [true, false].map(|is_reader| batch(is_reader, push));
-        assert!(2 * short.len() < whole.len(), "{} of {} bytes", short.len(), whole.len());
-        assert!(short.is_bulk() && whole.is_bulk());
+        let short = batch(push);
+        let whole = whole_bytes(bulk());
+        assert!(2 * short.len() < whole, "{} of {whole} bytes", short.len());
+        assert!(short.is_bulk());
     }
 }
 
@@ -117,9 +126,9 @@ fn an_atomic_batch_is_one_item() {
         Arc::make_mut(&mut record.value.spec).args = n.to_string().into();
     }
     let push = |outbox: &mut Outbox, to| outbox.push_atomic(to, ScopeId::LOWEST, puts.iter().cloned());
-    let [short, whole] = [true, false].map(|is_reader| batch(is_reader, push));
+    let short = batch(push);
     assert!(read(&short).iter().map(|(_, put)| put).eq(&puts));
-    assert!(short.items().count() == 1 && 2 * short.len() < whole.len());
+    assert!(short.items().count() == 1 && 2 * short.len() < whole_bytes(puts));
 }
 
 /// Goal: a small delta never expands to a large message.

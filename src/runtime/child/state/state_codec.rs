@@ -87,7 +87,7 @@ mod tests {
         assert!(error.contains("BTreeMap<u8, u8>"), "{error}");
     }
 
-    /// Goal: state that fitted under the limit in 0.1.1 still does. Method: addresses, with and without their type, and a limit that has
+    /// Goal: a state that fits under the limit in its plain form is handed over. Method: addresses, with and without their type, and a limit that has
     /// no room for their second forms.
     #[test]
     fn second_forms_do_not_make_a_state_too_large() {

@@ -8,7 +8,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::*;
-use crate::spec::Encoding;
 use crate::{BoxError, Child, ChildContext};
 
 /// A child with any arguments.
@@ -184,8 +183,8 @@ fn the_order_of_a_map_does_not_count() {
     let one = spec(outer()).unwrap();
     let other = spec(outer()).unwrap();
     assert_ne!(one.spec.args, other.spec.args);
-    assert!(one.is_equivalent_to(&other.clone().desired(Encoding::Exact)));
-    assert!(!one.is_equivalent_to(&other.desired(Encoding::Plain)), "they can't be compared without names");
+    assert!(one.is_equivalent_to(&other.to_desired()));
+    assert!(!one.is_equivalent_to(&other.to_reduced(false)), "they can't be compared without names");
 }
 
 /// A type of an earlier or later version of a service.
@@ -225,7 +224,7 @@ where
 {
     let spec = spec(old).unwrap();
     let read = |args: &[u8]| read::<With<U>>(Forms::of(args)).map(|With(value)| value);
-    (read(&spec.clone().desired(Encoding::Exact).args), read(&spec.desired(Encoding::Plain).args))
+    (read(&spec.to_desired().args), read(&spec.to_reduced(false).args))
 }
 
 fn old() -> Old {

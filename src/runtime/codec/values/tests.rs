@@ -13,7 +13,7 @@ use crate::proto::ScopeId;
 use crate::proto::crdt::EntryName;
 use crate::proto::wire::values::take_value;
 use crate::runtime::child::state::state_codec::{self, StateType};
-use crate::spec::{ChildSet, ChildSpec, Encoding, Forms};
+use crate::spec::{ChildSet, ChildSpec, Forms};
 use crate::{BoxError, Child, ChildContext};
 
 const SEEDS: u64 = 600;
@@ -36,9 +36,9 @@ fn spec<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> Result<Ch
     ChildSpec::new("set/job", &Job { value }).map_err(|error| error.to_string())
 }
 
-/// Returns the spec as it is stored when all nodes support this encoding.
-fn replicated(spec: &ChildSpec, encoding: Encoding) -> ChildSpec {
-    ChildSpec::of_desired(spec.id().clone(), &spec.to_desired(encoding))
+/// Returns the spec as a store may have it: without the order of maps, and without names unless `has_names` is set.
+fn replicated(spec: &ChildSpec, has_names: bool) -> ChildSpec {
+    ChildSpec::of_desired(spec.id().clone(), &spec.to_reduced(has_names))
 }
 
 /// Returns the spec's identity as a start-up child and in a set.
@@ -54,7 +54,10 @@ fn state<T: Serialize + DeserializeOwned>(value: &T, is_checked: bool) -> Result
 /// checked.
 fn arrivals<T: Clone + Serialize + DeserializeOwned + Send + 'static>(value: &T) -> Vec<Result<T, String>> {
     let once = |_| {
-        let arguments = |spec| replicated(&spec, Encoding::Exact).child::<Job<T>>().unwrap().value;
+        let arguments = |spec: ChildSpec| {
+            let replicated = ChildSpec::of_desired(spec.id().clone(), &spec.to_desired());
+            replicated.child::<Job<T>>().unwrap().value
+        };
         [
             write(value).map(|bytes| read(&bytes).unwrap()),
             state(value, true).map(|bytes| state_codec::read(&bytes).unwrap()),
@@ -122,10 +125,10 @@ fn generated_specs_are_equal_in_any_order_and_encoding() {
     for seed in 0..SEEDS {
         let Sample { value, reversed, has_set: false, .. } = sample(seed) else { continue };
         let (Ok(one), Ok(other)) = (spec(value.clone()), spec(reversed)) else { continue };
-        assert!(one.is_equivalent_to(&other.to_desired(Encoding::Exact)), "seed {seed}");
+        assert!(one.is_equivalent_to(&other.to_desired()), "seed {seed}");
         let forms = one.forms();
-        let released = replicated(&one, Encoding::Named);
-        assert!(one.is_equivalent_to(&released.to_desired(Encoding::Exact)) && one == released, "seed {seed}");
+        let released = replicated(&one, true);
+        assert!(one.is_equivalent_to(&released.to_desired()) && one == released, "seed {seed}");
         assert_eq!(identity(&one).0.plain, identity(&released).0.plain, "seed {seed}");
         if forms.identifying().is_none() || !forms.is_extended() {
             assert_eq!(identity(&one), identity(&released), "seed {seed}");
@@ -138,8 +141,8 @@ fn generated_specs_are_equal_in_any_order_and_encoding() {
             assert_eq!(read.is_err(), forms.is_extended(), "seed {seed}");
             assert!(read.into_iter().all(|read| spec(read.value).unwrap().forms().named == Some(named)), "seed {seed}");
         }
-        for encoding in [Encoding::Named, Encoding::Plain].into_iter().filter(|_| forms.plain.is_some()) {
-            assert_eq!(replicated(&one, encoding).child::<Job<Value>>().unwrap().value, value, "seed {seed}");
+        for has_names in [true, false].into_iter().filter(|_| forms.plain.is_some()) {
+            assert_eq!(replicated(&one, has_names).child::<Job<Value>>().unwrap().value, value, "seed {seed}");
         }
     }
 }
@@ -148,7 +151,7 @@ fn generated_specs_are_equal_in_any_order_and_encoding() {
 #[test]
 fn some_none_and_none_are_different_specs() {
     let [cleared, left] = [Some(None), None].map(|derived| spec(Patch { derived, by_hand: None }).unwrap());
-    assert!(!cleared.is_equivalent_to(&left.to_desired(Encoding::Exact)));
+    assert!(!cleared.is_equivalent_to(&left.to_desired()));
 }
 
 /// Goal: the plain bytes and the extensions stay as they are. Method: an ordered map and a `Some(None)`, byte by byte.
@@ -158,10 +161,10 @@ fn the_encodings_are_what_they_were() {
     let plain = Some(&b"\x02\x06unpack\x01\x03run\x02"[..]);
     let named = Some(&b"\x81\xa5value\x82\xa3run\x02\xa6unpack\x01"[..]);
     assert_eq!(steps.forms(), Forms { plain, named, order: Some(&[1, 0]) });
-    assert_eq!(replicated(&steps, Encoding::Named).forms(), Forms { plain, named, order: None });
+    assert_eq!(replicated(&steps, true).forms(), Forms { plain, named, order: None });
     let cleared = spec(Some(None::<u8>)).unwrap();
     assert_eq!(cleared.forms().named, Some(&b"\xc1\xff\x68\x6c\x9d\xe4\x17\x01\x81\xa5value\xc1\x04\xc0\x00"[..]));
-    assert_eq!(cleared.to_desired(Encoding::Named).args, b"\x01\x00"[..]);
+    assert_eq!(cleared.to_reduced(true).args, b"\x01\x00"[..]);
 }
 
 /// Goal: exact arguments may still change their type. Method: a field is added in front of a large ordered map and a `Some(None)`.

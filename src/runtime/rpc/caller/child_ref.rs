@@ -292,7 +292,7 @@ impl<R> CallChild<R> {
     }
 
     /// Attaches a name and a value, which the child reads with [`Received::metadata`](crate::Received::metadata). Use it for what is not
-    /// part of the request, such as the `traceparent` of a trace. Nodes of haulout 0.1.1 drop it.
+    /// part of the request, such as the `traceparent` of a trace.
     ///
     /// # Errors
     /// The call fails with [`Undelivered::Unwritable`] if the names and values exceed 1,024 bytes together, counting one more for each, or
@@ -331,7 +331,7 @@ impl<R> CallChild<R> {
     ///
     /// # Errors
     /// [`Undelivered::Refused`] if the key was [used for another request](CallError::is_key_conflict), if the reply exceeds 64 KiB, or if
-    /// the child is not an actor or runs on haulout 0.1.3 or earlier. Once an attempt has been [in doubt](CallError::InDoubt), only a reply
+    /// the child is not an actor. Once an attempt has been [in doubt](CallError::InDoubt), only a reply
     /// ends that: a later refusal is reported as in doubt too. Make the call again with the same key.
     ///
     /// # Example

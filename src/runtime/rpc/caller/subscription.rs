@@ -24,8 +24,7 @@ impl ChildRef {
     /// order and timeout. The stream itself has no timeout. If the child answers with a single reply, that is the only item.
     ///
     /// # Errors
-    /// As for [`call`](Self::call), and [`Undelivered::Unsupported`](crate::Undelivered::Unsupported) if the child's node or a client's
-    /// node is of haulout 0.1.1.
+    /// As for [`call`](Self::call).
     ///
     /// # Example
     /// ```no_run

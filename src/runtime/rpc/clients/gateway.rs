@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, watch};
 use super::client_requests::{self, Watch};
 use crate::error::ClientError;
 use crate::proto::ScopeId;
+use crate::proto::previous;
 use crate::runtime::rpc::LoopRequest;
 use crate::runtime::rpc::caller::child_ref::{Access, CALL_TIMEOUT};
 use crate::runtime::rpc::dispatcher::Dispatcher;
@@ -103,7 +104,7 @@ impl Gateway {
         known: Option<ChildStatus>,
     ) -> Result<ChildStatus, ClientError> {
         loop {
-            let watch = Watch { id: id.clone(), known: known.clone(), reads_suspended: true };
+            let watch = Watch { id: id.clone(), known: known.clone(), reads_suspended: previous::True };
             let result = tokio::select! {
                 biased;
                 result = self.ask(watch, Duration::MAX) => result,

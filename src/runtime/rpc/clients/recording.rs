@@ -135,7 +135,7 @@ impl Drop for Recording {
     }
 }
 
-/// Returns whether the node has answered. One of 0.1.6 refuses the report, and the change is made all the same.
+/// Returns whether the node has answered. The change is made all the same if it has not.
 async fn report(gateway: &Arc<Gateway>, report: ReportChange, within: Duration) -> bool {
     matches!(gateway.ask(report, within).await, Ok(()) | Err(ClientError::Refused(_)))
 }

@@ -98,20 +98,6 @@ fn the_higher_revision_survives_a_partition() {
     }
 }
 
-/// Goal: sets are applied while a 0.1.0 node is in the scope, but no revision is stored. Method: one joins after a revision was stored; a
-/// lower revision is then accepted.
-#[test]
-fn no_revision_is_stored_with_a_node_of_0_1_0() {
-    let mut nodes = Nodes::settled(2);
-    assert_eq!(apply(&mut nodes, 0, 5, vec![spec("set/a")]), applied(1, 0, 0, 0));
-    nodes.nodes.push(Nodes::old_node(2, nodes.now));
-    nodes.run_until(|nodes| nodes.nodes.iter().all(|node| node.active().len() == 2));
-    nodes.run_for(A_WHILE);
-    assert_eq!(apply(&mut nodes, 1, 4, vec![spec("set/b")]), applied(1, 0, 1, 0));
-    nodes.run_for(A_WHILE);
-    assert_eq!(["set/a", "set/b"].map(|id| nodes.runs_of(id).len()), [0, 1]);
-}
-
 /// Goal: a large set does not block the node. Method: count the children that each timer call starts.
 #[test]
 fn each_turn_starts_a_limited_number_of_children() {

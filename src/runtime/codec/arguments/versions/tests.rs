@@ -175,6 +175,6 @@ fn a_missing_child_is_rebuilt_after_its_sibling() {
         ];
         let rebuilt = as_written_before(&compared, false).unwrap();
         assert_eq!(revision(&rebuilt), revision(held));
-        assert!(rebuilt[1].is_equivalent_to(&held[1].to_desired(crate::spec::Encoding::Exact)));
+        assert!(rebuilt[1].is_equivalent_to(&held[1].to_desired()));
     }
 }

@@ -1,20 +1,20 @@
-//! The capabilities of a member, and the other parts of its record that were added after 0.1.0.
+//! The parts of a member record that haulout stores as reserved labels.
 //!
-//! They are stored as reserved labels, because 0.1.0 passes labels on unchanged but would reject a record with an extra field.
-
-use serde::{Deserialize, Serialize};
+//! A node passes unknown labels on unchanged, but would reject a record with an extra field. So a new fact about a member is a new part.
 
 use super::records::{MemberRecord, RECORD_BYTES_MAX, record_bytes};
-use crate::spec::{EXCLUSIVE, KEEP_STATE, Kind, NAME_BYTES_MAX, ON_DEMAND, SUSPENDED, Spec};
+use crate::spec::{Kind, NAME_BYTES_MAX};
 
 /// The prefix of reserved labels. Users can neither see them nor select by them.
 const RESERVED: &str = "haulout:";
-/// One label with this name for each capability that 0.1.1 knows.
-const CAN: &str = "haulout:can";
-/// All later capabilities, as a hexadecimal bit set with bit 0 for the first of them. Unknown bits are ignored. In front of it are
-/// parts like `name=value,`, of which unknown ones are ignored too, and in front of all [`DRAINED`] if the member is drained.
+/// Parts like `name=value,`, of which unknown ones are ignored, and then the member's flags in hexadecimal. [`DRAINED`] is in front of
+/// all, if the member is drained.
 const FEATURES: &str = "haulout:features";
+/// The flag that says that the member tries children apart that may have ended a process. The user can turn that off.
+const QUARANTINE: u32 = 1 << 11;
 const DRAINED: &str = "drained,";
+/// The part with the member's protocol number.
+const PROTOCOL: &str = "protocol=";
 /// The part with the member's [`StoreLabel`].
 const STORE: &str = "store=";
 /// The part with one hexadecimal digit for every four of the member's kinds, whose bits say which of them use the store.
@@ -51,127 +51,6 @@ const CONTESTED: &str = "haulout:contested";
 /// The stage up to which a leaving member drains its children, while later stages have to wait.
 const LEAVES: &str = "haulout:leaves";
 
-/// A feature that older versions lack. Add new variants at the end, because their order is part of the wire format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Capability {
-    /// Reads arguments that include field names.
-    NamedArguments,
-    /// Keeps start-up children in line with the members' lists.
-    FollowedLists,
-    /// Transfers state in chunks, with flow control, and reports state that was lost.
-    StateTransfer,
-    /// Reads the encoding in which every value arrives exactly as it was written.
-    ExactValues,
-    /// Reports on request whether its connections for calls are being served, and when a request has been taken.
-    CallChecks,
-    /// Starts children that a call waits for in extra start slots.
-    StartReserve,
-    /// Runs on-demand children, and starts them for clients.
-    OnDemand,
-    /// Answers requests with streams, and relays those to clients.
-    Streams,
-    /// Answers the requests of operators, and passes the metadata of a request to its child.
-    Admin,
-    /// Refuses an on-demand call that is for another kind than its child.
-    KindChecks,
-    /// Answers the wake calls that announce durable messages.
-    WakeCalls,
-    /// Regards a member that lingers as the owner of the on-demand children that no other member may own.
-    Lingering,
-    /// Exchanges evidence of downs, regards a flapping member as a reserve, and spreads a group regardless of its declines.
-    Evidence,
-    /// Tries children apart that may have ended a process. A node lacks it if the user has turned the quarantine off.
-    Quarantine,
-    /// Tries suspects together on new processes while a deploy may be the cause, and takes convictions back after other crashes.
-    LenientTrials,
-    /// Knows the error for an overload, and takes the deadlines of the calls that wait for a start.
-    Shedding,
-    /// Sends its claims on a child directly to the members that follow it.
-    Followers,
-    /// Knows suspended children, and follows the preferences of moved ones.
-    Overrides,
-    /// Refuses no calls in front of a full inbox whose node has shedding off.
-    OptionalShedding,
-    /// Counts a child that has moved to it with its old load, until that shows.
-    OldLoads,
-    /// Reads the preference of a child that waits for its node as the name of a node.
-    MovesByName,
-    /// Knows that an unused actor may stay on a member that does not own it, and end with that member's leave.
-    ParkedActors,
-}
-
-impl Capability {
-    /// The newest capability.
-    const LAST: Capability = Capability::ParkedActors;
-    /// The newest capability of each release from 0.1.1 on. A release adds its entry here.
-    const LAST_OF_RELEASES: [Capability; 8] = [
-        Capability::FollowedLists,
-        Capability::Admin,
-        Capability::WakeCalls,
-        Capability::WakeCalls,
-        Capability::Lingering,
-        Capability::Quarantine,
-        Capability::Overrides,
-        Capability::MovesByName,
-    ];
-    /// The capabilities of 0.1.1 with their label values, which must never change.
-    const LABELLED: [(Capability, &str); 2] =
-        [(Capability::NamedArguments, "named-arguments"), (Capability::FollowedLists, "followed-lists")];
-}
-
-/// A set of capabilities. A handshake carries it as a bit set, in which unknown bits are ignored.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Capabilities(u32);
-
-impl Capabilities {
-    /// All capabilities of this version.
-    pub const ALL: Capabilities = Capabilities((2 << Capability::LAST as u8) - 1);
-    /// The capabilities of 0.1.1.
-    pub const V0_1_1: Capabilities = Capabilities((1 << Capability::LABELLED.len()) - 1);
-
-    /// Returns the capabilities of the release 0.1.`patch`, or `None` if that is not an earlier release.
-    pub fn of_release(patch: u8) -> Option<Capabilities> {
-        let Some(index) = patch.checked_sub(1) else { return Some(Capabilities::default()) };
-        let last = Capability::LAST_OF_RELEASES.get(usize::from(index))?;
-        Some(Capabilities((2 << *last as u8) - 1))
-    }
-
-    /// Whether the set contains a capability.
-    pub const fn has(self, capability: Capability) -> bool {
-        self.0 & (1 << capability as u8) != 0
-    }
-
-    /// Returns the intersection of two sets.
-    #[must_use]
-    pub const fn and(self, other: Capabilities) -> Capabilities {
-        Capabilities(self.0 & other.0)
-    }
-
-    /// Whether the member understands child options in a node selector. This has no label of its own, because it came in the same version
-    /// as `FollowedLists` and the number of labels is limited.
-    pub const fn knows_options(self) -> bool {
-        self.has(Capability::FollowedLists)
-    }
-
-    /// Whether the member can run a child with the options of this spec. Always `false` for an option that this version does not know.
-    pub(crate) fn knows_options_of(self, spec: &Spec) -> bool {
-        // An exclusive child also needs a lease, which only members that know the option have.
-        let knows = |option: &str| match option {
-            EXCLUSIVE => true,
-            KEEP_STATE => self.has(Capability::StateTransfer),
-            ON_DEMAND => self.has(Capability::OnDemand),
-            _ => option.starts_with(SUSPENDED) && self.has(Capability::Overrides),
-        };
-        !spec.has_options() || self.knows_options() && spec.shared_options().all(knows)
-    }
-
-    /// Returns the set without this capability.
-    #[must_use]
-    pub const fn without(self, capability: Capability) -> Capabilities {
-        Capabilities(self.0 & !(1 << capability as u8))
-    }
-}
-
 /// What a member publishes about its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreLabel {
@@ -181,7 +60,7 @@ pub struct StoreLabel {
     pub has_lease: bool,
     /// Whether it may hold changes from a member without the store, which the store has not confirmed.
     pub is_backfilling: bool,
-    /// Whether its loads and saves fail, or have not worked again for long enough. 0.1.2 never says so.
+    /// Whether its loads and saves fail, or have not worked again for long enough.
     pub is_failing: bool,
 }
 
@@ -195,13 +74,13 @@ pub(crate) enum HostBlame {
     Confirmed,
 }
 
-/// The labels that a record must have left for the capabilities and the store of a member.
+/// The labels that a record must have left for the reserved labels of a member with a store.
 pub(crate) const LABELS_FOR_STORE: usize = 4;
 /// The bytes that it must have left for them.
 pub(crate) const BYTES_FOR_STORE: usize = 192;
 
 impl MemberRecord {
-    /// Publishes the member's store. Call after [`add_capabilities`](Self::add_capabilities), with room for [`LABELS_FOR_STORE`] and
+    /// Publishes the member's store. Call after [`add_features`](Self::add_features), with room for [`LABELS_FOR_STORE`] and
     /// [`BYTES_FOR_STORE`].
     pub(crate) fn set_store(&mut self, store: StoreLabel) {
         let StoreLabel { id, has_lease, is_backfilling, is_failing } = store;
@@ -217,7 +96,7 @@ impl MemberRecord {
         let has_room = record_bytes(&self.version, &self.kinds, &self.labels) + 2 * DRAINED.len() <= RECORD_BYTES_MAX;
         if let Some((_, value)) = self.labels.iter_mut().find(|(name, _)| name == FEATURES) {
             let rest = value.strip_prefix(DRAINED).unwrap_or(value);
-            *value = if is_drained && has_room { format!("{DRAINED}{rest:0>7}") } else { rest.into() };
+            *value = if is_drained && has_room { format!("{DRAINED}{rest}") } else { rest.into() };
         }
     }
 
@@ -372,14 +251,15 @@ impl MemberRecord {
 
     fn set_part(&mut self, name: &str, value: &str) {
         if let Some((_, features)) = self.labels.iter_mut().find(|(label, _)| label == FEATURES) {
-            let (parts, bits) = features.rsplit_once(',').unwrap_or(("", features));
+            let (parts, flags) = features.rsplit_once(',').unwrap_or(("", features));
             let others = parts.split_terminator(',').filter(|part| !part.starts_with(name));
             let others: String = others.flat_map(|part| [part, ","]).collect();
-            *features = format!("{others}{name}{value},{bits:0>7}");
+            *features = format!("{others}{name}{value},{flags}");
         }
     }
 
-    /// Whether the record has enough bytes left for all that its member may ever publish. Call it before the first part is set.
+    /// Whether the record has enough bytes left for all that its member may ever publish. Call it right after
+    /// [`add_features`](Self::add_features).
     pub(crate) fn has_room_for_all_parts(&self, types: &[Vec<Kind>]) -> bool {
         let digits = self.kinds.len().div_ceil(4);
         let of_kinds = [LOADS, ACTORS, BLAMED, CONFIRMED].map(|name| name.len() + digits + 1);
@@ -406,43 +286,32 @@ impl MemberRecord {
         true
     }
 
-    /// Announces this node's capabilities and the hash of its start-up children. Returns whether all labels fit. For any that don't, other
-    /// members treat the node like 0.1.0.
-    pub fn add_capabilities(&mut self, mut capabilities: Capabilities, list: u64) -> bool {
-        let wanted = capabilities;
-        if capabilities.has(Capability::FollowedLists) && list != 0 {
-            let is_added = self.add_reserved(LIST, &format!("{list:016x}"));
-            if !is_added {
-                capabilities = capabilities.without(Capability::FollowedLists);
-            }
+    /// Adds the labels that every record needs. `list` is the hash of the member's start-up children. The caller checks that they fit.
+    pub(crate) fn add_features(&mut self, protocol_number: u16, mut flags: u32, has_quarantine: bool, list: u64) {
+        if list != 0 {
+            self.labels.push((LIST.into(), format!("{list:016x}")));
         }
-        for (capability, value) in Capability::LABELLED {
-            if capabilities.has(capability) {
-                self.add_reserved(CAN, value);
-            }
+        flags &= !QUARANTINE;
+        if has_quarantine {
+            flags |= QUARANTINE;
         }
-
-        // The later capabilities build on those of 0.1.1.
-        let later = capabilities.0 >> Capability::LABELLED.len();
-        if later != 0 && self.capabilities() == Capabilities::V0_1_1 {
-            self.add_reserved(FEATURES, &format!("{later:x}"));
-        }
-        self.capabilities() == wanted
+        self.labels.push((FEATURES.into(), format!("{PROTOCOL}{protocol_number},{flags:07x}")));
     }
 
-    /// Returns the member's capabilities.
-    pub fn capabilities(&self) -> Capabilities {
-        // A later version may have more bits than fit here. The last digits hold the known ones.
-        let digits = self.label(FEATURES).and_then(|value| value.get(value.len().saturating_sub(7)..));
-        let later = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0);
+    /// Returns the member's protocol number, if it has published one.
+    pub(crate) fn protocol_number(&self) -> Option<u16> {
+        self.part(PROTOCOL)?.parse().ok()
+    }
 
-        let mut bits = later << Capability::LABELLED.len();
-        for (capability, label) in Capability::LABELLED {
-            if self.labels.iter().any(|(name, value)| name == CAN && value == label) {
-                bits |= 1 << capability as u8;
-            }
-        }
-        Capabilities(bits).and(Capabilities::ALL)
+    /// Returns the member's flags.
+    pub(crate) fn flags(&self) -> u32 {
+        let digits = self.label(FEATURES).and_then(|features| features.rsplit(',').next());
+        digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0)
+    }
+
+    /// Whether the member tries children apart that may have ended a process.
+    pub(crate) fn has_quarantine(&self) -> bool {
+        self.flags() & QUARANTINE != 0
     }
 
     /// Returns the hash of the member's start-up children, or 0 if it has none.
@@ -492,7 +361,7 @@ impl MemberRecord {
         u64::from_str_radix(self.label(name)?, 16).ok()
     }
 
-    /// Iterates over all labels but the one with the later capabilities, the store and the other parts.
+    /// Iterates over all labels but the one with the flags and the parts.
     pub(crate) fn labels_but_features(&self) -> impl Iterator<Item = &(String, String)> {
         self.labels.iter().filter(|(name, _)| name != FEATURES)
     }
@@ -506,41 +375,24 @@ impl MemberRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::crdt::records::LABELS_MAX;
     use crate::proto::testing::member_record;
 
-    /// Goal: capabilities reach other members and are hidden from users. Method: a record with one user label, and one with so many that no
-    /// other label fits.
+    /// Goal: reserved labels reach other members and are hidden from users.
     #[test]
-    fn capabilities_are_labels_that_users_do_not_see() {
-        let mut record = member_record();
-        record.labels = vec![("zone".into(), "b".into())];
-        record.add_capabilities(Capabilities::ALL, 7);
-        assert_eq!((record.capabilities(), record.list()), (Capabilities::ALL, 7));
-        assert_eq!(record.labels_of_user().count(), 1);
-        assert!(!record.is_too_large());
+    fn users_do_not_see_reserved_labels() {
+        for has_quarantine in [true, false] {
+            let mut record = member_record();
+            record.labels = vec![("zone".into(), "b".into())];
+            record.add_features(2, 0xf_ffff, has_quarantine, 7);
+            assert_eq!((record.protocol_number(), record.list()), (Some(2), 7));
+            assert_eq!((record.has_quarantine(), record.flags() | QUARANTINE), (has_quarantine, 0xf_ffff));
+            assert_eq!(record.labels_of_user().count(), 1);
 
-        for stage in [Some(-1), Some(3), None] {
-            record.set_leave_stage(stage);
-            assert_eq!((record.leave_stage(), record.labels_of_user().count()), (stage, 1));
+            for stage in [Some(-1), Some(3), None] {
+                record.set_leave_stage(stage);
+                assert_eq!((record.leave_stage(), record.labels_of_user().count()), (stage, 1));
+            }
         }
-
-        record.labels = (0..LABELS_MAX).map(|n| (n.to_string(), String::new())).collect();
-        record.add_capabilities(Capabilities::ALL, 7);
-        assert_eq!((record.capabilities(), record.labels.len()), (Capabilities::default(), LABELS_MAX));
-        // A node that can't announce its list does not claim to follow lists.
-        record.labels.pop();
-        record.add_capabilities(Capabilities::ALL.without(Capability::NamedArguments), 7);
-        assert_eq!((record.capabilities(), record.list()), (Capabilities::default(), 7));
-    }
-
-    /// Goal: the simulator can play every earlier release, with the bits that it has really sent.
-    #[test]
-    fn each_release_has_its_capabilities() {
-        let this_patch: u8 = env!("CARGO_PKG_VERSION_PATCH").parse().unwrap();
-        let bits: Vec<u32> = (0..this_patch).map(|patch| Capabilities::of_release(patch).unwrap().0).collect();
-        assert_eq!(bits, [0, 0x3, 0x1ff, 0x7ff, 0x7ff, 0xfff, 0x3fff, 0x3_ffff, 0x1f_ffff]);
-        assert_eq!(Capabilities::of_release(this_patch), None);
     }
 
     /// Goal: the parts of the label do not disturb each other, whatever their order. Method: all of them are set twice and read back.
@@ -548,7 +400,7 @@ mod tests {
     fn the_parts_of_the_features_label_are_independent() {
         let kinds = ["a", "b", "c", "d", "e"].map(|name| Kind::new(name).unwrap());
         let mut record = MemberRecord { kinds: kinds.to_vec(), draining: true, ..member_record() };
-        record.add_capabilities(Capabilities::ALL, 0);
+        record.add_features(2, 0, true, 0);
         assert_eq!((record.types(), record.loading_kinds().count()), (None, 0));
         assert_eq!(record.version_appeared(), record.joined);
         record.set_version_appeared(0xab);
@@ -567,7 +419,8 @@ mod tests {
             assert_eq!((record.host_blame(&kinds[0]), record.host_blame(&kinds[4])), (HostBlame::None, blame));
             assert_eq!(record.loading_kinds().count(), 2 + usize::from(is_set));
             assert_eq!(record.version_appeared(), 0xab);
-            assert_eq!((record.types(), record.capabilities()), (Some(vec![3, 1, 2, 3, 4]), Capabilities::ALL));
+            assert_eq!(record.types(), Some(vec![3, 1, 2, 3, 4]));
+            assert_eq!((record.protocol_number(), record.flags()), (Some(2), QUARANTINE));
         }
     }
 
@@ -579,7 +432,7 @@ mod tests {
         let filled = |bytes: usize| {
             let labels = vec![("filler".to_owned(), "x".repeat(bytes))];
             let mut record = MemberRecord { kinds: kinds.clone(), labels, draining: true, ..member_record() };
-            record.add_capabilities(Capabilities::ALL, 1);
+            record.add_features(2, 0, true, 1);
             record
         };
         let sizes = Vec::from_iter(0..RECORD_BYTES_MAX);
@@ -610,22 +463,5 @@ mod tests {
         assert!(record.is_drained() && record.is_flapping() && record.is_lingering() && record.types().is_some());
         assert_eq!((record.actor_kinds().count(), record.loading_kinds().count()), (200, 200));
         assert_eq!((record.host_blame(&kinds[199]), record.version_appeared()), (HostBlame::Confirmed, u64::MAX - 1));
-    }
-
-    /// Goal: capabilities after 0.1.1 share one label, and a later version can add more. Method: room for all but that label; then a value
-    /// with more bits than this version knows.
-    #[test]
-    fn later_capabilities_share_one_label() {
-        let mut record = member_record();
-        record.labels = (2..LABELS_MAX).map(|n| (n.to_string(), String::new())).collect();
-        assert!(!record.add_capabilities(Capabilities::ALL, 0));
-        assert_eq!(record.capabilities(), Capabilities::V0_1_1);
-
-        record.labels[0] = (FEATURES.into(), "ffffffffffffffffffffffffffffff".into());
-        assert_eq!(record.capabilities(), Capabilities::ALL);
-        record.labels[0].1 = "1".into();
-        assert!(
-            record.capabilities().has(Capability::StateTransfer) && !record.capabilities().has(Capability::ExactValues)
-        );
     }
 }

@@ -1,0 +1,132 @@
+//! Announces this release's [`Protocol`], finds out that of a peer, and says why a peer of another protocol is refused.
+
+use super::crdt::MemberRecord;
+use super::crdt::records::record_bytes;
+use super::previous::{self, OUTDATED_RELEASES, RELEASE};
+use super::wire::{Message, Protocol};
+use crate::error::JoinScopeError;
+
+/// The messages that follow the Hello or its answer in the same frame, or that make up the third frame of a connection for calls.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Extras {
+    /// See [`Message::CallBack`].
+    pub(crate) call_back: Option<u64>,
+    /// See [`Message::Settled`].
+    pub(crate) is_settled: Option<bool>,
+    /// `None` if the messages do not show the protocol.
+    pub(crate) protocol: Option<Protocol>,
+}
+
+impl Extras {
+    /// Reads messages up to the first unknown one, so that a later release can append more.
+    pub(crate) fn read(mut bytes: &[u8]) -> Self {
+        let mut extras = Extras::default();
+        while let Ok((message, rest)) = postcard::take_from_bytes(bytes) {
+            match message {
+                Message::CallBack(number) => extras.call_back = Some(number),
+                Message::Settled(is_settled) => extras.is_settled = Some(is_settled),
+                Message::Capabilities(bits) => extras.protocol = Some(previous::protocol_of_capabilities(bits)),
+                Message::Protocol(protocol) => extras.protocol = Some(protocol),
+                _ => break,
+            }
+            bytes = rest;
+        }
+        extras
+    }
+
+    /// Returns the protocol of the other end of a connection for calls. On those, every accepted release shows its protocol.
+    pub(crate) fn protocol_of_caller(&self) -> Protocol {
+        self.protocol.unwrap_or(Protocol::OUTDATED)
+    }
+}
+
+/// Returns the messages that show this release's protocol at the end of a frame of a handshake.
+pub(crate) fn announcement(carries_calls: bool) -> &'static [Message] {
+    if carries_calls {
+        &[previous::CALL_CAPABILITIES, Message::Protocol(Protocol::CURRENT)]
+    } else {
+        &[Message::Protocol(Protocol::CURRENT)]
+    }
+}
+
+/// Adds this release's protocol to a new member record, with the other reserved labels that every record needs.
+///
+/// # Errors
+/// [`JoinScopeError::RecordTooLarge`] if the labels do not fit. Without them, the other members would take this node for outdated.
+pub(crate) fn announce_in(record: &mut MemberRecord, has_quarantine: bool, list: u64) -> Result<(), JoinScopeError> {
+    let bytes = record_bytes(&record.version, &record.kinds, &record.labels);
+    let labels = record.labels.len();
+    previous::add_capability_labels(record);
+    record.add_features(Protocol::CURRENT.0, previous::RECORD_FLAGS, has_quarantine, list);
+    if record.is_too_large() {
+        return Err(JoinScopeError::RecordTooLarge { bytes, labels });
+    }
+    Ok(())
+}
+
+/// Returns the protocol of a member.
+pub(crate) fn protocol_of(record: &MemberRecord) -> Protocol {
+    match record.protocol_number() {
+        Some(number) => Protocol(number),
+        None => previous::protocol_of_record(record),
+    }
+}
+
+/// Says what is wrong with a peer whose protocol is not accepted, and what to do. The text follows the name of the peer.
+pub(crate) fn explain(theirs: Protocol) -> String {
+    if theirs.is_outdated() {
+        format!(
+            "runs haulout {OUTDATED_RELEASES}, which can't work beside this release: upgrade through {RELEASE}, or stop all nodes \
+             and upgrade them together"
+        )
+    } else {
+        "runs a haulout that is two or more releases ahead: upgrade through each release in turn, or stop all nodes and upgrade them \
+         together"
+            .into()
+    }
+}
+
+/// Says the same about a member whose record shows no accepted protocol.
+pub(crate) fn explain_outdated_member(name: &str) -> String {
+    format!("{name} {}. {}", explain(Protocol::OUTDATED), previous::LABELS_ADVICE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::wire;
+
+    fn encoded(messages: &[Message]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for message in messages {
+            wire::encode(&mut bytes, message);
+        }
+        bytes
+    }
+
+    /// Goal: each release is recognised in the handshake of a connection for calls. Method: what earlier and later releases send there.
+    #[test]
+    fn the_protocol_of_a_caller_is_found() {
+        let mut with_unknown_message = encoded(&[Message::Protocol(Protocol(3))]);
+        with_unknown_message.extend([0x7f, 1, 2]);
+        let cases = [
+            (Vec::new(), Protocol::OUTDATED),
+            (encoded(&[Message::Capabilities(0x1f_ffff)]), Protocol::OUTDATED),
+            (encoded(&[Message::Capabilities(0x3f_ffff)]), Protocol::PREVIOUS),
+            (encoded(announcement(true)), Protocol::CURRENT),
+            (with_unknown_message, Protocol(3)),
+        ];
+        for (bytes, protocol) in cases {
+            assert_eq!(Extras::read(&bytes).protocol_of_caller(), protocol, "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn the_number_follows_the_other_extras() {
+        let mut bytes = encoded(&[Message::CallBack(7)]);
+        assert_eq!(Extras::read(&bytes), Extras { call_back: Some(7), ..Extras::default() });
+        bytes.extend(encoded(announcement(false)));
+        let expected = Extras { call_back: Some(7), is_settled: None, protocol: Some(Protocol::CURRENT) };
+        assert_eq!(Extras::read(&bytes), expected);
+    }
+}

@@ -1,0 +1,99 @@
+//! The members that run another release of haulout.
+//!
+//! A member of a release before the previous one is *outdated*. A node does not settle beside such a member. But an outdated node may join
+//! later, because its Hello does not show its release. It then counts like any member: it owns children, and is asked before each start.
+//! If it were ignored, it would run a second copy of every child.
+
+use super::{Member, Roster};
+use crate::logging::line;
+use crate::proto::negotiation;
+
+impl Roster {
+    /// Returns another member that is outdated and has not left.
+    pub(crate) fn outdated_member(&self) -> Option<&Member> {
+        let mut others = self.others().map(|(_, member)| member);
+        others.find(|member| member.protocol.is_outdated() && !member.record.left)
+    }
+
+    /// Whether a member that has not left runs the previous release.
+    #[allow(dead_code, reason = "each release has other decisions in `previous` that need this, or none")]
+    pub(crate) fn has_previous(&self) -> bool {
+        self.others().any(|(_, member)| member.protocol.is_previous() && !member.record.left)
+    }
+}
+
+pub(super) fn log_if_outdated(member: &Member) {
+    if member.protocol.is_outdated() {
+        line!(
+            SCOPE,
+            [addr = member.addr, reason = negotiation::explain_outdated_member(&member.record.name)],
+            error!(%addr, %reason, "a member runs an outdated haulout, and no node starts up beside it; see the reason")
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::error::Unavailable;
+    use crate::proto::testing::{Nodes, SCOPE, spec};
+    use crate::proto::{Command, Reply, ScopeId};
+
+    /// The flags of 0.1.8, and those of 0.1.9.
+    const OUTDATED: &str = "007ffff";
+    const PREVIOUS: &str = "00fffff";
+
+    /// Makes a node publish a record without a protocol number, and with these flags.
+    fn publish_flags(nodes: &mut Nodes, node: usize, flags: &str) {
+        let (scope, cx) = nodes.scope_with_context(node);
+        scope.roster.change_me(cx, &mut scope.table, |record| {
+            record.labels.retain(|(name, _)| name != "haulout:features");
+            record.labels.push(("haulout:features".into(), flags.into()));
+        });
+        nodes.carry_all();
+    }
+
+    fn add_node(nodes: &mut Nodes) {
+        nodes.nodes.push(Nodes::node(nodes.nodes.len(), "haulout", nodes.now));
+        nodes.carry_all();
+    }
+
+    fn await_ready(nodes: &mut Nodes, node: usize) -> Reply {
+        nodes.call_and_wait(node, Command::AwaitReady { scope: ScopeId::of(SCOPE) })
+    }
+
+    /// Goal: a node runs nothing beside an outdated member, says why at once, and takes the children over when that member has gone.
+    #[test]
+    fn a_node_settles_only_when_the_outdated_member_has_gone() {
+        let mut nodes = Nodes::settled(1);
+        publish_flags(&mut nodes, 0, OUTDATED);
+        let ids = Vec::from_iter((0..20).map(|number| format!("child-{number}")));
+        for id in &ids {
+            nodes.start(0, spec(id));
+        }
+
+        let began = nodes.now;
+        add_node(&mut nodes);
+        assert!(matches!(await_ready(&mut nodes, 1), Reply::Unavailable(Unavailable::OutdatedMember)));
+        assert!(nodes.now.since(began) < Duration::from_secs(1));
+        nodes.run_for(Duration::from_secs(60));
+        assert!(nodes.started.iter().all(|(node, ..)| *node == 0));
+        let (_, reason) = &nodes.nodes[1].unsettled_scopes()[0];
+        assert!(reason.starts_with("127.0.0.1:7946 runs haulout 0.1.8 or earlier"), "{reason}");
+
+        nodes.begin(0, Command::Leave { timeout: Duration::from_secs(5) });
+        nodes.run_for(Duration::from_secs(60));
+        assert!(matches!(await_ready(&mut nodes, 1), Reply::Ready));
+        assert!(ids.iter().all(|id| matches!(nodes.runs_of(id)[..], [(1, _)])));
+    }
+
+    #[test]
+    fn a_node_settles_beside_the_previous_release() {
+        let mut nodes = Nodes::settled(1);
+        publish_flags(&mut nodes, 0, PREVIOUS);
+        add_node(&mut nodes);
+        assert!(matches!(await_ready(&mut nodes, 1), Reply::Ready));
+        assert!(nodes.scope(1).roster.has_previous() && !nodes.scope(0).roster.has_previous());
+    }
+}
