@@ -2,7 +2,7 @@
 
 /// Defines a field-less enum with `ALL`, `statement`, `Display` (in kebab case) and `FromStr` (in any usual spelling).
 ///
-/// `New = Old` keeps the released name of a variant working, in code and in scenario files. Variants that were merged have several.
+/// `New = Old` keeps the released name of a variant working in `FromStr`, for scenario files. Variants that were merged have several.
 macro_rules! named {
     ($(#[$meta:meta])* $vis:vis enum $name:ident { $($(#[doc = $doc:literal])* $variant:ident $(= $former:ident)*,)* }) => {
         $(#[$meta])*
@@ -14,12 +14,6 @@ macro_rules! named {
         impl $name {
             /// All variants, in order.
             pub const ALL: [$name; [$(stringify!($variant)),*].len()] = [$($name::$variant),*];
-
-            $($(
-                #[doc(hidden)]
-                #[allow(non_upper_case_globals, reason = "it stands for a variant")]
-                pub const $former: $name = $name::$variant;
-            )*)*
 
             /// Returns the description of the variant. For a rule, that is the first paragraph of its documentation.
             #[cfg(any(test, feature = "simulation"))]

@@ -98,11 +98,10 @@ impl Rule {
 mod tests {
     use super::*;
 
-    /// Goal: scenario files and programs that were written for a release still name the same rules.
+    /// Goal: scenario files that were written for a release still name the same rules.
     #[test]
     fn former_names_still_work() {
         assert_eq!("who-looks-lives".parse(), Ok(Rule::ProbersAreAlive));
-        assert_eq!(Rule::SequelsOnlyToReaders, Rule::DeltasOnlyToReaders);
     }
 
     /// Goal: `haulout-sim list rules` prints the statement of each rule, without the rest of its entry.

@@ -86,8 +86,7 @@ subject! {
 
     /// A node joins a seed only after datagrams have passed in both directions.
     ///
-    /// Without it: A node behind a firewall becomes a member, and all others wait for its answers. This happens only if
-    /// `Rule::JoinersMustReceiveUdp` is disabled too, because either rule prevents it.
+    /// Without it: A node behind a firewall becomes a member, and all others wait for its answers.
     ///
     /// - Protects: progress
     /// - Code: `src/proto/admission.rs` `steps`; `src/proto/endpoint/handshake.rs` `send_hello`, `read_request`
@@ -95,29 +94,6 @@ subject! {
     /// - Profile: `swarm`
     /// - Unnoticed in random runs: every start round waits for an unreachable new node until it is declared down, so children start late
     DatagramsBeforeJoin,
-
-    /// A node that dials to join is admitted only if datagrams reach it.
-    ///
-    /// Without it: A node behind a firewall becomes a member, and all others wait for its answers. This happens only if
-    /// `Rule::DatagramsBeforeJoin` is disabled too, because either rule prevents it.
-    ///
-    /// - Protects: progress
-    /// - Code: `src/proto/compat/pending_joins.rs` `needs_check`
-    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_without_udp_delays_no_start`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: as without `Rule::DatagramsBeforeJoin`; a node that visits its seeds first does not need it
-    JoinersMustReceiveUdp = DiallersAreHeard,
-
-    /// If its seeds do not call back, a node joins only after it has received an unsolicited datagram from another member.
-    ///
-    /// Without it: A node that can receive only replies joins a 0.1.0 cluster, declares all others down about 18 s later, and runs a second
-    /// copy of every child.
-    ///
-    /// - Protects: safety
-    /// - Code: `src/proto/admission.rs` `steps`; `src/proto/compat/greeting_packets.rs` `defers_membership`
-    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_without_unsolicited_udp_is_not_admitted`
-    /// - Profile: `swarm`
-    GreetedBeforeJoin,
 
     /// While DNS does not answer, seeds are contacted at their last resolved addresses.
     ///

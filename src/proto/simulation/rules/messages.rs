@@ -221,18 +221,6 @@ subject! {
     /// - Part of: A11 in `docs/internals/messages.md`
     UncalledRunsFetch,
 
-    /// A member that does not know durable messages gets no wake calls.
-    ///
-    /// Without it: A child on an older node reads a wake call as a request.
-    ///
-    /// - Protects: safety
-    /// - Code: `src/proto/rpc/connections.rs` `unsupported`
-    /// - Test: `sim/tests/rules/store/messages.rs` `an_older_node_gets_no_wake_call`
-    /// - Scenario: `sim/regressions/message-waits-for-an-upgrade.toml`
-    /// - Profile: `messages`
-    /// - Part of: A12 in `docs/internals/messages.md`
-    WakeCallsNeedCapability = KnocksNeedCapability,
-
     /// Deleting the state of a child cancels its alarms.
     ///
     /// Without it: An alarm brings a deleted child back.

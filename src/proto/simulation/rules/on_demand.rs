@@ -477,17 +477,6 @@ subject! {
     /// - Unnoticed in random runs: the partition excuses the second run
     UnknownMembersAreNotSkipped,
 
-    /// A member of the scope with 0.1.7 or earlier is not skipped.
-    ///
-    /// Without it: Starts stop waiting for members that may compute other owners.
-    ///
-    /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `may_skip`
-    /// - Test: `sim/tests/rules/starts/slow_members.rs` `an_older_node_is_skipped_only_outside_the_scope`
-    /// - Profile: `on-demand`
-    /// - Unnoticed in random runs: it is a precaution, since older members skip nobody themselves
-    OlderMembersAreNotSkipped,
-
     /// Slow members get three times as long as the majority has taken.
     ///
     /// Without it: On slow links, healthy members are skipped at every start.

@@ -4,17 +4,6 @@ subject! {
     // Suspensions, moves and balance
     // Explained in: mechanisms.md#suspensions-moves-and-balance
 
-    /// A node announces that it knows suspensions and preferences. Without this it stands for 0.1.6.
-    ///
-    /// Without it: The node stands for 0.1.6, and suspends and moves are refused.
-    ///
-    /// - Protects: progress
-    /// - Code: `src/proto/context.rs` `capabilities`
-    /// - Test: `sim/tests/rules/moves/overrides.rs` `an_older_member_is_named_and_ends_no_suspension`
-    /// - Profile: `overrides`
-    /// - Unnoticed in random runs: suspends and moves are refused, as beside a node of 0.1.6
-    OverridesAreAnnounced,
-
     /// A suspended child is stopped, and is not started.
     ///
     /// Without it: A suspended child runs.
@@ -45,7 +34,7 @@ subject! {
     /// - Profile: `overrides`
     UpdatesKeepSuspensions,
 
-    /// A suspend or resume is combined with a concurrent update, and a suspension is restored after the update of an older member.
+    /// A suspend or resume is combined with a concurrent update.
     ///
     /// Without it: Of a suspend and a concurrent update, one is lost.
     ///

@@ -29,14 +29,14 @@ subject! {
 
     /// A joining node learns which nodes are absent.
     ///
-    /// Without it: Two nodes restart at once, and the first to return asks for the children of the other. If it is older than 0.1.7, it
-    /// ignores the absences that come with the answers, and starts those children.
+    /// Without it: Two nodes restart at once, and the first to return asks for the children of the other. It starts those children if
+    /// `Rule::AnswersCarryAbsences` is disabled too.
     ///
     /// - Protects: safety
     /// - Code: `src/proto/scope/placement/node_wait.rs` `send_absences`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `new_nodes_learn_which_nodes_are_absent`
     /// - Profile: `swarm`
-    /// - Unnoticed in random runs: `Rule::AnswersCarryAbsences` covers it, except for nodes before 0.1.7
+    /// - Unnoticed in random runs: `Rule::AnswersCarryAbsences` covers it
     AbsencesAreTold,
 
     /// A member that is asked for a child that waits for its node reports the absence first, if the asker had not settled when the node

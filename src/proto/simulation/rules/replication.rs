@@ -185,16 +185,6 @@ subject! {
     // Start-up children
     // Explained in: mechanisms.md#start-up-children
 
-    /// Start-up children follow the members' lists.
-    ///
-    /// Without it: A child that a new service version no longer lists runs forever.
-    ///
-    /// - Protects: progress
-    /// - Code: `src/proto/scope/desired/startup.rs` `follows_lists`
-    /// - Test: `sim/tests/rules/replication/startup_lists.rs` `start_up_children_follow_the_lists`
-    /// - Profile: `swarm`
-    ListsAreFollowed,
-
     /// A start-up child that was removed and is listed again gets a new version.
     ///
     /// Without it: A child that a rollback lists again is treated as removed and never runs.
@@ -293,13 +283,11 @@ subject! {
 
     /// A start-up child that disappears is started again only after the node has compared its state with another member's.
     ///
-    /// Without it: A node that received a removal but not the placeholder starts the terminated child again. If
-    /// `Rule::LostPlaceholdersReturn` is disabled too, the last node to see a 0.1.0 member return also starts a terminated child.
+    /// Without it: A node that received a removal but not the placeholder starts the terminated child again.
     ///
     /// - Protects: safety
     /// - Code: `src/proto/scope/desired/startup.rs` `may_have_missed_terminate`
-    /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_listed_child_is_started_again_only_after_a_sync`,
-    ///   `a_member_that_is_last_to_see_an_old_node_return_starts_nothing`
+    /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_listed_child_is_started_again_only_after_a_sync`
     /// - Scenario: `sim/regressions/removal-is-pulled-without-its-placeholder.toml`
     /// - Profile: `swarm`
     RelistAfterSync,
@@ -311,8 +299,7 @@ subject! {
     ///
     /// - Protects: safety
     /// - Code: `src/proto/scope/desired/startup/lost_placeholders.rs` `restore_placeholders`
-    /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_lost_placeholder_is_written_again`,
-    ///   `an_updated_start_up_child_stays_terminated`
+    /// - Test: `sim/tests/rules/replication/startup_lists.rs` `an_updated_start_up_child_stays_terminated`
     /// - Scenario: `sim/regressions/terminate-on-a-node-with-another-list.toml`
     /// - Profile: `swarm`
     LostPlaceholdersReturn,
@@ -340,18 +327,6 @@ subject! {
     /// - Profile: `swarm`
     StartupRunsUseUpSerials,
 
-    /// A node that has seen the last 0.1.0 member go before it settled writes the placeholders of terminated start-up children then.
-    ///
-    /// Without it: A node that was settling when the last 0.1.0 member went, and is cut off from the placeholders of the others, starts a
-    /// terminated child again.
-    ///
-    /// - Protects: safety
-    /// - Code: `src/proto/scope/desired/startup.rs` `start_listed`
-    /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_newcomer_writes_the_placeholders_when_it_settles`
-    /// - Scenario: `sim/regressions/old-node-leaves-before-a-newcomer-settles.toml`
-    /// - Profile: `swarm`
-    NewcomersWritePlaceholders,
-
     /// A node that leaves first writes the placeholders that it has scheduled.
     ///
     /// Without it: The only node that lists a terminated child leaves before it has written the placeholder, and starts the child again
@@ -366,7 +341,7 @@ subject! {
 
     /// A start-up child has the same dot on every node.
     ///
-    /// Without it: In a cluster with 0.1.0 nodes, a node that restarts revives a terminated start-up child.
+    /// Without it: A terminate misses the copy of a start-up child that a node has started beyond a partition, and that copy survives.
     ///
     /// - Protects: safety
     /// - Code: `src/proto/scope/desired/startup.rs` `write_listed`
@@ -397,17 +372,6 @@ subject! {
     /// - Profile: `swarm`
     /// - Unnoticed in random runs: children of a set whose records were lost start after the next exchange
     LostBatchesAreResent = ParcelsAreRepeated,
-
-    /// Deltas are sent only to members that have announced that they read them.
-    ///
-    /// Without it: A 0.1.0 node rejects most of a batch, because it can't read deltas (*sequels*).
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/roster.rs` `update`
-    /// - Test: `sim/tests/rules/replication/sets.rs` `deltas_go_only_to_nodes_that_support_them`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a 0.1.0 node rejects deltas, which is equivalent to losing them
-    DeltasOnlyToReaders = SequelsOnlyToReaders,
 
     // Claims and member records
     // Explained in: mechanisms.md#claims-and-member-records

@@ -104,16 +104,6 @@ subject! {
     /// - Profile: `swarm`
     UnreadableStateIsDropped,
 
-    /// A node announces the capabilities that were added after 0.1.1, and transfers state in chunks.
-    ///
-    /// Without it: The node behaves like 0.1.1: a state above 1 MiB is lost.
-    ///
-    /// - Protects: safety
-    /// - Code: `src/proto/context.rs` `capabilities`
-    /// - Scenario: `sim/regressions/state-larger-than-a-message.toml`
-    /// - Profile: `swarm`
-    StateIsChunked,
-
     /// At most one window of state is unacknowledged on the way to a member.
     ///
     /// Without it: Heartbeats are queued behind states.
