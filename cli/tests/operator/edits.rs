@@ -145,7 +145,7 @@ async fn a_version_is_shown_and_survives_an_edit() {
     cluster.run(&format!("haulout store import {file} && haulout store export > backup.jsonl")).await.expect(0, &[]);
     let [kept, exported] =
         [file.into(), cluster.folder.join("backup.jsonl")].map(|it| std::fs::read_to_string(it).unwrap());
-    assert!(exported.contains(r#""format":3"#) && exported.lines().skip(1).eq(kept.lines().skip(1)), "{exported}");
+    assert!(exported.contains(r#""format":4"#) && exported.lines().skip(1).eq(kept.lines().skip(1)), "{exported}");
     cluster.run("haulout state get ledger/main").await.expect(0, &[r#""cents": 100"#, "The state has version 2."]);
 
     let import = "haulout store import edited.jsonl --overwrite";

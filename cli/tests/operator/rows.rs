@@ -123,7 +123,9 @@ async fn a_large_table_is_copied_whole_and_goes_with_its_actor() {
     let copy = "haulout store export > file && haulout store import file --store sqlite:copy.db";
     cluster.run(copy).await.expect(0, &["rows: 10200."]);
     cluster.run("haulout store import file --store sqlite:copy.db").await.expect(0, &["states: 0", "Left out: 0"]);
-    cluster.run("haulout delete diary/ann && haulout store export").await.expect(0, &[r#""format":1"#]);
+    let exported = cluster.run("haulout delete diary/ann && haulout store export").await;
+    exported.expect(0, &[r#""type":"end""#]);
+    assert!(!exported.text.contains(r#""type":"row""#), "{exported:?}");
     await_notes(&cluster, "[]").await;
 }
 

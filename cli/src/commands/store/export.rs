@@ -13,14 +13,9 @@ use crate::failure::{Exit, Failure, Result};
 use crate::output::Output;
 use crate::values::nesting::{PARSED_LEVELS_MAX, is_deeper};
 
-pub(super) const FORMAT: u64 = 1;
-/// The format of an export with messages. An import with 0.1.2 refuses this number, and asks for a later version.
-pub(super) const FORMAT_WITH_MESSAGES: u64 = 2;
-/// The format of an export with versioned states. An import with 0.1.3 refuses this number and asks for a later version, because 0.1.3
-/// would drop the version of an edited state.
-pub(super) const FORMAT_WITH_VERSIONS: u64 = 3;
-/// The format of an export with rows, idempotency keys or messages from outside.
-pub(super) const FORMAT_WITH_ROWS: u64 = 4;
+/// The format that exports are written in. Format 1 had states and children, 2 added messages, 3 versioned states, and 4 rows, idempotency
+/// keys and messages from outside.
+pub(super) const FORMAT: u64 = 4;
 
 fn bare_line(kind: &str, scope: &str, id: &ChildId) -> Value {
     let mut line = json!({"type": kind, "scope": scope});
@@ -45,13 +40,15 @@ pub(super) async fn export(
     scopes: &[String],
     with_messages: bool,
 ) -> Result {
-    let mut format = FORMAT;
-    let mut count = 0;
-    for scope in scopes {
-        format = format.max(format_of(store, cluster, scope, with_messages).await?);
+    if with_messages {
+        // A role without the rights on messages is refused before the first line, so that no part of a file is left behind.
+        for scope in scopes {
+            store.messages(cluster, scope).page(None, None).await.map_err(unreadable)?;
+        }
     }
-    out.json(&json!({"type": "begin", "format": format, "cluster": cluster, "at": json::time(json::now())}))?;
+    out.json(&json!({"type": "begin", "format": FORMAT, "cluster": cluster, "at": json::time(json::now())}))?;
 
+    let mut count = 0;
     for scope in scopes {
         count += print_states(out, scope, &store.saved_states(cluster, scope)).await?;
         count += print_rows(out, scope, &store.rows(cluster, scope)).await?;
@@ -67,26 +64,9 @@ pub(super) async fn export(
         }
     }
 
-    // Without this line, a file that has lost lines would look complete. 0.1.2 ignores its fields.
+    // Without this line, a file that has lost lines would look complete.
     out.json(&json!({"type": "end", "count": count}))?;
     Ok(Exit::Fine)
-}
-
-/// Returns the earliest format that can hold a scope.
-async fn format_of(store: &Store, cluster: &str, scope: &str, with_messages: bool) -> Result<u64> {
-    let messages = store.messages(cluster, scope);
-    let has_messages = with_messages && !messages.page(None, None).await.map_err(unreadable)?.is_empty();
-    let has_keys =
-        with_messages && !(messages.keys(None).await?.is_empty() && messages.outside(None).await?.is_empty());
-    Ok(if has_keys || !store.rows(cluster, scope).page(None, None).await?.is_empty() {
-        FORMAT_WITH_ROWS
-    } else if has_versions(&store.saved_states(cluster, scope)).await? {
-        FORMAT_WITH_VERSIONS
-    } else if has_messages {
-        FORMAT_WITH_MESSAGES
-    } else {
-        FORMAT
-    })
 }
 
 fn unreadable(error: StoreError) -> Failure {
@@ -98,17 +78,6 @@ fn unreadable(error: StoreError) -> Failure {
         ),
         error => error.into(),
     }
-}
-
-async fn has_versions(states: &SavedStates) -> Result<bool> {
-    let mut page = states.page(None).await?;
-    while let Some(last) = page.last() {
-        if page.iter().any(|state| state.version() > 0) {
-            return Ok(true);
-        }
-        page = states.page(Some(last.id())).await?;
-    }
-    Ok(false)
 }
 
 async fn print_states(out: &Output, scope: &str, states: &SavedStates) -> Result<usize> {

@@ -26,7 +26,7 @@ use self::messages::ScopeMessages;
 use self::progress::Progress;
 use self::records::Records;
 use self::states::{Overwrite, Put, put};
-use super::export::{FORMAT, FORMAT_WITH_ROWS, shown_message};
+use super::export::{FORMAT, shown_message};
 use super::row_lines;
 use super::state_lines::{ImportedState, VERSIONED};
 use crate::arguments::ImportMessages;
@@ -94,7 +94,7 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
         let line = parse_line(&line).map_err(in_line)?;
         match line["type"].as_str() {
-            Some("begin") if !(FORMAT..=FORMAT_WITH_ROWS).any(|format| line["format"] == format) => {
+            Some("begin") if !(1..=FORMAT).any(|format| line["format"] == format) => {
                 return Err(failed(&"is of a later haulout: use that version"));
             }
             Some("begin") if line["cluster"] != cluster => {

@@ -9,7 +9,7 @@ use crate::values::edits::encode;
 use crate::values::stored::{is_untouched, show};
 use crate::values::to_message_pack;
 
-/// The type of the line for a state with a version. Up to 0.1.3 an import refuses it, even if the line is edited or stands alone.
+/// The type of the line for a state with a version. It differs from that of a plain state, so the version is kept if the line is edited.
 pub(super) const VERSIONED: &str = "versioned_state";
 
 const STATE_BYTES_MAX: usize = 16 << 20;
