@@ -31,7 +31,8 @@ pub enum StoreError {
     /// The database, or the directory of the SQLite file, does not exist.
     #[error("the database does not exist ({0}): create it, or correct the URL")]
     NoDatabase(Arc<str>),
-    /// The user may not create or use haulout's tables.
+    /// The user may not create or use haulout's tables and functions. If connecting fails for that reason, the text has the SQL to run, and
+    /// the database is unchanged.
     #[error("permission denied ({0}): grant it, or let an administrator run the SQL of Store::schema_sql")]
     Permission(Arc<str>),
     /// The database has no space left.

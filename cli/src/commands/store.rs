@@ -12,7 +12,7 @@ pub(super) mod tasks;
 use base64ct::{Base64, Encoding};
 use haulout::messages::PendingMessages;
 use haulout::proto::store::state_header;
-use haulout::{SavedStates, Store};
+use haulout::{DeleteStateError, SavedStates, Store, StoreError};
 use haulout_console::json::{Lenient, id_json, id_text};
 use serde_json::json;
 
@@ -56,6 +56,17 @@ async fn pending_messages(context: &Context, database: Database) -> Result<Pendi
     Ok(store.messages(&cluster, &scope))
 }
 
+/// A store with an old schema refuses a delete before its first step, so the state is known to be unchanged.
+fn failed_delete(error: DeleteStateError) -> Failure {
+    match error {
+        DeleteStateError::Store(StoreError::Permission(why)) if why.contains("migrate the schema") => Failure::new(
+            Exit::Refused,
+            format_args!("it is not possible {why}, or with the SQL of `haulout store schema` on PostgreSQL"),
+        ),
+        error => error.into(),
+    }
+}
+
 pub(super) async fn state(context: &Context, command: State) -> Result {
     let out = &context.out;
     let none = || Failure::new(Exit::NotFound, "this child has no saved state");
@@ -95,8 +106,9 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
         State::Delete { id, with_keys, database } => {
             let id = context.id(&id)?;
             let states = states(context, database).await?;
-            let existed =
-                if with_keys { states.delete_with_keys(&id).await? } else { states.delete(id.as_bytes()).await? };
+            let deleted =
+                if with_keys { states.delete_with_keys(&id).await } else { states.delete(id.as_bytes()).await };
+            let existed = deleted.map_err(failed_delete)?;
             if !existed {
                 return Err(none());
             }
@@ -111,6 +123,14 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
         }
     }
     Ok(Exit::Fine)
+}
+
+/// An import needs the rights of a node, because it installs the schema.
+fn failed_connection(error: StoreError) -> Failure {
+    match error {
+        StoreError::Permission(_) => Failure::new(Exit::Refused, format_args!("nothing was imported: {error}")),
+        error => error.into(),
+    }
 }
 
 pub(super) async fn store(context: &Context, command: arguments::Store) -> Result {
@@ -137,7 +157,7 @@ pub(super) async fn store(context: &Context, command: arguments::Store) -> Resul
                 import::read(&context.out, &path, from_cluster.as_deref().unwrap_or(&cluster), allow_count_mismatch)?;
             file.entries.retain(|(scope, _)| context.scope().is_none_or(|wanted| wanted == scope));
             // This is the only command that creates tables.
-            let store = builder(context, url(database)).connect().await?;
+            let store = builder(context, url(database)).connect().await.map_err(failed_connection)?;
             import::import(&context.out, &store, &cluster, file, overwrite, messages).await
         }
     }

@@ -19,7 +19,7 @@ async fn imported_messages_are_delivered_once() {
     cluster.run(&import("")).await.expect(0, &["states: 1, children: 0, messages: 2."]);
     cluster.run(&import("")).await.expect(0, &["Unchanged: 3"]);
     let exported = cluster.run("haulout store export").await;
-    exported.expect(0, &[r#""format":2"#]);
+    exported.expect(0, &[r#""format":4"#]);
     let counted = std::fs::read_to_string(&file).unwrap().replace(r#"{"type":"end"}"#, r#"{"count":3,"type":"end"}"#);
     assert!(exported.text.lines().skip(1).eq(counted.lines().skip(1)), "{exported:?}");
 
@@ -29,7 +29,9 @@ async fn imported_messages_are_delivered_once() {
     cluster.run(&import("--overwrite")).await.expect(5, &["may have delivered 2 of"]);
     cluster.run(&import("--messages skip")).await.expect(1, &["Left out: 1."]);
     assert_eq!(bank::repair(&cluster).await, [101, 30]);
-    cluster.run("haulout store export").await.expect(0, &[r#""format":1"#, r#","type":"end"}"#]);
+    let exported = cluster.run("haulout store export").await;
+    exported.expect(0, &[r#""format":4"#, r#","type":"end"}"#]);
+    assert!(!exported.text.contains(r#""type":"message""#), "{exported:?}");
     cluster.run(&import("--messages add")).await.expect(1, &["messages: 1.", "account/alice a message is left out"]);
     assert_eq!(bank::repair(&cluster).await, [101, 60]);
 }
@@ -93,7 +95,7 @@ async fn an_import_keeps_and_reports_the_messages_of_the_store() {
     assert_eq!(list(&cluster, "").await.len(), 4);
 }
 
-/// Goal: missing tables mean no messages, and missing rights do not. Method: a user who may only use the tables of 0.1.2.
+/// Goal: missing tables mean no messages, and missing rights do not. Method: a user who may only use the tables of version 1.
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn an_export_needs_no_new_tables_and_omits_nothing_silently() {
@@ -113,16 +115,19 @@ async fn an_export_needs_no_new_tables_and_omits_nothing_silently() {
     let grant = "-c 'GRANT USAGE ON SCHEMA dumped_schema TO exporter; GRANT ALL ON ALL TABLES IN SCHEMA dumped_schema TO exporter'";
     sql(&format!("-f {FILES}/../../../tests/store/postgres-1.sql")).await;
     sql(&format!("-c \"CREATE USER exporter PASSWORD 'secret'\" {grant}")).await;
-    store(&user, &old).await.expect(0, &["states: 1"]);
-    store(&user, "export").await.expect(0, &[r#""format":1"#, r#""total":41"#]);
-    store(&user, &new).await.expect(5, &["nothing was imported", "create the tables"]);
+    let of_dump = format!("HAULOUT_CLUSTER=shop haulout store export --store '{user}?schema=dumped_schema'");
+    cluster.run(&of_dump).await.expect(0, &[r#""format":4"#, r#""id":"account""#]);
+    let advice = ["the database is unchanged", "`haulout store schema dumped_schema`", "TO exporter;"];
+    store(&user, &old).await.expect(5, &advice);
 
+    store(owner, &old).await.expect(0, &["states: 1"]);
     store(owner, &new).await.expect(0, &["states: 1, children: 0, messages: 2."]);
     store(&user, "export").await.expect(5, &["nothing was exported", "--without-messages"]);
-    store(&user, "export --without-messages").await.expect(0, &[r#""format":1"#, r#""total":41"#]);
-    store(&user, &old).await.expect(0, &["Unchanged: 3"]);
+    store(&user, "export --without-messages").await.expect(0, &[r#""format":4"#, r#""total":41"#]);
+    store(&user, &old).await.expect(5, &["lacks rights on the table", "GRANT SELECT, INSERT, UPDATE, DELETE"]);
     sql(grant).await;
-    store(&user, "export").await.expect(0, &[r#""format":2"#, r#""cents":30"#]);
+    store(&user, &old).await.expect(0, &["Unchanged: 3"]);
+    store(&user, "export").await.expect(0, &[r#""format":4"#, r#""cents":30"#]);
     for (line, phrase) in [("retry --overdue", "2 messages will"), ("delete --child account/bob", "Deleted 1 message")]
     {
         let line = format!("haulout messages {line} --scope bank --store '{user}?schema=dumped_schema'");

@@ -27,7 +27,7 @@ pub struct Carried {
     pub number: u64,
 }
 
-/// The body of a wake call. Older nodes ignore it, and later ones may append fields.
+/// The body of a wake call. Later releases may append fields.
 #[derive(Serialize, Deserialize)]
 struct Body<'a> {
     token: u64,

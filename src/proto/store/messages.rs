@@ -243,8 +243,6 @@ pub enum Scanned {
     All,
     /// It has reached one of its limits here.
     UpTo(WakePosition),
-    /// The store has taken the earliest rows of any group, because it lacks the SQL for a [`Scan`].
-    Unsupported,
 }
 
 /// What a child changes together with its state.

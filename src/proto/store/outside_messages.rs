@@ -11,7 +11,7 @@ use super::request_keys::Digest;
 use crate::proto::crdt::ChildKey;
 use crate::spec::Spec;
 
-/// How a body in JSON begins (O6). MessagePack never uses the first byte, so nodes up to 0.1.3 fail to read it, whatever its type is.
+/// How a body in JSON begins (O6). MessagePack never uses the first byte, so no other body begins like this.
 pub const JSON_PREFIX: &[u8] = b"\xc1\x00j";
 /// The most messages in one move. The kinds that have any share this equally, and the size below.
 pub const MOVED_MAX: usize = 1_000;

@@ -139,14 +139,14 @@ pub struct KeyRow {
 pub enum KeyLink {
     /// The [tag](Self::tag) of the key, which is the position in the message's id.
     Tag(u32),
-    /// A node of 0.1.4 has moved the message, so any key with this request may be its own.
+    /// The message has the id that a move of 0.1.4 has stored, so any key with this request may be its own.
     Request(Arc<str>),
 }
 
 impl KeyLink {
     /// No commit has that many messages, so a position with this bit is that of a moved one.
     const MOVED: u32 = 1 << 31;
-    /// The position that 0.1.4 gives every moved message.
+    /// The position in the id of every moved message that 0.1.4 has stored.
     const UNTAGGED: u32 = u32::MAX;
 
     /// Returns the tag of the key with this digest and expiry. Those are in every export, and SQL can compute it cheaply.

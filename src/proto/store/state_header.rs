@@ -1,6 +1,6 @@
 //! The header that gives a saved state its version. A state of version 0 has none.
 //!
-//! The header begins with the one byte that MessagePack never uses, so nodes up to 0.1.3 fail to load such a state, whatever its type is.
+//! The header begins with the one byte that MessagePack never uses, so no state without a version begins like it.
 
 use bytes::Bytes;
 

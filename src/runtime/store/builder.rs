@@ -66,8 +66,10 @@ impl StoreBuilder {
     /// change the journal mode of SQLite.
     ///
     /// Use it in tools. Tables that an administrator's tool creates belong to the administrator, and the service may have no rights on
-    /// them. The store's data can still be changed. If it has the schema of an earlier release, the tables that it lacks count as empty,
-    /// and a change that needs them fails with [`StoreError::Permission`].
+    /// them. The role needs only the rights for what the tool does, and the store's data can still be changed.
+    ///
+    /// If the store has the schema of an earlier release, the tables that it lacks count as empty. Changes to states and children then
+    /// fail with [`StoreError::Permission`] until the schema is migrated, and so does any other change that needs a missing table.
     ///
     /// If there is no store, connecting fails with [`StoreError::NoStore`]. After [`connect_lazy`](Self::connect_lazy) to PostgreSQL,
     /// each request fails with it until there is one.

@@ -184,7 +184,7 @@ impl PendingMessages {
     /// never be handled, to send the corrected one with the same key.
     ///
     /// # Errors
-    /// See [`PendingMessages`]. Some may have been deleted, and it is safe to try again. PostgreSQL needs schema addition 6.
+    /// See [`PendingMessages`]. Some may have been deleted, and it is safe to try again.
     ///
     /// # Example
     /// ```no_run

@@ -5,11 +5,10 @@
 //! connection may lead through PgBouncer in transaction mode.
 //!
 //! [`pool`] decides when a request is sent and on which connection, and [`connect`] opens those. [`operations`] passes the request to the
-//! module for its subject. That module builds the arguments, lets [`additions`] choose a statement that the schema has, sends it with
-//! [`statement`], and reads its [`results`].
+//! module for its subject. That module builds the arguments, sends them with [`statement`], and reads the [`results`]. Before the first
+//! request, [`install`] has made sure that the schema has every function.
 
 mod acknowledged;
-mod additions;
 mod certificate;
 mod connect;
 mod errors;
@@ -23,6 +22,7 @@ mod results;
 mod settings;
 mod snapshot;
 mod statement;
+mod survey;
 #[cfg(test)]
 pub(super) mod tests;
 mod tls;

@@ -126,7 +126,7 @@ impl SavedStates {
     /// **It does not stop a running actor**, which answers from its memory until it next commits or becomes idle.
     ///
     /// # Errors
-    /// As for `delete`. PostgreSQL needs schema addition 6.
+    /// As for `delete`.
     ///
     /// # Example
     /// ```no_run

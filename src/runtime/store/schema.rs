@@ -4,8 +4,8 @@
 //! rolling update, and prevent a rollback. The schema grows by numbered additions instead:
 //!
 //! - An addition creates tables and functions. It changes no column and replaces no function, so it takes no lock that stalls a node.
-//! - Nodes that do not know it keep writing the other tables, and what it records must stay correct when they do.
-//! - A node works without it, because a service may lack the right to create it. A node accepts additions that it does not know.
+//! - Nodes of the previous release keep writing the other tables, and what it records must stay correct when they do.
+//! - A node needs all additions that it knows, and installs them when it connects. It accepts additions that it does not know.
 //!
 //! The SQL files are named by subject, and the two lists below are their order of installation. A new function goes into a new file of its
 //! subject. Add it to both back ends, and add dumps to `tests/store`.
@@ -62,11 +62,11 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
     include_str!("postgres/sql/messages/carry.sql"),
 ];
 
-/// The body of the function `probe`. It needs only version 1, so a node without the additions sends it as a block.
-pub(super) const PROBE_BLOCK: &str = include_str!("postgres/sql/states/probe-block.sql");
+/// A part of the body of the function `probe`.
+const PROBE_BLOCK: &str = include_str!("postgres/sql/states/probe-block.sql");
 
-/// Like [`PROBE_BLOCK`], for the function `erase_states`.
-pub(super) const ERASE_BLOCK: &str = include_str!("postgres/sql/states/erase-block.sql");
+/// A part of the body of the function `erase_states`.
+const ERASE_BLOCK: &str = include_str!("postgres/sql/states/erase-block.sql");
 
 /// The settings of each function that a node calls.
 ///
@@ -95,6 +95,20 @@ pub(super) fn postgres_sql(name: &str) -> Result<String, StoreError> {
         .replace("{erase}", ERASE_BLOCK.trim_end())
         .replace("{settings}", &FUNCTION_SETTINGS.map(|setting| format!("SET {setting}")).join(" "));
     Ok(sql.replace("{schema}", "\"{name}\"").replace("{name}", name))
+}
+
+/// Returns the names of all functions in PostgreSQL, in the order of their installation.
+#[cfg(feature = "postgres-no-provider")]
+pub(super) fn postgres_functions() -> Vec<&'static str> {
+    let mut names = Vec::new();
+    for line in POSTGRES_MIGRATIONS.iter().chain(&POSTGRES_ADDITIONS).flat_map(|sql| sql.lines()) {
+        if let Some(signature) = line.strip_prefix("CREATE FUNCTION {schema}.")
+            && let Some((name, _)) = signature.split_once('(')
+        {
+            names.push(name);
+        }
+    }
+    names
 }
 
 /// The name of the schema is the only text that reaches SQL other than as a parameter or in hexadecimal.

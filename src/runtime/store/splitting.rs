@@ -1,6 +1,6 @@
 //! Splits a batch of saves or commits that the database refuses for its data, so that only the guilty ones are rejected (W8).
 //!
-//! An index, a constraint or a trigger of the user can refuse a value, and a role may lack the rights on the tables for rows.
+//! An index, a constraint or a trigger of the user can refuse a value, and a right that only rows need may be revoked while a node runs.
 
 use std::borrow::Cow;
 
@@ -111,7 +111,7 @@ impl<'a> Splitting<'a> {
     }
 }
 
-/// Deleting keys needs a later addition than rows do. The lack of that must not fail the rows of others.
+/// Deleting keys can take seconds, so those commits get a transaction of their own. The others would keep their locks for as long.
 fn first_parts(commits: &[Commit]) -> Vec<Vec<usize>> {
     let positions = 0..commits.len();
     let (with_deletes, others): (Vec<_>, Vec<_>) = positions.partition(|at| deletes_keys(&commits[*at]));

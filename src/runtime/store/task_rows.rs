@@ -128,8 +128,8 @@ pub(crate) struct Head {
     /// only says when to start the actor, so the task keeps its place in the queue.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) held_until: u64,
-    /// The limit that was holding the task back when its actor stopped. 0.1.5 writes none, and holds tasks only for a rate. Without a hold,
-    /// `Order` says that the other tasks wait for this one.
+    /// The limit that was holding the task back when its actor stopped. Rows of 0.1.5 have none, and are held only for a rate. Without a
+    /// hold, `Order` says that the other tasks wait for this one.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) held_for: Option<TaskWait>,
     /// The task's start time, which `not_before` loses at the first attempt. It is 0 if there is none, or if an earlier version has written
@@ -142,7 +142,7 @@ pub(crate) struct Head {
     /// When the recent attempts of all tasks of this actor and type began, with counts. A planned stop leaves them in one head (K13).
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rate_usage: Vec<(u64, u32)>,
-    /// The last failure, until its handler `attempt_failed` is committed (K17). 0.1.6 drops it.
+    /// The last failure, until its handler `attempt_failed` is committed (K17).
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unhandled: Option<Box<FailureMark>>,
 }
@@ -303,7 +303,7 @@ impl Row {
         }
     }
 
-    /// It has the form of a task's progress, so that 0.1.6 lists it neither as a message nor, without a head, as a task. Its name is
+    /// It has the form of a task's progress, so that it is listed neither as a message nor, without a head, as a task. Its name is
     /// longer than that of any task.
     pub(crate) fn rate(record: &RateRecord) -> Row {
         let hash = XxHash3_64::oneshot(record.task_type.as_bytes());

@@ -16,6 +16,8 @@ mod messages;
 mod postgres;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod random;
+#[cfg(feature = "postgres")]
+mod rights;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod rows_keys_and_sends;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]

@@ -282,8 +282,7 @@ impl Wakes {
     /// Moves the cursor of the poll that has been answered, and decides when the next one is due. `clock` is the store's time in the
     /// answer.
     fn end_scan(&mut self, cx: &Context, sent: Time, scanned: Scanned, clock: u64) {
-        // A store with an older schema ignores groups and cursors, and returns the earliest rows of any group.
-        self.wake_calls.has_groups = scanned != Scanned::Unsupported && cx.obeys(Rule::WakeCallLimitIsPerKind);
+        self.wake_calls.has_groups = cx.obeys(Rule::WakeCallLimitIsPerKind);
         if !self.wake_calls.has_groups {
             self.behind.clear();
         }
@@ -291,7 +290,6 @@ impl Wakes {
         let up_to = match scanned {
             Scanned::All => None,
             Scanned::UpTo(position) => Some(position),
-            Scanned::Unsupported => return,
         };
         match &self.purpose {
             Purpose::Clock => {}

@@ -1,6 +1,6 @@
 //! Classifies the errors of PostgreSQL, PgBouncer and the connection.
 //!
-//! The pool decides by the kind of an error whether to keep a connection, to fall back to an older statement or to try another host, and
+//! The pool decides by the kind of an error whether to keep a connection, to check the schema again or to try another host, and
 //! the user needs the remedy. PostgreSQL's errors have an SQLSTATE for that. PgBouncer's and those of tokio-postgres differ only in their
 //! text, so this module matches that.
 

@@ -98,6 +98,11 @@ impl Catalog {
         self.table("store").map(|table| table.id)
     }
 
+    /// Whether the schema has all tables of version 1, which no installation would create again.
+    pub(super) fn has_core_tables(&self) -> bool {
+        PARTS[0].iter().all(|(name, _)| self.table(name).is_some())
+    }
+
     /// Fails if a table lacks an index. They are counted, because an administrator may have rebuilt one under another name.
     pub(super) fn check_indexes(&self) -> Result<()> {
         // A restore creates all tables before it fills any. So a table of a part that is not whole belongs to the application.

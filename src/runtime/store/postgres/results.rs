@@ -1,7 +1,7 @@
 //! Reads the columns of a result by their names.
 //!
-//! The functions of the schema return up to two dozen columns, many of the same type, and a newer function returns more than the one
-//! that it replaces. A name can be checked against the SQL, and a wrong one fails, where a wrong position would read a neighbour.
+//! The functions of the schema return up to two dozen columns, many of the same type. A name can be checked against the SQL, and a
+//! wrong one fails, where a wrong position would read a neighbour.
 //!
 //! Finding a name is a linear search. That is fine for a result of one row, whose arrays hold the whole batch. For a result of many
 //! rows, find each [`Column`] once, before the loop.
@@ -37,18 +37,14 @@ pub(super) fn first(rows: &[Row]) -> Result<&Row> {
     rows.first().ok_or_else(malformed)
 }
 
-/// Whether a result has a column. One from the function of an earlier addition lacks some.
-pub(super) fn has(row: &Row, name: &str) -> bool {
-    row.columns().iter().any(|column| column.name() == name)
-}
-
 pub(super) fn get<'a, T: FromSql<'a>>(row: &'a Row, name: &str) -> Result<T> {
     row.try_get(name).map_err(corrupt)
 }
 
-/// Reads a column that only newer functions return. Returns `None` if it is missing or NULL.
+/// Reads a column that only some of the functions for an operation return. Returns `None` if it is missing or NULL.
 pub(super) fn get_if_present<'a, T: FromSql<'a>>(row: &'a Row, name: &str) -> Result<Option<T>> {
-    if has(row, name) { get(row, name) } else { Ok(None) }
+    let is_present = row.columns().iter().any(|column| column.name() == name);
+    if is_present { get(row, name) } else { Ok(None) }
 }
 
 /// Reads an array that must have this length, so that the caller may index it.

@@ -9,17 +9,19 @@ use tokio::time::timeout;
 
 use super::connect::{Connection, Connector, Plan};
 use super::errors::classify;
-use super::install::{Schema, find, has_table, may_have_actor_data, no_store};
+use super::install::{Schema, find, may_have_actor_data, no_store};
 use super::operations::{children, execute};
 use super::pgpool::ON_PRIMARY;
+use super::restores::TableId;
 use super::statement::{Caller, REPEATS_MAX};
+use super::survey::Survey;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::store::ScopeName;
 use crate::runtime::store::opening::Opening;
-use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::saved_states::TIMEOUT;
+use crate::runtime::store::schema_level::SchemaLevel;
 use crate::runtime::store::snapshot::{IDLE_MAX, serve, serve_empty};
 use crate::runtime::store::stored_rows::ROWS_MISSING;
 use crate::runtime::store::worker::{Opened, Requests};
@@ -27,8 +29,9 @@ use crate::runtime::store::worker::{Opened, Requests};
 struct Transaction {
     connection: Connection,
     schema: Schema,
-    /// Whether the tables for messages exist. Trying them would abort the transaction before the cause is known.
-    has_messages: bool,
+    store_table: TableId,
+    /// How much of the schema the snapshot has.
+    level: SchemaLevel,
     /// Whether the tables for rows, keys and messages from outside exist and were ever used. If not, an export needs no rights on them.
     has_rows: bool,
 }
@@ -61,7 +64,7 @@ impl Transaction {
     /// Returns `None` if the schema has no store.
     async fn begin(connection: Connection, name: &str) -> Result<Option<Transaction>> {
         let client = &connection.client;
-        let Some(schema) = find(client, name).await? else {
+        let Some((schema, store_table)) = find(client, name).await? else {
             connection.close().await;
             return Ok(None);
         };
@@ -73,26 +76,24 @@ impl Transaction {
         );
         client.batch_execute(&begin).await.map_err(classify)?;
         // The first query fixes the snapshot.
-        let has_messages = has_table(client, name, "durable_messages").await?;
+        let level = Survey::read(client, name).await?.level();
         let has_rows = may_have_actor_data(client, name).await?;
         client.batch_execute("SAVEPOINT reading").await.map_err(classify)?;
-        Ok(Some(Transaction { connection, schema, has_messages, has_rows }))
+        Ok(Some(Transaction { connection, schema, store_table, level, has_rows }))
     }
 
     async fn read(&self, scope: &ScopeName, operation: &Operation) -> Result<Answer> {
+        self.level.check(operation)?;
         let caller = Caller {
             client: &self.connection.client,
             schema: &self.schema,
-            store_table: self.schema.store_table().unwrap_or_default(),
+            store_table: self.store_table,
             scope,
             sets_isolation: false,
             repeats_max: REPEATS_MAX,
             last_receipt: None,
         };
         let result = match operation {
-            Operation::ListMessages { .. } | Operation::ListAlarms(_) if !self.has_messages => {
-                Err(StoreError::Permission(TABLES_MISSING.into()))
-            }
             Operation::ListRows { .. } | Operation::ListKeys(_) | Operation::ListOutside(_) if !self.has_rows => {
                 Err(StoreError::Permission(ROWS_MISSING.into()))
             }

@@ -87,13 +87,9 @@ pub(super) struct Caller<'a> {
 }
 
 impl Caller<'_> {
-    /// Returns the SQL for the first argument of a function, given that for the id of the store.
-    ///
-    /// If the table `store` has been created again, it names no store, and the function fails. A restore may still be filling the others.
+    /// See [`store_argument`].
     pub(super) fn store_argument(&self, id: &str) -> String {
-        let name = &self.schema.name;
-        let oid = self.store_table;
-        format!("CASE WHEN '\"{name}\".store'::regclass::oid = '{oid}' THEN {id} ELSE 0 END")
+        store_argument(&self.schema.name, self.store_table, id)
     }
 
     /// Returns the [generation](crate::proto::store::Renewed::generation) from a row that has the column [`server_start`].
@@ -209,7 +205,7 @@ impl Caller<'_> {
         Ok(rows)
     }
 
-    /// Runs the body of a function that the schema lacks, in one round trip, and returns its `_verdicts`.
+    /// Runs a block of PL/pgSQL that is not a function of the schema, in one round trip, and returns its `_verdicts`.
     ///
     /// A block takes no parameters, so `variables` declares the arguments that follow the common ones. It returns nothing either, so it
     /// leaves the verdicts in a setting that lasts until the end of the transaction, and a second statement selects that.
@@ -273,6 +269,13 @@ impl Caller<'_> {
             repeats += 1;
         }
     }
+}
+
+/// Returns the SQL for the first argument of a function, given that for the id of the store.
+///
+/// If the table `store` has been created again, it names no store, and the function fails. A restore may still be filling the others.
+pub(super) fn store_argument(schema: &str, store_table: TableId, id: &str) -> String {
+    format!("CASE WHEN '\"{schema}\".store'::regclass::oid = '{store_table}' THEN {id} ELSE 0 END")
 }
 
 /// Returns the column `server_start`. It is part of each statement that needs it, because a pooler may change servers between two.

@@ -1,20 +1,23 @@
-//! Kinds, probes and erasing, and how the additions to the schema get along with nodes that lack them.
+//! Kinds, probes and erasing, and the installation of the additions to the schema.
 
 use tokio::task::JoinSet;
 
+use super::messages::setting_alarm;
 use super::support::*;
-use crate::proto::store::{Answer, Erased, Grant, Load, Loaded, Operation, Renewal, Save, Saved};
-use crate::runtime::store::Store;
+use crate::error::StoreError;
+use crate::proto::store::{Answer, Erased, Grant, Load, Loaded, Operation, Save, Saved};
+use crate::runtime::store::{Store, schema};
 
 super::for_each_back_end!(
     a_kind_follows_new_tokens_and_goes_with_its_state,
-    a_token_of_a_node_without_the_additions_makes_the_kind_unknown,
+    a_kind_that_was_recorded_with_another_token_is_unknown,
     no_load_gets_a_state_that_another_kind_is_saving,
     an_erased_state_cannot_be_saved_again,
     a_probe_leaves_no_trace,
     simultaneous_connections_extend_a_released_schema,
     later_additions_are_accepted,
-    a_store_outlives_the_loss_of_its_additions,
+    the_restore_of_an_old_backup_is_followed_by_a_new_installation,
+    a_tool_follows_the_restore_of_an_old_backup_and_its_migration,
 );
 
 fn as_wish_list(id: &str, run: u64) -> Vec<Load> {
@@ -38,22 +41,16 @@ async fn a_kind_follows_new_tokens_and_goes_with_its_state(place: Place) {
     assert_eq!(place.number("SELECT count(*) FROM @state_kinds").await, 0);
 }
 
-async fn a_token_of_a_node_without_the_additions_makes_the_kind_unknown(place: Place) {
-    let new = place.connect().await;
-    let old = place.connect_without_additions().await;
-    new.save_cart("loaded", 1).await;
-    new.save_cart("granted", 1).await;
-    let session = place.hiding_additions(old.open()).await;
-    place.hiding_additions(old.load("loaded", 2)).await;
-    place.hiding_additions(old.acquire(session, 1, "granted")).await;
-    new.renew(Renewal { release: vec![key("granted")], ..renewal(session, 2) }).await;
-    for id in ["loaded", "granted"] {
-        assert_eq!(new.kind(id).await, None);
-        assert!(matches!(new.load_all(as_wish_list(id, 3)).await[..], [Loaded::State(_, Some(_))]));
-        assert_eq!(new.kind(id).await, None);
-        new.save_cart(id, 4).await;
-        assert_eq!(new.kind(id).await, Some(kind("cart")));
-    }
+/// Method: the slot gets a new token that does not carry the kind over, as in the data of 0.1.2.
+async fn a_kind_that_was_recorded_with_another_token_is_unknown(place: Place) {
+    let scope = place.connect().await;
+    scope.save_cart("a", 1).await;
+    place.sql("UPDATE @slots SET token = token + 1").await;
+    assert_eq!(scope.kind("a").await, None);
+    assert!(matches!(scope.load_all(as_wish_list("a", 3)).await[..], [Loaded::State(_, Some(_))]));
+    assert_eq!(scope.kind("a").await, None);
+    scope.save_cart("a", 4).await;
+    assert_eq!(scope.kind("a").await, Some(kind("cart")));
 }
 
 /// Method: the first save of a cart races with the load of a wish list, 100 times.
@@ -86,10 +83,9 @@ async fn an_erased_state_cannot_be_saved_again(place: Place) {
 }
 
 async fn a_probe_leaves_no_trace(place: Place) {
-    for scope in [place.connect().await, place.connect_without_additions().await] {
-        let probes = (0..6).map(|_| scope.clone()).map(|scope| async move { scope.run(Operation::Probe).await });
-        assert!(JoinSet::from_iter(probes).join_all().await.iter().all(|it| matches!(it, Ok(Answer::Done))));
-    }
+    let scope = place.connect().await;
+    let probes = (0..6).map(|_| scope.clone()).map(|scope| async move { scope.run(Operation::Probe).await });
+    assert!(JoinSet::from_iter(probes).join_all().await.iter().all(|it| matches!(it, Ok(Answer::Done))));
     let counter = if place.is_sqlite() { "store" } else { "counter" };
     let traces =
         format!("SELECT last_token + (SELECT count(*) FROM @slots) + (SELECT count(*) FROM @scopes) FROM @{counter}");
@@ -97,7 +93,7 @@ async fn a_probe_leaves_no_trace(place: Place) {
 }
 
 async fn simultaneous_connections_extend_a_released_schema(place: Place) {
-    place.restore("1").await;
+    place.restore_with(0).await;
     let stores = JoinSet::from_iter((0..8).map(|_| Store::connect(place.url()))).join_all().await;
     for (at, store) in stores.into_iter().enumerate() {
         let scope = Scope::of(&store.unwrap(), "shop", "bank");
@@ -115,16 +111,36 @@ async fn later_additions_are_accepted(place: Place) {
     assert_eq!(place.number("SELECT CAST(last_addition AS bigint) FROM @schema_additions").await, 99);
 }
 
-/// Goal: restoring a backup from before the additions stops no node.
-async fn a_store_outlives_the_loss_of_its_additions(place: Place) {
-    let mut scopes = Vec::new();
-    for operation in one_of_each_operation() {
-        scopes.push((place.connect().await, operation));
+/// Method: two stores stay open through the restore. Their first requests come at once, and need the tables of additions.
+async fn the_restore_of_an_old_backup_is_followed_by_a_new_installation(place: Place) {
+    for additions in 0..schema::ADDITIONS {
+        let place = place.another();
+        place.restore_with(additions).await;
+        let one = place.connect().await;
+        let other = place.connect().await;
+        place.restore_over(additions).await;
+
+        let (token, _) = tokio::join!(one.save_cart("a", 1), other.put_row("order/9", "1"));
+        let last_addition = place.number("SELECT CAST(last_addition AS bigint) FROM @schema_additions").await;
+        assert_eq!(last_addition, i64::from(schema::ADDITIONS));
+        assert_eq!(other.kind("a").await, Some(kind("cart")));
+        assert_eq!(one.lines("order/9", 2).await, ["1"]);
+        assert_eq!(one.commit("a", token, 2, setting_alarm("a")).await.saved, Saved::Done);
+        assert!(other.messages().await.iter().any(|row| row.to == key("a")));
+        assert_eq!(one.load("account", 9).await.1.unwrap(), &b"\x07"[..]);
     }
-    place.sql("DROP TABLE @state_kinds; DROP TABLE @schema_additions").await;
-    for (at, (scope, operation)) in scopes.into_iter().enumerate() {
-        scope.run(operation).await.unwrap();
-        scope.save_cart(&at.to_string(), 1).await;
-        assert_eq!(scope.kind(&at.to_string()).await, None);
-    }
+}
+
+async fn a_tool_follows_the_restore_of_an_old_backup_and_its_migration(place: Place) {
+    place.restore_with(0).await;
+    place.connect().await;
+    let tool = Scope::of(&Store::builder(place.url()).existing_only().connect().await.unwrap(), "shop", "bank");
+    place.restore_over(0).await;
+    assert!(matches!(tool.run(Operation::Probe).await, Err(StoreError::Permission(_))));
+    assert!(tool.store.messages("shop", "bank").page(None, None).await.unwrap().is_empty());
+
+    let node = place.connect().await;
+    node.commit("a", node.load("a", 1).await.0, 1, setting_alarm("a")).await;
+    assert_eq!(tool.messages().await.len(), 1);
+    tool.run(Operation::Probe).await.unwrap();
 }

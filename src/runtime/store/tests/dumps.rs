@@ -58,7 +58,7 @@ async fn check_rows(scope: &Scope) {
 async fn the_dump_of_each_version_opens_whole(place: Place) {
     for additions in 0..=schema::ADDITIONS {
         let place = place.another();
-        place.restore(&if additions == 0 { "1".to_owned() } else { format!("1-addition-{additions}") }).await;
+        place.restore_with(additions).await;
         let scope = place.connect().await;
         assert_eq!(scope.kind("account").await, (additions > 0).then(|| kind("account")));
         check(&scope).await;
@@ -71,100 +71,6 @@ async fn the_dump_of_each_version_opens_whole(place: Place) {
             check_rows(&Scope::of(&scope.store, "shop", "orders")).await;
         }
     }
-}
-
-/// Goal: the statements of older additions give the right answers. Method: the service may not create anything, so each dump keeps its
-/// additions. Each operation is sent twice, once to find out that a statement is missing and once knowing that.
-#[cfg(feature = "postgres")]
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn a_service_works_with_the_additions_of_each_dump() {
-    for additions in 0..=schema::ADDITIONS {
-        let place = Place::postgres(crate::runtime::store::postgres::tests::PRIMARY);
-        place.restore(&if additions == 0 { "1".to_owned() } else { format!("1-addition-{additions}") }).await;
-        let url = super::postgres::service(&place).await;
-        let scope = Scope::connect(url.clone()).await;
-        assert_eq!(scope.kind("account").await, (additions > 0).then(|| kind("account")));
-        check(&scope).await;
-        if additions >= 2 {
-            check_messages(&scope).await;
-        }
-        if additions >= 4 {
-            check_rows(&Scope::of(&scope.store, "shop", "orders")).await;
-        }
-
-        let store = crate::Store::connect(url).await.unwrap();
-        for name in ["first", "second"] {
-            let scope = Scope::of(&store, "shop", name);
-            check_deletes(&scope).await;
-            if additions >= 2 {
-                check_commits(&scope, additions).await;
-                check_poll(&scope, additions).await;
-            }
-            let swept = scope.run(Operation::Sweep { scans: true }).await;
-            assert_eq!(swept.is_ok(), additions >= 4, "{additions}: {swept:?}");
-        }
-    }
-}
-
-#[cfg(feature = "postgres")]
-async fn check_deletes(scope: &Scope) {
-    use crate::proto::store::Erased;
-
-    let token = scope.save_cart("deleted", 1).await;
-    let delete = Save { key: key("deleted"), token, number: 2, state: None, kind: None };
-    scope.run(Operation::Save(vec![delete])).await.unwrap();
-    assert_eq!(scope.load("deleted", 2).await.1, None);
-
-    let token = scope.save_cart("erased", 1).await;
-    assert_eq!(scope.erase("erased", 0).await, Erased::Token(token));
-    assert_eq!(scope.erase("erased", token).await, Erased::Done);
-    scope.run(Operation::Probe).await.unwrap();
-}
-
-/// The commit that fetches is repeated, so that its message is also read by a second statement.
-#[cfg(feature = "postgres")]
-async fn check_commits(scope: &Scope, additions: u32) {
-    use crate::proto::store::messages::{Changes, Commit, Exchange, Lookahead, MessageId};
-
-    let commit = async |id: &str, token: u64, number: u64, exchange: Exchange| {
-        let save = Save { key: key(id), token, number, state: Some("state".into()), kind: None };
-        match scope.run(Operation::Commit(vec![Commit { exchange: exchange.into(), ..save.into() }])).await {
-            Ok(Answer::Committed { mut results, .. }) => results.remove(0),
-            other => panic!("{additions}: {other:?}"),
-        }
-    };
-    let (sender, _) = scope.load("sender", 1).await;
-    let (receiver, _) = scope.load("receiver", 1).await;
-    assert_eq!(commit("sender", sender, 1, Exchange::default()).await.saved, Saved::Done);
-    let changes = Changes { sends: vec![message("receiver"), message("other")], ..Changes::default() };
-    let sent = commit("sender", sender, 2, Exchange { changes, ..Exchange::default() }).await;
-    assert_eq!(sent.carried.len(), usize::from(additions >= 7));
-
-    for is_repeat in [false, true] {
-        let lookahead = Some(Lookahead { for_alarms: false, from: (0, MessageId::MIN) });
-        let exchange = Exchange { fetch: Some([].into()), lookahead, ..Exchange::default() };
-        let fetched = commit("receiver", receiver, 1, exchange).await.fetched;
-        assert_eq!(Vec::from_iter(fetched.messages.iter().map(|row| &row.content)), [&message("receiver").content]);
-        assert_eq!(fetched.cursor > 0, additions >= 3 && !is_repeat);
-        assert_eq!(fetched.lookahead_from.is_some(), additions >= 6 && !is_repeat);
-    }
-}
-
-#[cfg(feature = "postgres")]
-async fn check_poll(scope: &Scope, additions: u32) {
-    use crate::proto::store::messages::{Scan, Scanned};
-    use crate::proto::store::outside_messages::OutsideStatus;
-
-    if additions >= 4 {
-        scope.accept().await;
-    }
-    let poll = Operation::Poll { count_max: 10, counts_overdue: true, reports_outside: true, scan: Scan::default() };
-    let Ok(Answer::Polled(polled)) = scope.run(poll).await else { panic!("no poll with {additions} additions") };
-    assert!(polled.wakes.iter().any(|(to, _)| *to == key("other")), "{polled:?}");
-    assert_eq!(matches!(polled.scanned, Scanned::All), additions >= 3);
-    assert_eq!(polled.outside != Some(OutsideStatus::Closed), additions >= 4);
-    assert_eq!(polled.unmoved.is_some(), additions >= 6);
 }
 
 async fn check_messages(scope: &Scope) {

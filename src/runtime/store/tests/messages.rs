@@ -139,41 +139,6 @@ async fn a_lookahead_passes_a_backlog_once(place: Place) {
     assert_eq!((second.lookahead_from, second.has_more), (Some((2_000, alarm.id)), Some(true)));
 }
 
-/// Method: first the functions are missing, and then the rights on them. Each step connects anew, as a node that restarts.
-#[cfg(feature = "postgres")]
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn without_addition_6_a_lookahead_is_an_ordinary_fetch() {
-    use super::postgres::{GRANTS, administer, service};
-    use crate::runtime::store::Store;
-    use crate::runtime::store::postgres::tests::PRIMARY;
-
-    let place = Place::postgres(PRIMARY);
-    place.restore("1-addition-5").await;
-    let url = service(&place).await;
-    let fetches_alarm_first = async |id: &str| {
-        let scope = Scope::connect(url.clone()).await;
-        let token = scope.load(id, 1).await.0;
-        let mut changes = setting_alarm(id);
-        changes.sends[0].due = Some(2_000);
-        changes.sends.push(Outgoing { due: Some(1_000), ..message(id) });
-        let save = Save { key: key(id), token, number: 1, state: Some("state".into()), kind: None };
-        let lookahead = Some(Lookahead { for_alarms: true, from: (0, MessageId::MIN) });
-        let exchange = Exchange { changes, fetch: Some([].into()), lookahead, ..Exchange::default() }.into();
-        let answer = scope.run(Operation::Commit(vec![Commit { exchange, ..save.into() }])).await;
-        let Ok(Answer::Committed { results, .. }) = answer else { panic!("{answer:?}") };
-        results[0].fetched.messages[0].content.alarm.is_some()
-    };
-    assert!(!fetches_alarm_first("missing").await);
-
-    let upgrade = Store::schema_sql(&place.schema()).unwrap();
-    administer(&place, &format!("{upgrade}; REVOKE ALL ON ALL FUNCTIONS IN SCHEMA NAME FROM PUBLIC")).await;
-    assert!(!fetches_alarm_first("forbidden").await);
-
-    administer(&place, GRANTS).await;
-    assert!(fetches_alarm_first("granted").await);
-}
-
 /// Goal: O11, for an erasure in a commit and for one from outside.
 async fn an_erasure_takes_only_the_messages_that_its_child_has_sent_to_itself(place: Place) {
     let scope = place.connect().await;

@@ -1,15 +1,14 @@
-//! The additions in PostgreSQL: rights, the locks that they take, and what blocks a probe.
+//! The locks that operations take in PostgreSQL, what blocks a probe, and rights that are revoked while a node runs.
 
 use std::time::Duration;
 
 use tokio_postgres::Client;
 
-use super::logs::output_of_connecting;
-use super::messages::{POLL, setting_alarm};
+use super::messages::setting_alarm;
 use super::support::*;
 use crate::error::StoreError;
 use crate::proto::InstanceId;
-use crate::proto::store::{Answer, Erased, Grant, Loaded, Operation, Save, Saved};
+use crate::proto::store::{Answer, Erased, Grant, Loaded, Operation, Saved};
 use crate::runtime::store::Store;
 use crate::runtime::store::postgres::tests::{PRIMARY, admin, client, required};
 use crate::{ChildSpec, Config, Node};
@@ -70,70 +69,6 @@ async fn run_blocked(scope: &Scope, operation: Operation, blocker: &Client, mean
 
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
-async fn a_service_without_rights_on_the_additions_works_and_warns_once() {
-    let place = Place::postgres(PRIMARY);
-    place.restore("1").await;
-    let url = service(&place).await;
-    let check = |warnings: usize, kind: &str| {
-        let output = output_of_connecting(&url, &[]);
-        assert_eq!(output.matches("run the SQL of Store::schema_sql, GRANT").count(), warnings, "{output}");
-        assert!(output.contains(&format!("saved with the kind {kind}")), "{output}");
-    };
-    check(1, "None");
-    place.sql(&Store::schema_sql(&place.schema()).unwrap()).await;
-    check(1, "None");
-    for revoked in ["DELETE ON @state_kinds", "EXECUTE ON FUNCTION @carry_kinds"] {
-        administer(&place, &format!("{GRANTS}; REVOKE {revoked} FROM NAME, PUBLIC")).await;
-        check(1, "None");
-    }
-    administer(&place, GRANTS).await;
-    check(0, "Some(cart)");
-}
-
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn a_table_of_the_application_with_the_name_of_an_addition_is_left_alone() {
-    for table in ["state_kinds", "schema_additions"] {
-        let place = Place::postgres(PRIMARY);
-        place.restore("1").await;
-        place.sql(&format!("CREATE TABLE @{table} (name text)")).await;
-        let scope = place.connect().await;
-        scope.save_cart("a", 1).await;
-        assert_eq!(scope.kind("a").await, None);
-    }
-}
-
-/// Method: first the tables for messages are missing, and then the rights on them. One store stays open throughout.
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn only_a_service_that_uses_messages_needs_their_tables() {
-    let place = Place::postgres(PRIMARY);
-    place.restore("1-addition-1").await;
-    let url = service(&place).await;
-    let scope = Scope::connect(url.clone()).await;
-    for remedy in [&Store::schema_sql(&place.schema()).unwrap(), GRANTS] {
-        let output = output_of_connecting(&url, &[]);
-        assert!(output.contains("saved with the kind Some(cart)") && !output.contains("WARN"), "{output}");
-        let delete = Save { key: key("a"), token: scope.save_cart("a", 1).await, number: 2, state: None, kind: None };
-        Scope::connect(url.clone()).await.run(Operation::Save(vec![delete.clone()])).await.unwrap();
-        assert_eq!(scope.store.saved_states("shop", "bank").get("a").await, Ok(None));
-        assert_eq!(scope.erase("a", delete.token).await, Erased::Done);
-        let error = scope.run(POLL).await.unwrap_err();
-        assert!(
-            matches!(error, StoreError::Permission(_)) && error.to_string().contains("Store::schema_sql"),
-            "{error}"
-        );
-        administer(&place, remedy).await;
-    }
-    let (token, _) = scope.load("a", 2).await;
-    scope.commit("a", token, 1, setting_alarm("a")).await;
-    assert_eq!(scope.messages().await.len(), 1);
-    scope.erase("a", token).await;
-    assert_eq!(scope.messages().await, []);
-}
-
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
 async fn the_application_may_have_a_table_named_messages() {
     let place = Place::postgres(PRIMARY);
     administer(&place, "CREATE SCHEMA NAME; CREATE TABLE @messages (id integer PRIMARY KEY)").await;
@@ -151,12 +86,12 @@ async fn a_commit_skips_a_locked_slot_and_sends_nothing() {
     assert_eq!(scope.messages().await, []);
 }
 
-/// Method: the strongest lock on every released table but `store` is held meanwhile. That table is only read.
+/// Method: the strongest lock on every table of version 1 but `store` is held meanwhile. That table is only read.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn adding_takes_no_lock_that_nodes_need() {
     let place = Place::postgres(PRIMARY);
-    place.restore("1").await;
+    place.restore_with(0).await;
     let locks = "LOCK @counter, @scopes, @children, @seen, @sessions; LOCK @store, @slots IN EXCLUSIVE MODE";
     let blocker = holding(&place, locks).await;
     let scope = place.connect().await;
@@ -169,18 +104,19 @@ async fn adding_takes_no_lock_that_nodes_need() {
 #[ignore = "needs .ci/postgres"]
 async fn a_probe_waits_for_what_loads_and_saves_wait_for() {
     let place = Place::postgres(PRIMARY);
-    let new = place.connect().await;
-    let old = place.connect_without_additions().await;
-    new.open().await;
-    new.save_cart("a", 1).await;
-    for scope in [&new, &old] {
-        for lock in ["LOCK @slots IN SHARE MODE", "SELECT FROM @counter FOR UPDATE", "LOCK @children"] {
-            run_blocked(scope, Operation::Probe, &holding(&place, lock).await, async {}).await;
-        }
-        let _rows = holding(&place, "SELECT FROM @slots, @sessions, @scopes, @state_kinds FOR UPDATE").await;
-        scope.run(Operation::Probe).await.unwrap();
+    let scope = place.connect().await;
+    scope.open().await;
+    scope.save_cart("a", 1).await;
+    for lock in [
+        "LOCK @slots IN SHARE MODE",
+        "SELECT FROM @counter FOR UPDATE",
+        "LOCK @children",
+        "LOCK @state_kinds IN SHARE MODE",
+    ] {
+        run_blocked(&scope, Operation::Probe, &holding(&place, lock).await, async {}).await;
     }
-    run_blocked(&new, Operation::Probe, &holding(&place, "LOCK @state_kinds IN SHARE MODE").await, async {}).await;
+    let _rows = holding(&place, "SELECT FROM @slots, @sessions, @scopes, @state_kinds FOR UPDATE").await;
+    scope.run(Operation::Probe).await.unwrap();
 }
 
 #[tokio::test]
@@ -195,8 +131,6 @@ async fn a_probe_needs_the_rights_of_loads_and_saves() {
         administer(&place, GRANTS).await;
         scope.run(Operation::Probe).await.unwrap();
     }
-    scope.save_cart("a", 1).await;
-    assert_eq!(scope.kind("a").await, Some(kind("cart")), "the additions were given up");
 }
 
 /// Method: a deferred trigger, which runs only for a write that is committed, stands for a slow commit.
@@ -204,7 +138,7 @@ async fn a_probe_needs_the_rights_of_loads_and_saves() {
 #[ignore = "needs .ci/postgres"]
 async fn probing_and_erasing_commit_a_write_and_a_probe_frees_the_counter_first() {
     let place = Place::postgres(PRIMARY);
-    let scopes = [place.connect().await, place.connect_without_additions().await];
+    let scope = place.connect().await;
     let trigger = |table: &str| {
         format!(
             "CREATE CONSTRAINT TRIGGER slow AFTER INSERT OR UPDATE ON @{table} INITIALLY DEFERRED \
@@ -214,25 +148,22 @@ async fn probing_and_erasing_commit_a_write_and_a_probe_frees_the_counter_first(
     let function = "CREATE TABLE @gate (); \
                     CREATE FUNCTION @slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM FROM @gate; RETURN NULL; END';";
     place.sql(&format!("{function}{}{}", trigger("slots"), trigger("counter"))).await;
-    for scope in &scopes {
-        let lock_counter = place.sql("SELECT FROM @counter FOR UPDATE NOWAIT");
-        run_blocked(scope, Operation::Probe, &holding(&place, "LOCK @gate").await, lock_counter).await;
-        let erase = Operation::Erase { floor: 0, slots: vec![(key("missing"), 0)], with_keys: false };
-        run_blocked(scope, erase, &holding(&place, "LOCK @gate").await, async {}).await;
-    }
+    let lock_counter = place.sql("SELECT FROM @counter FOR UPDATE NOWAIT");
+    run_blocked(&scope, Operation::Probe, &holding(&place, "LOCK @gate").await, lock_counter).await;
+    let erase = Operation::Erase { floor: 0, slots: vec![(key("missing"), 0)], with_keys: false };
+    run_blocked(&scope, erase, &holding(&place, "LOCK @gate").await, async {}).await;
 }
 
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn erasing_skips_a_locked_slot() {
     let place = Place::postgres(PRIMARY);
-    for scope in [place.connect().await, place.connect_without_additions().await] {
-        let token = scope.save_cart("a", 1).await;
-        let user = holding(&place, &format!("SELECT @check_token('a', {token})")).await;
-        assert_eq!((scope.erase("a", token).await, scope.erase("a", 0).await), (Erased::Busy, Erased::Token(token)));
-        user.batch_execute("COMMIT").await.unwrap();
-        assert_eq!(scope.erase("a", token).await, Erased::Done);
-    }
+    let scope = place.connect().await;
+    let token = scope.save_cart("a", 1).await;
+    let user = holding(&place, &format!("SELECT @check_token('a', {token})")).await;
+    assert_eq!((scope.erase("a", token).await, scope.erase("a", 0).await), (Erased::Busy, Erased::Token(token)));
+    user.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(scope.erase("a", token).await, Erased::Done);
 }
 
 #[tokio::test]
@@ -275,7 +206,7 @@ async fn a_load_that_has_waited_for_the_counter_answers_only_what_is_durable() {
     assert_eq!(place.number(settings).await, 1);
 }
 
-/// Goal: no deadlock with a released node, which locks the session that it expires and then the counter. Method: a transaction takes
+/// Goal: no deadlock with a transaction that locks a session and then the counter, as `renew_session` does. Method: a transaction takes
 /// those steps, and must find the counter free while the renewal waits for its session.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
@@ -349,13 +280,14 @@ async fn statements_run_at_read_committed_and_conflicts_are_repeated_a_few_times
     }
 }
 
-/// Goal: a rollout stops at a node whose actors lack their tables or rights, and plain children save meanwhile.
+/// Goal: a rollout stops at a node whose rights for messages were revoked after it connected, and plain children save meanwhile.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn a_node_is_not_ready_without_the_rights_for_messages_and_still_saves() {
     let place = Place::postgres(PRIMARY);
-    place.restore("1").await;
+    place.connect().await;
     let store = Store::connect(&service(&place).await).await.unwrap();
+    administer(&place, "REVOKE ALL ON @durable_messages, @wakes FROM NAME").await;
     let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
     let node = Node::builder(Config { bind: ([127, 0, 0, 1], 0).into(), ..Config::default() }).start().await.unwrap();
     let scope = node.scope("s").store(store).durable_messages().kind_fn("plain", move |ctx, _| {
@@ -370,18 +302,16 @@ async fn a_node_is_not_ready_without_the_rights_for_messages_and_still_saves() {
     });
     let supervisor = scope.join().await.unwrap();
     let mut ready = std::pin::pin!(supervisor.ready());
-    for (id, remedy) in [("a", &*Store::schema_sql(&place.schema()).unwrap()), ("b", GRANTS)] {
-        let saves = async {
-            supervisor.start_child(ChildSpec::raw(id, "plain", "").unwrap()).await.unwrap();
-            results.recv().await
-        };
-        tokio::select! {
-            biased;
-            result = &mut ready => panic!("ready without the rights: {result:?}"),
-            saved = saves => assert_eq!(saved, Some((Ok(()), Ok(())))),
-        }
-        administer(&place, remedy).await;
+    let saves = async {
+        supervisor.start_child(ChildSpec::raw("a", "plain", "").unwrap()).await.unwrap();
+        results.recv().await
+    };
+    tokio::select! {
+        biased;
+        result = &mut ready => panic!("ready without the rights: {result:?}"),
+        saved = saves => assert_eq!(saved, Some((Ok(()), Ok(())))),
     }
+    administer(&place, GRANTS).await;
     tokio::time::timeout(PATIENCE, ready).await.unwrap().unwrap();
     node.leave().await.unwrap();
 }

@@ -14,7 +14,7 @@ use crate::proto::{Dot, InstanceId, Rules, RunId, ScopeId};
 use crate::runtime::store::Store;
 use crate::spec::Kind;
 
-super::for_each_back_end!(answers_equal_those_of_the_store_in_memory, answers_are_equal_without_the_additions);
+super::for_each_back_end!(answers_equal_those_of_the_store_in_memory);
 
 /// Above any database's clock, so that both stores count tokens from the same number.
 pub(super) const FLOOR: u64 = 1 << 52;
@@ -26,33 +26,16 @@ const KINDS: [&str; 3] = ["cart", "cart\0", "'{é,\"}"];
 
 /// Goal: the SQL means what `transactions` does.
 async fn answers_equal_those_of_the_store_in_memory(place: Place) {
-    let answers = compare(Some(&place.connect().await.store), None).await;
+    let answers = compare(&place.connect().await.store).await;
     for kind in ["OtherKind", "kinds: [Some"].iter() {
         assert!(answers.contains(kind), "no answer had {kind}");
     }
 }
 
-/// Goal: without the additions, only the kinds and the rule for refused changes are missing.
-async fn answers_are_equal_without_the_additions(place: Place) {
-    let store = place.connect_without_additions().await.store;
-    place.hiding_additions(compare(None, Some(&store))).await;
-}
-
-/// Goal: kinds stay correct while released nodes, which call only the functions of version 1, write to the same tables.
-#[cfg(feature = "postgres")]
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn answers_are_equal_beside_a_released_node() {
-    let place = Place::postgres("HAULOUT_TEST_POSTGRES");
-    let answers =
-        compare(Some(&place.connect().await.store), Some(&place.connect_without_additions().await.store)).await;
-    assert!(answers.contains("OtherKind"));
-}
-
-/// Sends each operation to a store with the additions or to one without, and returns all answers.
+/// Sends each operation to the store and to one in memory, and returns all answers.
 ///
 /// Each seed runs in two new scopes, with few ids and versions so that they collide. Every kind of answer must occur.
-async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
+async fn compare(store: &Store) -> String {
     let mut memory = MemoryStore::default();
     let mut answers = String::new();
     for seed in 0..12 {
@@ -61,21 +44,9 @@ async fn compare(with: Option<&Store>, without: Option<&Store>) -> String {
             let cluster = if generator.below(5) == 0 { "other\0" } else { "shop" };
             let name = format!("seed '{seed}");
             let id = ScopeId::of(&format!("{cluster}/{name}"));
-            let mut operation = generator.operation(memory.scope(id));
-            let without = without.filter(|_| with.is_none() || generator.below(4) == 0);
-            if let (Some(_), Operation::Write { changes, .. }) = (without, &mut operation) {
-                // Without its addition, PostgreSQL remembers these removals.
-                let rows = &memory.scope(id).rows;
-                for it in changes.iter_mut().filter(|it| it.is_refused_by(rows.get(&it.key))) {
-                    it.removed.clear();
-                }
-            }
-            let hidden = without.map(|_| std::mem::take(&mut memory.scope(id).kinds));
+            let operation = generator.operation(memory.scope(id));
             let expected = describe(memory.execute(id, 0, Rules::default(), &operation));
-            if let Some(kinds) = hidden {
-                memory.scope(id).kinds = kinds;
-            }
-            let found = Scope::of(without.or(with).unwrap(), cluster, &name).run(operation.clone()).await.map(describe);
+            let found = Scope::of(store, cluster, &name).run(operation.clone()).await.map(describe);
             assert_eq!(found.as_ref(), Ok(&expected), "seed {seed}, step {step}: {operation:?}");
             answers += &expected;
         }

@@ -17,7 +17,7 @@ use super::support::*;
 use crate::proto::store::messages::Changes;
 use crate::proto::store::outside_messages::{AcceptedKind, JSON_PREFIX, Moved};
 use crate::proto::store::rows::{COMMIT_WRITES_MAX, Found, Query, Range, RowChanges, RowRead, SWEPT_MAX, TableChanges};
-use crate::proto::store::{Answer, Operation, Save, Saved, row_keys};
+use crate::proto::store::{Answer, Operation, Saved, row_keys};
 use crate::spec::Spec;
 
 super::for_each_back_end!(
@@ -135,19 +135,14 @@ async fn a_large_table_is_hidden_at_once_and_swept_in_steps(place: Place) {
     assert_eq!((stored().await, scope.lines("order/1", 2).await), (1, vec!["\"new\"".into()]));
 }
 
+/// Method: only the state is deleted, as in the data of 0.1.2.
 async fn the_rows_of_an_actor_that_0_1_2_deletes_are_hidden_and_swept(place: Place) {
-    let new = place.connect().await;
-    let old = place.connect_without_additions().await;
-    let delete =
-        Save { key: key("order/1"), token: new.put_row("order/1", "1").await, number: 2, state: None, kind: None };
-    if place.is_sqlite() {
-        place.sql("DELETE FROM @states").await;
-    } else {
-        old.run(Operation::Save(vec![delete])).await.unwrap();
-    }
+    let scope = place.connect().await;
+    scope.put_row("order/1", "1").await;
+    place.sql(if place.is_sqlite() { "DELETE FROM @states" } else { "UPDATE @slots SET state = NULL" }).await;
     assert_eq!(place.number("SELECT count(*) FROM @actor_rows").await, 0);
-    assert_eq!(new.lines("order/1", 2).await, [""; 0]);
-    new.sweep().await;
+    assert_eq!(scope.lines("order/1", 2).await, [""; 0]);
+    scope.sweep().await;
     assert_eq!(place.number("SELECT (SELECT count(*) FROM @table_rows) + count(*) FROM @actor_tables").await, 0);
 }
 

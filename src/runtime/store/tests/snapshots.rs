@@ -76,7 +76,7 @@ async fn a_snapshot_of_a_miscounted_scope_locks_nothing(place: Place) {
 
 /// Returns what a connection could create: the number of tables, functions and schemas. For SQLite it adds the names of all files, and the
 /// bytes of the header that hold the journal mode.
-async fn structure(place: &Place) -> String {
+pub(super) async fn structure(place: &Place) -> String {
     let url = place.url();
     let Some(path) = url.strip_prefix("sqlite:").map(std::path::Path::new) else {
         let sql = format!(
@@ -98,7 +98,7 @@ async fn structure(place: &Place) -> String {
 }
 
 /// Returns the numbers of children, states, messages, tasks, rows, keys and messages from outside in all scopes of the dumps.
-async fn counts(store: &Store) -> [usize; 7] {
+pub(super) async fn counts(store: &Store) -> [usize; 7] {
     let mut totals = [0; 7];
     for scope in ["bank", "orders"] {
         let messages = store.messages("shop", scope);
@@ -115,7 +115,7 @@ async fn counts(store: &Store) -> [usize; 7] {
 
 async fn dump_with(place: &Place, additions: u32) -> Place {
     let place = place.another();
-    place.restore(&if additions == 0 { "1".to_owned() } else { format!("1-addition-{additions}") }).await;
+    place.restore_with(additions).await;
     place
 }
 
@@ -141,8 +141,16 @@ async fn changing_the_data_of_any_release_adds_no_table(place: Place) {
         let place = dump_with(&place, additions).await;
         let before = structure(&place).await;
         let store = Store::builder(place.url()).existing_only().connect().await.unwrap();
-        assert_eq!(store.saved_states("shop", "bank").delete("account").await, Ok(true));
-        assert_eq!(store.saved_states("shop", "bank").get("account").await, Ok(None));
+        let tokens = place.number("SELECT max(token) FROM @slots").await;
+        let states = store.saved_states("shop", "bank");
+        let deleted = states.delete("account").await;
+        if additions == schema::ADDITIONS {
+            assert_eq!((deleted, states.get("account").await), (Ok(true), Ok(None)));
+        } else {
+            assert!(deleted.unwrap_err().to_string().contains("migrate the schema first"));
+            assert!(states.get("account").await.unwrap().is_some());
+            assert_eq!(place.number("SELECT max(token) FROM @slots").await, tokens, "a run was superseded");
+        }
 
         let retried = store.messages("shop", "bank").retry(["1-1-0".parse().unwrap()]).await;
         match additions {

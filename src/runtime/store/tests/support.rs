@@ -125,28 +125,34 @@ impl Place {
         self.expand("@").trim_end_matches('.').to_owned()
     }
 
-    /// Loads the dump with this name from `tests/store`.
-    pub(crate) async fn restore(&self, name: &str) {
+    /// Returns the SQL of the dump in `tests/store` that has this many additions.
+    pub(crate) fn dump_with(&self, additions: u32) -> String {
         let back_end = if self.is_sqlite() { "sqlite" } else { "postgres" };
-        let dump = std::fs::read_to_string(format!("{}/tests/store/{back_end}-{name}.sql", env!("CARGO_MANIFEST_DIR")));
-        self.sql(&dump.unwrap().replace("dumped_schema", &self.schema())).await;
+        let suffix = if additions == 0 { String::new() } else { format!("-addition-{additions}") };
+        let path = format!("{}/tests/store/{back_end}-1{suffix}.sql", env!("CARGO_MANIFEST_DIR"));
+        std::fs::read_to_string(path).unwrap().replace("dumped_schema", &self.schema())
     }
 
-    /// Awaits a future while the table of kinds can't be found.
-    pub(crate) async fn hiding_additions<T>(&self, future: impl Future<Output = T>) -> T {
-        let name = if self.is_sqlite() { "@state_kinds" } else { "state_kinds" };
-        self.sql("ALTER TABLE @state_kinds RENAME TO hidden").await;
-        let output = future.await;
-        self.sql(&format!("ALTER TABLE {}hidden RENAME TO {name}", if self.is_sqlite() { "" } else { "@" })).await;
-        output
+    /// Loads that dump into an empty place.
+    pub(crate) async fn restore_with(&self, additions: u32) {
+        self.sql(&self.dump_with(additions)).await;
     }
 
-    /// Returns a store that calls only the functions of version 1, as release 0.1.2 does. In SQLite that holds only while the additions
-    /// are [hidden](Place::hiding_additions).
-    pub(crate) async fn connect_without_additions(&self) -> Scope {
-        let scope = self.connect().await;
-        self.hiding_additions(scope.run(Operation::Probe)).await.unwrap();
-        scope
+    /// Drops the store, and loads that dump instead. An SQLite file stays the same file, as it does with `.restore`.
+    pub(crate) async fn restore_over(&self, additions: u32) {
+        let drops = match self {
+            #[cfg(feature = "sqlite")]
+            Place::Sqlite(directory) => {
+                let connection = rusqlite::Connection::open(directory.0.join("store.db")).unwrap();
+                let sql = "SELECT group_concat('DROP ' || type || ' ' || name, ';') FROM sqlite_schema \
+                           WHERE type IN ('table', 'view') AND name LIKE 'haulout%'";
+                connection.query_row(sql, [], |row| row.get::<_, String>(0)).unwrap()
+            }
+            #[cfg(feature = "postgres")]
+            Place::Postgres { schema, .. } => format!("DROP SCHEMA {schema} CASCADE"),
+        };
+        self.sql(&drops).await;
+        self.restore_with(additions).await;
     }
 
     pub(crate) async fn connect(&self) -> Scope {

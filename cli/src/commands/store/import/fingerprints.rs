@@ -11,7 +11,6 @@ use haulout::{ChildId, SavedState, SavedStates, Store, StoreError};
 use tokio::task::JoinSet;
 use twox_hash::XxHash3_64;
 
-use super::journal::Journal;
 use super::{CONCURRENT_MAX, Sorted};
 use crate::failure::{Exit, Failure, Result};
 
@@ -65,21 +64,10 @@ pub(super) async fn record(store: &Store, cluster: &str, all: &mut Sorted) -> Re
                 continue;
             }
             let list = read(&store.saved_states(cluster, scope), &store.rows(cluster, scope), children).await?;
-            if !try_to_record(journal, number, &list).await? {
-                break;
-            }
+            journal.record_fingerprints(number, &list).await?;
         }
     }
     Ok(earlier)
-}
-
-/// Returns false if the user may not use the tables for messages, which an import of states does not need.
-async fn try_to_record(journal: &mut Journal, number: u32, list: &[u64]) -> Result<bool> {
-    match journal.record_fingerprints(number, list).await {
-        Ok(()) => Ok(true),
-        Err(StoreError::Permission(_)) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
 }
 
 async fn read(states: &SavedStates, tables: &StoredRows, children: &[Child]) -> Result<Vec<u64>> {

@@ -19,7 +19,7 @@ pub(super) struct ScopeMessages {
     /// After `check`, `new` and `outside` have only the messages that are to be added.
     new: BTreeMap<MessageId, Numbered<PendingMessage>>,
     outside: Vec<Numbered<OutsideMessage>>,
-    /// After `check`, if the user may read the messages of the store.
+    /// `None` until `check` has read it.
     pub(super) journal: Option<Journal>,
     pub(super) keys: Vec<StoredKey>,
     /// How many of the file's messages the store has already.
@@ -76,33 +76,20 @@ impl ScopeMessages {
         let messages = store.messages(cluster, scope);
         let skips = choice == Some(ImportMessages::Skip);
         let refused = |why: String| Failure::new(Exit::Refused, format_args!("nothing was imported, because {why}"));
-        let unusable = |error| match error {
-            StoreError::Permission(_) => refused(format!("the file has durable messages: {error}")),
-            error => error.into(),
-        };
 
         for (number, numbered) in (self.outside.len() + 1..).zip(self.new.values_mut()) {
             numbered.number = number;
         }
-        let has_messages = !self.new.is_empty() || !self.outside.is_empty();
-        match self.compare(Cursor::all(messages.clone())).await {
-            Ok(()) => self.journal = Some(Journal::read(messages.clone(), file_hash).await?),
-            // States and children need no rights on the tables for messages.
-            Err(StoreError::Permission(_)) if skips || !has_messages => {}
-            Err(error) => return Err(unusable(error)),
-        }
+        self.compare(Cursor::all(messages.clone())).await?;
+        self.journal = Some(Journal::read(messages.clone(), file_hash).await?);
 
         if skips {
             self.new.clear();
             self.outside.clear();
         }
-        self.compare_outside(&messages).await.map_err(unusable)?;
+        self.compare_outside(&messages).await?;
         if let Some(Stage::Messages { done, .. }) = self.interrupted() {
             self.skip(done);
-        }
-        if let Some(id) = self.new.keys().next() {
-            // The store lacks this message, so nothing changes. Unlike a listing, it fails without the tables or the right to write.
-            messages.retry([*id]).await.map_err(unusable)?;
         }
 
         if choice.is_some() {
@@ -235,11 +222,7 @@ impl ScopeMessages {
         scope: &str,
         tally: &mut Tally,
     ) -> Result<()> {
-        match self.note_other_keys(out, &messages).await {
-            // States need no rights on the table for keys.
-            Err(StoreError::Permission(_)) => {}
-            result => result?,
-        }
+        self.note_other_keys(out, &messages).await?;
 
         let conflicts: BTreeSet<_> =
             tally.left_out.iter().filter(|entry| entry.scope == scope).map(|entry| entry.id.clone()).collect();

@@ -10,10 +10,9 @@ use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, Change, Difference, Row, Snapshot};
 use crate::proto::{Dot, InstanceId};
 use crate::runtime::store::columns::{self, ChildColumns, RowDecoder, ordered};
-use crate::runtime::store::postgres::additions;
 use crate::runtime::store::postgres::errors::classify;
 use crate::runtime::store::postgres::install::select;
-use crate::runtime::store::postgres::results::{Column, array, first, get, has, malformed};
+use crate::runtime::store::postgres::results::{Column, array, first, get, malformed};
 use crate::runtime::store::postgres::statement::{Caller, Parameter, dots, ids};
 
 pub(in crate::runtime::store::postgres) async fn read(
@@ -30,20 +29,12 @@ pub(in crate::runtime::store::postgres) async fn inspect(
 ) -> Result<Answer> {
     let ids = ids(held.iter().map(|(key, _)| key));
     let (writers, serials) = dots(held.iter().map(|(_, dot)| *dot));
-    let returns_all = false;
-    let arguments: [&dyn Parameter; 4] = [&ids, &writers, &serials, &returns_all];
-    let choice = additions::inspect_children();
-    let rows = choice.send(caller, |function| caller.call(function.name, function.arguments(&arguments))).await?;
+    let rows = caller.call("inspect_children", &[&ids, &writers, &serials]).await?;
 
-    let scope = first(&rows)?;
-    let mut kinds = vec![None; held.len()];
-    if has(scope, "kinds") {
-        let stored = array::<Option<&[u8]>>(scope, "kinds", held.len())?;
-        for (at, (key, _)) in held.iter().enumerate() {
-            if let Some(kind) = stored[at] {
-                kinds[at] = Some(columns::kind(key, kind)?);
-            }
-        }
+    let stored = array::<Option<&[u8]>>(first(&rows)?, "kinds", held.len())?;
+    let mut kinds = Vec::with_capacity(held.len());
+    for ((key, _), kind) in held.iter().zip(stored) {
+        kinds.push(kind.map(|kind| columns::kind(key, kind)).transpose()?);
     }
     let (top, differences) = compared(&rows)?;
     Ok(Answer::Inspected { top, differences, kinds })
@@ -97,8 +88,9 @@ pub(in crate::runtime::store::postgres) async fn write(
         [&ids, &writers, &serials, &births, &over_writers, &over_serials, &runs, &runners, &hashes, &specs];
     let arguments = [&removals[..], &rows].concat();
     let has_updates = changes.iter().any(|change| change.record.is_some() && !change.removed.is_empty());
-    let choice = additions::write_children(has_updates);
-    let result = choice.send(caller, |function| caller.call_one(function, &arguments)).await?;
+    // The two functions differ only for an update, which removes one version of a child and stores another.
+    let function = if has_updates { "update_children" } else { "write_children" };
+    let result = caller.call_one(function, &arguments).await?;
 
     // The function returns only positions, from 1. A large result would keep the scope locked for as long as the client does not read it.
     let mut differing = Vec::new();

@@ -13,7 +13,6 @@ use crate::proto::store::Saved;
 use crate::proto::store::messages::{Commit, Committed, FETCH_MAX, Fetched, MessageRow, QueuePosition};
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, ordered};
-use crate::runtime::store::postgres::additions;
 use crate::runtime::store::postgres::results::{array, array_or_empty, get_if_present, malformed};
 use crate::runtime::store::postgres::statement::{BUSY, Caller, Parameter, SUPERSEDED, ids};
 
@@ -86,7 +85,7 @@ pub(super) async fn with_messages(caller: &Caller<'_>, commits: &[Commit], rows:
     Ok(results)
 }
 
-/// The first row of a result. Except for the verdicts, an array is empty if no commit needed it, or if an older function has served.
+/// The first row of a result. Except for the verdicts, an array is empty if no commit needed it.
 struct Summary {
     verdicts: Vec<i64>,
     /// When each child is to be woken next.
@@ -109,6 +108,7 @@ struct Summary {
 
 impl Summary {
     fn read(row: &Row, count: usize) -> Result<Summary> {
+        // Only `commit_looking_ahead` has the columns for lookaheads.
         let next_times: Vec<Option<i64>> = get_if_present(row, "_next_times")?.unwrap_or_default();
         let next_ids: Vec<Option<&[u8]>> = get_if_present(row, "_next_ids")?.unwrap_or_default();
         let mut lookahead_positions = Vec::new();
@@ -123,8 +123,8 @@ impl Summary {
             has_due: array_or_empty(row, "_has_due")?,
             with_more: array_or_empty(row, "_with_more")?,
             unread_counts: array_or_empty(row, "_unread")?,
-            wake_call_times: get_if_present(row, "_knocks")?.unwrap_or_default(),
-            cursors: get_if_present(row, "_next_cursors")?.unwrap_or_default(),
+            wake_call_times: array_or_empty(row, "_knocks")?,
+            cursors: array_or_empty(row, "_next_cursors")?,
             lookahead_positions,
             with_found: get_if_present(row, "_with_found")?.unwrap_or_default(),
         })
@@ -187,8 +187,5 @@ async fn read_fetched(caller: &Caller<'_>, fetches: Vec<UnreadFetch<'_>>) -> Res
     let counts = Vec::from_iter(fetches.iter().map(|fetch| fetch.count_max));
     let cursors = Vec::from_iter(fetches.iter().map(|fetch| ordered(fetch.cursor)));
     let arguments: [&dyn Parameter; 5] = [&targets, &tokens, &numbers, &counts, &cursors];
-    let send = |function: additions::Function| {
-        caller.select(MESSAGE_COLUMNS, function.name, function.arguments(&arguments), &[])
-    };
-    additions::read_fetched().send(caller, send).await
+    caller.select(MESSAGE_COLUMNS, "read_fetched_from", &arguments, &[]).await
 }

@@ -8,7 +8,6 @@ use crate::proto::store::Answer;
 use crate::proto::store::messages::Commit;
 use crate::proto::store::request_keys::{KeyLink, RequestKey};
 use crate::proto::store::transactions::Result;
-use crate::runtime::store::postgres::additions::NEEDS_KEY_DELETES;
 use crate::runtime::store::postgres::results::count;
 use crate::runtime::store::postgres::statement::{Caller, numbered};
 
@@ -39,7 +38,6 @@ impl<'a> Deletions<'a> {
 
 pub(super) async fn delete(caller: &Caller<'_>, of: &ChildKey, keys: &[RequestKey]) -> Result<Answer> {
     let keys = Vec::from_iter(keys.iter().map(|key| &key.0[..]));
-    let result = caller.call_one("delete_keys", &[&of.id().as_bytes(), &keys]).await;
-    let row = NEEDS_KEY_DELETES.check(caller, result).await?;
+    let row = caller.call_one("delete_keys", &[&of.id().as_bytes(), &keys]).await?;
     Ok(Answer::Edited(count(&row, "_count")?))
 }

@@ -16,9 +16,8 @@ use crate::proto::store::messages::{
 use crate::proto::store::outside_messages::{OutsideStatus, Unmoved};
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, MessageColumns, RowDecoder, ordered};
-use crate::runtime::store::postgres::additions::{self, NEEDS_MESSAGES};
 use crate::runtime::store::postgres::move_cursors::MoveCursor;
-use crate::runtime::store::postgres::results::{Column, array, count, first, get, get_if_present, has};
+use crate::runtime::store::postgres::results::{Column, array, count, first, get};
 use crate::runtime::store::postgres::statement::{Caller, Parameter, ids};
 use crate::spec::{ChildId, Spec};
 
@@ -117,11 +116,8 @@ fn group_column(WakeGroup { kind, is_repeat }: &WakeGroup) -> Option<Vec<u8>> {
     }
 }
 
-/// Reads how far a poll has come. `claim_wakes` does not say, because it takes no position.
+/// Reads how far a poll has come.
 fn scanned(row: &Row) -> Result<Scanned> {
-    if !has(row, "_end_at") {
-        return Ok(Scanned::Unsupported);
-    }
     let Some(at) = get(row, "_end_at")? else { return Ok(Scanned::All) };
     let target: &[u8] = get(row, "_end_target")?;
     Ok(Scanned::UpTo((columns::time(at), ChildId::new(target).ok())))
@@ -129,7 +125,7 @@ fn scanned(row: &Row) -> Result<Scanned> {
 
 /// Reads whether messages from outside wait to be moved. The two flags of the result are true or NULL.
 fn outside_status(row: &Row, cursor: &MoveCursor) -> Result<OutsideStatus> {
-    let is_open = get_if_present::<bool>(row, "_is_open")?.is_some();
+    let is_open = get::<Option<bool>>(row, "_is_open")?.is_some();
     if !is_open {
         return Ok(OutsideStatus::Closed);
     }
@@ -140,7 +136,7 @@ fn outside_status(row: &Row, cursor: &MoveCursor) -> Result<OutsideStatus> {
 
 /// Reads the count of the messages that wait to be moved, if the poll has counted them.
 fn unmoved(row: &Row) -> Result<Option<Unmoved>> {
-    let Some(count) = get_if_present(row, "_unmoved")? else { return Ok(None) };
+    let Some(count) = get(row, "_unmoved")? else { return Ok(None) };
     let oldest: Option<i64> = get(row, "_oldest_unmoved")?;
     Ok(Some(Unmoved { count: columns::counter(count, "a count")?, oldest: oldest.map(columns::time) }))
 }
@@ -166,14 +162,13 @@ pub(super) async fn poll(
     let head = reports_outside.then_some(cursor.head);
     let arguments: [&dyn Parameter; 10] =
         [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max, &head];
-    let choice = additions::poll(reports_outside, counts_overdue);
-    let rows = choice.send(caller, |function| caller.call(function.name, function.arguments(&arguments))).await?;
+    let rows = caller.call("claim_with_cursor", &arguments).await?;
     let row = first(&rows)?;
 
     let mut outside = outside_status(row, &cursor)?;
     // A restore or a failover can bring back a message that the cursor has passed. No move would ever find it, so the cursor starts again.
     if outside != OutsideStatus::Closed
-        && let Some(lowest) = get_if_present(row, "_lowest_unmoved")?
+        && let Some(lowest) = get(row, "_lowest_unmoved")?
         && cursor.has_passed(lowest)
     {
         caller.schema.move_cursors.set(caller.scope, MoveCursor::default());
@@ -213,8 +208,7 @@ pub(super) async fn list(caller: &Caller<'_>, query: &MessageQuery) -> Result<An
     let count_max = query.count_max as i64;
     let bytes_target = query.bytes_target() as i64;
     let arguments: [&dyn Parameter; 5] = [&targets, &due, &id, &count_max, &bytes_target];
-    let result = caller.call_for_each("list_messages", &arguments).await;
-    let rows = NEEDS_MESSAGES.check(caller, result).await?;
+    let rows = caller.call_for_each("list_messages", &arguments).await?;
 
     let now = columns::time(get(first(&rows)?, "_now")?);
     let reader = MessageReader::new(&rows)?;
@@ -253,8 +247,7 @@ pub(super) async fn list_alarms(caller: &Caller<'_>, query: &AlarmQuery) -> Resu
     );
     let columns = format!("{MESSAGE_COLUMNS}, (SELECT \"{schema}\".clock_micros()) AS now, n AS range_number");
     let more: [&dyn Parameter; 5] = [&targets, &firsts, &lasts, &count_max, &bytes_target];
-    let result = caller.select_in_scope(&columns, &joined, &more).await;
-    let rows = NEEDS_MESSAGES.check(caller, result).await?;
+    let rows = caller.select_in_scope(&columns, &joined, &more).await?;
 
     let now = columns::time(get(first(&rows)?, "now")?);
     let reader = MessageReader::new(&rows)?;
@@ -287,8 +280,7 @@ pub(super) async fn edit(caller: &Caller<'_>, edit: &Edit) -> Result<Answer> {
 
 /// Calls a function that edits messages, and returns how many it has changed.
 async fn call_counting(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<usize> {
-    let result = caller.call_as("edited", function, arguments).await;
-    let rows = NEEDS_MESSAGES.check(caller, result).await?;
+    let rows = caller.call_as("edited", function, arguments).await?;
     count(first(&rows)?, "edited")
 }
 

@@ -8,16 +8,15 @@ use bytes::Bytes;
 use tokio_postgres::Row;
 
 use super::message_queries::specs;
-use super::row_queries::{call, call_listing, call_one};
+use super::row_queries::call_listing;
 use crate::proto::store::Answer;
 use crate::proto::store::outside_messages::{
     AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, Sent,
 };
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, OutsideColumns, RowDecoder, ordered};
-use crate::runtime::store::postgres::additions;
 use crate::runtime::store::postgres::move_cursors::MoveCursor;
-use crate::runtime::store::postgres::results::{Column, array, array_or_empty, get, has, malformed};
+use crate::runtime::store::postgres::results::{Column, array, array_or_empty, get, malformed};
 use crate::runtime::store::postgres::statement::{Caller, Parameter, ids};
 
 /// The most new messages whose kinds one move looks at. That takes a few tenths of a second, so no backlog makes a move time out.
@@ -36,7 +35,7 @@ pub(super) async fn accept(caller: &Caller<'_>, accepted: &[AcceptedKind]) -> Re
             specs.push(Some(columns::spec_column(spec)?));
         }
     }
-    call(caller, "accept_requests", &[&kinds, &requests, &specs]).await?;
+    caller.call("accept_requests", &[&kinds, &requests, &specs]).await?;
     Ok(Answer::Done)
 }
 
@@ -55,7 +54,7 @@ pub(super) async fn send(caller: &Caller<'_>, rows: &[OutsideRow], admission: &A
     let arguments: [&dyn Parameter; 11] =
         [&needs_opt_in, &kind, &targets, &specs, &names, &bodies, &dues, &keys, &digests, &deadlines, &sent];
 
-    let row = call_one(caller, "append_outside", &arguments).await?;
+    let row = caller.call_one("append_outside", &arguments).await?;
     let verdicts: Vec<i64> = array(&row, "_verdicts", rows.len())?;
     let results = verdicts.into_iter().map(|verdict| match verdict {
         1 => Ok(Sent::Done),
@@ -75,13 +74,10 @@ pub(super) async fn move_all(caller: &Caller<'_>, retention: u64) -> Result<Answ
     let limits: [&dyn Parameter; 4] = [&retention, &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64), &SURVEYED_MAX];
     let cursor: [&dyn Parameter; 6] = [&head, &senders, &sender_floors, &kinds, &floors, &lasts];
     let arguments = [&limits[..], &cursor].concat();
-    let choice = additions::move_outside();
-    let row = choice.send(caller, |function| caller.call_one(function.name, function.arguments(&arguments))).await?;
+    let row = caller.call_one("move_by_kind", &arguments).await?;
 
     // The cursor advances only now that the move is committed. After a rollback, it would have passed messages that are still there.
-    if has(&row, "_head") {
-        caller.schema.move_cursors.set(caller.scope, next_cursor(&row)?);
-    }
+    caller.schema.move_cursors.set(caller.scope, next_cursor(&row)?);
     moved(&row).map(Answer::Moved)
 }
 

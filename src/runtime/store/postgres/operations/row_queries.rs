@@ -19,21 +19,14 @@ use crate::proto::store::rows::{
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
 use crate::runtime::store::columns::{self, KeyColumns, ordered};
-use crate::runtime::store::postgres::additions::{self, NEEDS_KEY_DELETES, NEEDS_ROWS};
 use crate::runtime::store::postgres::install::may_have_actor_data;
 use crate::runtime::store::postgres::results::{Column, count, get, malformed};
 use crate::runtime::store::postgres::statement::{
     BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, ids, numbered,
 };
 
-/// Calls a function for rows, keys or messages from outside. If only those are missing, the error says how to add them.
-pub(super) async fn call(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Vec<Row>> {
-    let result = caller.call(function, arguments).await;
-    NEEDS_ROWS.check(caller, result).await
-}
-
-/// Like [`call`], for a listing. A user without the right to it gets an error only if there may be something to list, so that a backup
-/// keeps working with the rights that it had before these tables were added.
+/// Calls a function that lists rows, keys or messages from outside. A tool's role without the right to it gets an error only if there may
+/// be something to list, so that a backup keeps working with the rights that it had before these tables were added.
 pub(super) async fn call_listing(
     caller: &Caller<'_>,
     function: &str,
@@ -42,19 +35,14 @@ pub(super) async fn call_listing(
     // In a snapshot this query fails, because the refusal has aborted the transaction. The refusal is right then: a snapshot has asked
     // the same at its start, and gets here only if the tables are in use.
     let is_unused = async || may_have_actor_data(caller.client, &caller.schema.name).await == Ok(false);
-    match call(caller, function, arguments).await {
+    match caller.call(function, arguments).await {
         Err(StoreError::Permission(_)) if is_unused().await => Ok(Vec::new()),
         result => result,
     }
 }
 
-/// Like [`call`], for a function that returns one row.
-pub(super) async fn call_one(caller: &Caller<'_>, function: &str, arguments: &[&dyn Parameter]) -> Result<Row> {
-    call(caller, function, arguments).await?.pop().ok_or_else(malformed)
-}
-
 /// Whether any commit changes rows or keys.
-pub(super) fn has_any(commits: &[Commit]) -> bool {
+fn has_any(commits: &[Commit]) -> bool {
     commits.iter().any(|commit| changes(commit).is_some())
 }
 
@@ -170,12 +158,10 @@ pub(super) async fn commit_with(
     select.add("write_rows", "_now,_verdicts,$3,$4,$5,$6,$7", &more.concat());
 
     let deletions = Deletions::of(commits);
-    let mut requirement = NEEDS_ROWS;
     if !deletions.of.is_empty() {
         let of_keys: [&dyn Parameter; 5] =
             [&deletions.of, &deletions.tags, &deletions.requests, &rows.call_of, &rows.call_keys];
         select.add("delete_keys_of_commits", "_verdicts,$3,$4,$5", &of_keys);
-        requirement = NEEDS_KEY_DELETES;
     }
 
     let (erasing, _) = numbered(commits, |commit| commit.erases().then_some(()));
@@ -184,8 +170,7 @@ pub(super) async fn commit_with(
     }
 
     select.add_carrying(carrying);
-    let result = select.run().await;
-    requirement.check(caller, result).await
+    select.run().await
 }
 
 /// A statement that calls a function for commits, and then others with its result.
@@ -260,7 +245,7 @@ pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answe
     let arguments: [&dyn Parameter; 10] =
         [&ids, &tokens, &confirmed, &tables, &froms, &tos, &reversed, &counts, &page, &answer];
 
-    let rows = call(caller, "read_rows", &arguments).await?;
+    let rows = caller.call("read_rows", &arguments).await?;
     if rows.len() != reads.len() {
         return Err(malformed());
     }
@@ -323,13 +308,12 @@ fn recorded(digest: i64, reply: &[u8]) -> RecordedCall {
 pub(super) async fn sweep(caller: &Caller<'_>, scans: bool) -> Result<Answer> {
     let margin = ordered(micros(EXPIRY_MARGIN));
     let arguments: [&dyn Parameter; 3] = [&scans, &(SWEPT_MAX as i64), &margin];
-    let row = additions::sweep().send(caller, |function| caller.call_one(function, &arguments)).await?;
+    let row = caller.call_one("sweep_sparing_repeats", &arguments).await?;
     Ok(Answer::Swept(Swept { has_more: get(&row, "_has_more")?, is_needed: get(&row, "_is_needed")? }))
 }
 
 pub(super) async fn list_ids(caller: &Caller<'_>, after: &[u8], before: &[u8]) -> Result<Answer> {
-    let result = caller.call_as("id", "list_ids", &[&after, &before, &(LISTED_MAX as i64)]).await;
-    let rows = NEEDS_ROWS.check(caller, result).await?;
+    let rows = caller.call_as("id", "list_ids", &[&after, &before, &(LISTED_MAX as i64)]).await?;
     let id = Column::find(&rows, "id")?;
     let mut keys = Vec::with_capacity(rows.len());
     for row in &rows {
@@ -402,6 +386,6 @@ pub(super) async fn put_keys(caller: &Caller<'_>, rows: &[KeyRow]) -> Result<Ans
     let digests = Vec::from_iter(rows.iter().map(|row| row.call.digest.0.cast_signed()));
     let replies = Vec::from_iter(rows.iter().map(|row| &row.call.reply[..]));
     let expires = Vec::from_iter(rows.iter().map(|row| ordered(row.expires)));
-    let row = call_one(caller, "put_keys", &[&targets, &keys, &digests, &replies, &expires]).await?;
+    let row = caller.call_one("put_keys", &[&targets, &keys, &digests, &replies, &expires]).await?;
     Ok(Answer::Edited(count(&row, "_count")?))
 }

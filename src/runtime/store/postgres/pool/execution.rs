@@ -1,7 +1,7 @@
 //! Carries out requests on a connection, and only on tables that are not being restored.
 //!
 //! Checking the catalog before each request would cost a round trip. Instead, each statement fails by itself if the table `store` is not
-//! the one that was last checked. Only then is the catalog read again.
+//! the one that was last checked, or if its function is missing. Only then is the catalog read again.
 
 use std::sync::{Arc, Mutex};
 
@@ -34,16 +34,19 @@ pub(super) async fn run(connection: Arc<Connection>, schema: Arc<Schema>, payloa
 
 /// Every statement fails on tables that were restored since they were checked. If the restore is complete, the requests are sent again.
 async fn run_on_whole_store(connection: &Connection, schema: &Schema, payloads: &[Arc<Payload>]) -> Result<Executed> {
-    let checked = match schema.store_table() {
-        Some(store_table) => store_table,
-        None => schema.check_again(&connection.client).await?,
-    };
-    let result = run_once(connection, schema, checked, payloads).await;
-    if !matches!(result, Err(StoreError::Replaced)) {
-        return result;
+    let operation = &payloads[0].operation;
+    // If a tool has found too few additions for this operation, a node may have installed them since.
+    if let Some(checked) = schema.checked()
+        && checked.level.check(operation).is_ok()
+    {
+        let result = run_once(connection, schema, checked.store_table, payloads).await;
+        if !matches!(result, Err(StoreError::Replaced)) {
+            return result;
+        }
     }
-    let restored = schema.check_again(&connection.client).await?;
-    if restored == checked { result } else { run_once(connection, schema, restored, payloads).await }
+    let checked = schema.check_again(&connection.client).await?;
+    checked.level.check(operation)?;
+    run_once(connection, schema, checked.store_table, payloads).await
 }
 
 async fn run_once(

@@ -241,14 +241,17 @@ async fn a_stricter_default_isolation_causes_no_errors() {
 }
 
 /// Goal: a pooler that gives its backend away at the end of a transaction drops no answer. Method: a login, and a statement that fails and
-/// is followed by another, because the schema has lost a function.
+/// is followed by an installation, because an old backup was restored.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
 async fn a_connection_has_one_transaction_at_a_time() {
     let proxy = Proxy::to(PRIMARY);
     proxy.delays_ready.store(true, Relaxed);
-    let store = Watched::new(&format!("port={} sslmode=disable", proxy.port)).await;
-    store.sql("DROP FUNCTION @.probe").await;
+    let place = Place::postgres(PRIMARY);
+    place.restore_with(0).await;
+    let parameters = format!("port={} sslmode=disable", proxy.port);
+    let store = Watched::connect(PRIMARY, place.schema(), &parameters).await;
+    place.restore_over(0).await;
     store.scope.run(Operation::Probe).await.unwrap();
     store.scope.save_cart("cart", 1).await;
     assert_eq!(proxy.overlaps.load(Relaxed), 0);

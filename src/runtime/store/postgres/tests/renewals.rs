@@ -45,9 +45,6 @@ async fn check_renewals_share_a_commit(store: Watched) {
 async fn waiting_renewals_share_a_commit() {
     check_renewals_share_a_commit(Watched::new("").await).await;
     check_renewals_share_a_commit(Watched::new(&format!("port={} dbname=large_pool", port(PGBOUNCER))).await).await;
-    let without_additions = Watched::new("").await;
-    without_additions.sql("DROP FUNCTION @.renew_and_acquire").await;
-    check_renewals_share_a_commit(without_additions).await;
 }
 
 #[tokio::test]

@@ -26,7 +26,7 @@ async fn the_list_of_indexes_is_that_of_the_schema() {
 async fn nothing_is_read_until_a_restore_has_created_the_last_index() {
     for server in [PRIMARY, PGBOUNCER] {
         let place = Place::postgres(server);
-        place.restore("1-addition-6").await;
+        place.restore_with(6).await;
         let scope = place.connect().await;
         let generation = async || match scope.run(Operation::ReadSlots(Vec::new())).await {
             Ok(Answer::Slots { generation, .. }) => generation,
@@ -35,7 +35,7 @@ async fn nothing_is_read_until_a_restore_has_created_the_last_index() {
         let before = generation().await;
         assert_eq!(generation().await, before);
         place.sql(&format!("DROP SCHEMA {} CASCADE", place.schema())).await;
-        place.restore("1-addition-6").await;
+        place.restore_with(6).await;
         place.sql("ALTER TABLE @table_rows DROP CONSTRAINT table_rows_pkey").await;
 
         let incomplete = StoreError::Incomplete("table_rows_pkey".into());

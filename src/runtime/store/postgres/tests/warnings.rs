@@ -5,14 +5,14 @@ use std::process::Command;
 use super::{PRIMARY, admin, client, required};
 use crate::ChildId;
 use crate::actor::StoredRow;
-use crate::proto::store::{Change, row_keys};
+use crate::proto::store::row_keys;
 use crate::runtime::store::tests::support::*;
 use crate::runtime::store::{Store, variable};
 
-/// Returns what [`updates_children_and_writes_a_row`] prints.
+/// Returns what [`connects_and_writes_a_row`] prints.
 fn output_with(url: &str) -> String {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--nocapture", "updates_children_and_writes_a_row"]);
+    command.args(["--nocapture", "connects_and_writes_a_row"]);
     let output = command.env("HAULOUT_TEST_WARNINGS", url).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
@@ -20,50 +20,21 @@ fn output_with(url: &str) -> String {
 
 /// The other process. It does nothing in a normal run of the tests.
 #[tokio::test]
-async fn updates_children_and_writes_a_row() {
+async fn connects_and_writes_a_row() {
     let Some(url) = variable("HAULOUT_TEST_WARNINGS") else { return };
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).init();
-    let scope = Scope::of(&Store::connect(url).await.unwrap(), "shop", &unique_name());
-    scope.run(write(vec![start("job", dot(1, 1))])).await.unwrap();
+    let store = Store::connect(url).await.unwrap();
     println!("started");
-    for version in 2..5 {
-        let update = Change { removed: [dot(1, version - 1)].into(), ..start("job", dot(1, version)) };
-        scope.run(write(vec![update])).await.unwrap();
-    }
-    assert_eq!(scope.snapshot().await.rows.unwrap()[0].1.record.dot, dot(1, 4));
 
     let actor = ChildId::new("room/Łódź").unwrap();
     let mut key = Vec::new();
     row_keys::write_unsigned(&mut key, 1);
     let row = [StoredRow::new(actor.clone(), "room", "lines", &key, "\"thanks 🙂\"").unwrap()];
-    let rows = scope.store.rows("shop", "chat");
+    let rows = store.rows("shop", "chat");
     if rows.put(&actor, "state", &row).await.is_ok() {
         assert_eq!(rows.page(None, None).await.unwrap(), row);
         println!("the row is saved");
     }
-}
-
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn updates_without_the_fifth_addition_warn_once() {
-    const WARNING: &str = "newer function for updates of durable children";
-    let place = Place::postgres(PRIMARY);
-    place.restore("1-addition-2").await;
-    let name = place.schema();
-    let grants = format!(
-        "GRANT USAGE ON SCHEMA {name} TO {name}; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {name} TO {name}"
-    );
-    place.sql(&format!("CREATE ROLE {name} LOGIN PASSWORD 'test-password'; {grants}")).await;
-    let url = place.url().replace("//haulout:", &format!("//{name}:"));
-    let output = output_with(&url);
-    let (before_updates, after) = output.split_once("started").unwrap();
-    assert!(!before_updates.contains("WARN"), "{output}");
-    assert_eq!(after.matches(WARNING).count(), 1, "{output}");
-
-    place.sql(&Store::schema_sql(&name).unwrap()).await;
-    place.sql(&grants).await;
-    let output = output_with(&url);
-    assert!(!output.contains("WARN"), "{output}");
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use rusqlite::{Row, params};
 
 use super::message_rows::optional;
-use super::{ScopeTables, bytes, classify, get, unless_missing};
+use super::{ScopeTables, bytes, classify, get};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::OVERDUE_MAX;
 use crate::proto::store::outside_messages::{OutsideRow, Unmoved};
@@ -84,7 +84,7 @@ impl RowTables for ScopeTables<'_> {
     fn drop_tables(&mut self, of: &ChildKey, name: Option<&str>) -> Result<()> {
         let sql =
             "UPDATE haulout_actor_tables SET owner = NULL WHERE scope = ? AND owner = ? AND name = coalesce(?, name)";
-        unless_missing(self.execute(sql, (self.scope, of.id().as_bytes(), name)))
+        self.execute(sql, (self.scope, of.id().as_bytes(), name))
     }
 
     fn tables_from(&mut self, id: &[u8], name: &str, visit: Visit<'_, TableHead>) -> Result<()> {
@@ -176,7 +176,7 @@ impl OutsideTables for ScopeTables<'_> {
     fn accepted(&mut self, kind: &str, request: &str) -> Result<Option<Option<Arc<Spec>>>> {
         let sql = "SELECT spec FROM haulout_accepted_requests WHERE scope = ? AND kind = ? AND request = ?";
         let spec = |row: &Row<'_>| Ok(optional(row, 0)?.and_then(|spec| RowDecoder::default().spec(spec)));
-        unless_missing(self.one(sql, (self.scope, kind.as_bytes(), request.as_bytes()), spec))
+        self.one(sql, (self.scope, kind.as_bytes(), request.as_bytes()), spec)
     }
 
     fn set_accepted(&mut self, kind: &str, request: &str, spec: Option<&Arc<Spec>>) -> Result<()> {
@@ -238,7 +238,7 @@ impl OutsideTables for ScopeTables<'_> {
             let count = columns::counter(get(row, 0)?, "a count")?;
             Ok(Unmoved { count, oldest: get::<Option<i64>>(row, 1)?.map(columns::time) })
         };
-        let counted = unless_missing(self.one(sql, [self.scope, ordered(OVERDUE_MAX)], unmoved))?;
+        let counted = self.one(sql, [self.scope, ordered(OVERDUE_MAX)], unmoved)?;
         Ok(counted.unwrap_or_default())
     }
 

@@ -2,7 +2,7 @@
 
 use rusqlite::{Params, Row, params};
 
-use super::{ScopeTables, bytes, classify, get, unless_missing};
+use super::{ScopeTables, bytes, classify, get};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
     AlarmRange, Content, MessageId, MessageQuery, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition,
@@ -76,7 +76,7 @@ impl MessageTables for ScopeTables<'_> {
         let (scope, to) = self.of(key);
         // No UTF-8 has the byte 255.
         let (first, last) = name.map_or((&[][..], &[255][..]), |name| (name.as_bytes(), name.as_bytes()));
-        unless_missing(self.all(sql, (scope, to, first, last), |row| columns::message_id(bytes(row, 0)?).map(Some)))
+        self.all(sql, (scope, to, first, last), |row| columns::message_id(bytes(row, 0)?).map(Some))
     }
 
     fn alarms_in(&mut self, range: &AlarmRange, visit: Visit<'_, MessageRow>) -> Result<()> {

@@ -1,22 +1,16 @@
-//! The cursors of moves in PostgreSQL, and what a node does without their addition to the schema.
+//! The cursors of moves in PostgreSQL, and deletes with keys.
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-use crate::actor::{Actor, ActorContext, Handle};
-use crate::error::StoreError;
 use crate::proto::store::messages::{Polled, Scan};
 use crate::proto::store::outside_messages::{MOVED_MAX, OutsideStatus};
 use crate::proto::store::{Answer, Erased, Operation};
 use crate::runtime::codec::jsonb;
-use crate::runtime::store::Store;
 use crate::runtime::store::postgres::tests::{PRIMARY, admin};
 use crate::runtime::store::tests::messages::plans::{calling, reads};
 use crate::runtime::store::tests::messages::setting_alarm;
-use crate::runtime::store::tests::postgres::{GRANTS, administer, holding, service};
+use crate::runtime::store::tests::postgres::holding;
 use crate::runtime::store::tests::support::*;
-use crate::{BoxError, Config, Node, Request};
 
 async fn poll(scope: &Scope) -> Polled {
     let poll = Operation::Poll { count_max: 0, counts_overdue: true, reports_outside: true, scan: Scan::default() };
@@ -131,80 +125,6 @@ async fn a_move_and_a_poll_pass_no_dead_rows_behind_the_head() {
     ];
     let [polled, moved, from_start] = reads(&place, &admin().await, &calls.map(calling)).await[..] else { panic!() };
     assert!(polled < 50 && moved < 400 && from_start > 20_000, "{polled}, {moved}, {from_start}");
-}
-
-/// Method: first the functions are missing, and then the rights on them. One store stays open throughout.
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn without_addition_6_messages_are_moved_and_only_deletes_of_keys_fail() {
-    let place = Place::postgres(PRIMARY);
-    place.restore("1-addition-5").await;
-    let scope = Scope::connect(service(&place).await).await;
-    let delete = || scope.run(Operation::Erase { floor: 0, slots: vec![(key("order/42"), 0)], with_keys: true });
-    let upgrade = Store::schema_sql(&place.schema()).unwrap();
-    let upgrade = format!("{upgrade}; REVOKE ALL ON ALL FUNCTIONS IN SCHEMA NAME FROM PUBLIC");
-    scope.accept().await;
-    follow_polls(&scope).await;
-    for remedy in [&upgrade, GRANTS] {
-        place.sql(&place.sending(&[])).await;
-        assert_eq!(follow_polls(&scope).await, 1);
-        scope.sweep().await;
-        assert!(matches!(delete().await, Err(StoreError::Permission(_))));
-        administer(&place, remedy).await;
-    }
-    assert!(matches!(delete().await, Ok(Answer::Erased(_))));
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Customer(u64);
-
-#[derive(Serialize, Deserialize)]
-struct Visit {
-    erases: bool,
-}
-
-impl Request for Visit {
-    const NAME: &'static str = "visit";
-    type Reply = u64;
-}
-
-impl Actor for Customer {
-    const KIND: &'static str = "customer";
-    type Requests = (Visit,);
-}
-
-impl Handle<Visit> for Customer {
-    async fn handle(&mut self, visit: Visit, ctx: &mut ActorContext<Self>) -> Result<u64, BoxError> {
-        if visit.erases {
-            ctx.delete_with_keys();
-        }
-        self.0 += 1;
-        Ok(self.0)
-    }
-}
-
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn without_addition_6_a_node_refuses_a_delete_with_keys_and_makes_the_others() {
-    let place = Place::postgres(PRIMARY);
-    place.restore("1-addition-5").await;
-    let store = Store::connect(service(&place).await).await.unwrap();
-    let node = Node::builder(Config { bind: ([127, 0, 0, 1], 0).into(), ..Config::default() }).start().await.unwrap();
-    let scope = node.scope("s").store(store).actor::<Customer>().join().await.unwrap();
-    scope.ready().await.unwrap();
-    let (with_keys, plain) = tokio::join!(scope.delete_child_with_keys("order/1"), scope.delete_child("order/2"));
-    let error = with_keys.unwrap_err().to_string();
-    assert!(error.starts_with("nothing was changed") && error.contains("Store::schema_sql"), "{error}");
-    assert!(plain.is_ok(), "{plain:?}");
-
-    // The handler fails, and its actor goes on.
-    let customer = scope.actor::<Customer>(1);
-    assert_eq!(customer.call(Visit { erases: false }).await, Ok(1));
-    let error = customer.call(Visit { erases: true }).await.unwrap_err();
-    assert!(error.is_safe_to_retry() && error.to_string().contains("Store::schema_sql"), "{error}");
-    assert_eq!(customer.call(Visit { erases: false }).await, Ok(2));
-    assert_eq!(node.stats().await.unwrap().starts, 1);
-    node.leave().await.unwrap();
 }
 
 /// Goal: O8. Method: the erase has another token, meets a locked slot, and meets a locked wake row after it has deleted the keys.

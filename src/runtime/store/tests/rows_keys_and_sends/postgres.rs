@@ -1,4 +1,5 @@
-//! Rows and messages from outside in PostgreSQL: rights, open transactions, the user's own indexes, and the deletes of 0.1.3.
+//! Rows and messages from outside in PostgreSQL: rights, open transactions, the user's own indexes, and the rows that deletes of 0.1.3 have
+//! left.
 
 use std::process::Command;
 
@@ -8,7 +9,7 @@ use crate::proto::store::messages::{Changes, Commit, Exchange};
 use crate::proto::store::{Answer, Operation, Save, Saved};
 use crate::runtime::store::Store;
 use crate::runtime::store::postgres::tests::{PRIMARY, client, required};
-use crate::runtime::store::tests::messages::{message, setting_alarm};
+use crate::runtime::store::tests::messages::setting_alarm;
 use crate::runtime::store::tests::postgres::{GRANTS, administer, holding, service};
 use crate::runtime::store::tests::support::*;
 
@@ -144,22 +145,18 @@ async fn an_index_of_the_user_fails_only_the_commit_that_it_refuses() {
     assert_eq!(place.number("SELECT count(*) FROM @slots WHERE state IS NOT NULL").await, 4);
 }
 
-/// Method: first the tables are missing, and then the rights on them. One store stays open throughout.
+/// Goal: W8.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
-async fn only_an_actor_with_rows_needs_their_tables() {
+async fn a_revoked_right_on_rows_fails_only_the_commits_with_rows() {
     let place = Place::postgres(PRIMARY);
-    place.restore("1-addition-3").await;
+    place.connect().await;
     let scope = Scope::connect(service(&place).await).await;
     let both = || vec![putting([(number_key(1), "1")]), setting_alarm("order/1")];
-    for (run, remedy) in [&Store::schema_sql(&place.schema()).unwrap(), GRANTS].into_iter().enumerate() {
-        let scope = Scope::of(&scope.store, "shop", &run.to_string());
-        let results = commit_all(&scope, both()).await;
-        assert!(matches!(results[..], [Err(StoreError::Permission(_)), Ok(Saved::Done)]), "{results:?}");
-        assert_eq!(scope.store.rows("shop", &run.to_string()).page(None, None).await, Ok(Vec::new()));
-        scope.erase("order/1", scope.load("order/1", 2).await.0).await;
-        administer(&place, remedy).await;
-    }
+    administer(&place, "REVOKE ALL ON @table_rows FROM NAME").await;
+    let results = commit_all(&Scope::of(&scope.store, "shop", "other"), both()).await;
+    assert!(matches!(results[..], [Err(StoreError::Permission(_)), Ok(Saved::Done)]), "{results:?}");
+    administer(&place, GRANTS).await;
     assert_eq!(commit_all(&scope, both()).await, [Ok(Saved::Done), Ok(Saved::Done)]);
 }
 
@@ -168,12 +165,13 @@ async fn only_an_actor_with_rows_needs_their_tables() {
 #[ignore = "needs .ci/postgres"]
 async fn listings_need_no_new_function_until_there_are_rows() {
     let place = Place::postgres(PRIMARY);
-    place.restore("1-addition-3").await;
+    place.restore_with(3).await;
     let url = service(&place).await;
     let owner = place.connect().await;
     administer(&place, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA NAME FROM PUBLIC").await;
     for has_rows in [false, true] {
-        for store in [Store::connect(&url).await.unwrap(), Store::builder(&url).connect_snapshot().await.unwrap()] {
+        let builder = Store::builder(&url).existing_only();
+        for store in [builder.clone().connect().await.unwrap(), builder.connect_snapshot().await.unwrap()] {
             let rows = store.rows("shop", "bank");
             let messages = store.messages("shop", "bank");
             for count in [
@@ -207,28 +205,4 @@ async fn the_next_actor_inherits_no_rows_from_a_delete_of_0_1_3() {
     assert_eq!(scope.lines("order/1", 2).await, [""; 0]);
     scope.commit("order/1", scope.load("order/1", 3).await.0, 1, putting([(number_key(2), "2")])).await;
     assert_eq!(scope.lines("order/1", 4).await, ["2"]);
-}
-
-/// Goal: A19 needs addition 7, and its lack costs nothing else.
-#[tokio::test]
-#[ignore = "needs .ci/postgres"]
-async fn a_message_is_sent_without_the_function_that_carries_it() {
-    let place = Place::postgres(PRIMARY);
-    place.restore("1-addition-6").await;
-    let without = Scope::connect(service(&place).await).await;
-    let in_dump = without.messages().await.len();
-    let send = async |scope: &Scope, to: &str| {
-        scope.load(to, 1).await;
-        let sender = format!("order/{to}");
-        let (token, _) = scope.load(&sender, 1).await;
-        let changes = Changes { sends: vec![message(to)], ..putting([(number_key(1), "1")]) };
-        let committed = scope.commit(&sender, token, 1, changes).await;
-        assert_eq!(committed.saved, Saved::Done);
-        committed.carried.len()
-    };
-    assert_eq!(send(&without, "a").await, 0);
-    assert_eq!(send(&without, "b").await, 0);
-    let owner = place.connect().await;
-    assert_eq!(send(&owner, "c").await, 1);
-    assert_eq!(owner.messages().await.len(), in_dump + 3);
 }

@@ -1,0 +1,62 @@
+//! What a tool may do with a store whose schema lacks additions.
+//!
+//! Nodes install all additions, and need all of them. A store that is opened with `existing_only` or as a snapshot leaves the schema as it
+//! is, and must still read the data of every release. Both back ends therefore compare each operation with the schema before they send it.
+
+use super::pending_messages::TABLES_MISSING;
+use super::stored_rows::ROWS_MISSING;
+use crate::error::StoreError;
+use crate::proto::store::Operation;
+
+/// The text of the [`StoreError::Permission`] for an operation that needs all additions.
+const MIGRATION_NEEDED: &str = "to change a store with the schema of an earlier release; nothing was changed: \
+                                migrate the schema first, by starting a node of this release";
+
+/// How much of the schema a store has. Each level includes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SchemaLevel {
+    /// Version 1: children, sessions and saved states.
+    Core,
+    /// Addition 2: durable messages and alarms.
+    Messages,
+    /// Addition 4: the rows of actors, idempotency keys and messages from outside.
+    Rows,
+    /// All additions that this release knows.
+    Current,
+}
+
+impl SchemaLevel {
+    /// Fails if the operation needs more than this level. Listings recognise the texts for missing tables, and return an empty page.
+    pub(super) fn check(self, operation: &Operation) -> Result<(), StoreError> {
+        let needed = SchemaLevel::needed_by(operation);
+        if needed <= self {
+            return Ok(());
+        }
+        let refusal = match needed {
+            SchemaLevel::Messages => TABLES_MISSING,
+            SchemaLevel::Rows => ROWS_MISSING,
+            SchemaLevel::Core | SchemaLevel::Current => MIGRATION_NEEDED,
+        };
+        Err(StoreError::Permission(refusal.into()))
+    }
+
+    fn needed_by(operation: &Operation) -> SchemaLevel {
+        match operation {
+            Operation::Identify
+            | Operation::Scopes
+            | Operation::Sessions
+            | Operation::Snapshot { .. }
+            | Operation::Read(_)
+            | Operation::Get(_)
+            | Operation::List(_) => SchemaLevel::Core,
+            Operation::ListMessages(_) | Operation::ListAlarms(_) | Operation::EditMessages(_) => SchemaLevel::Messages,
+            Operation::ListIds { .. }
+            | Operation::ListRows { .. }
+            | Operation::ListKeys(_)
+            | Operation::ListOutside(_)
+            | Operation::PutKeys(_)
+            | Operation::Send { .. } => SchemaLevel::Rows,
+            _ => SchemaLevel::Current,
+        }
+    }
+}
