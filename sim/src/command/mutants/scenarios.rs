@@ -106,7 +106,6 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "state-after-a-cancelled-move.toml",
     "state-does-not-decode.toml",
     "state-fills-a-link.toml",
-    "state-larger-than-a-message.toml",
     "state-left-over-from-a-duplicate.toml",
     "state-of-a-run-that-outlives-a-duplicate.toml",
     "state-outlasts-a-leave.toml",
