@@ -146,7 +146,7 @@ pub struct Config {
     /// How long `Node::leave` waits for other nodes to take over this node's children. After that time, the node stops the children that
     /// remain. 0 to 24 h. Default: 10 s.
     ///
-    /// Changing this field also changes how long a leaving node waits for the tasks of actors, so first read
+    /// The grace period of the node's tasks is added to this time. See
     /// [how long a shutdown takes](crate::manual::deployments#how-long-a-shutdown-takes).
     #[serde(serialize_with = "durations::text")]
     pub leave_timeout: Duration,

@@ -109,20 +109,18 @@ impl NodeBuilder {
     /// Sets whether [`Config::leave_timeout`] includes the time that a leave waits for the [tasks](crate::actor::Task) of actors.
     ///
     /// With `true`, it limits the whole leave. With `false`, the longest [grace period](crate::actor::TaskOptions::grace_period) of this
-    /// node's task types is added to it. Default: `false` if `leave_timeout` has its default of 10 s, and `true` otherwise.
+    /// node's task types is added to it. Default: `false`, so that a deploy lets running tasks finish.
     ///
-    /// Most services need not call this. See [how long a shutdown takes](crate::manual::deployments#how-long-a-shutdown-takes).
+    /// In Kubernetes, a node with tasks warns that its leave may outlast the pod's default grace period. Calling this method with either
+    /// value turns that warning off. See [how long a shutdown takes](crate::manual::deployments#how-long-a-shutdown-takes).
     ///
     /// # Example
     /// ```
     /// # use std::time::Duration;
     /// # use haulout::{Config, Node};
-    /// // 10 s, even if tasks are running.
-    /// let builder = Node::builder(Config::default()).leave_timeout_includes_tasks(true);
-    ///
-    /// // The grace period of the tasks, and 20 s more.
+    /// // The leave takes 20 s at most, even if tasks are running.
     /// let config = Config { leave_timeout: Duration::from_secs(20), ..Config::default() };
-    /// let builder = Node::builder(config).leave_timeout_includes_tasks(false);
+    /// let builder = Node::builder(config).leave_timeout_includes_tasks(true);
     /// ```
     pub fn leave_timeout_includes_tasks(mut self, includes_tasks: bool) -> Self {
         self.options.leave_timeout_includes_tasks = Some(includes_tasks);

@@ -79,7 +79,10 @@ fn warn_of_conflicts(task_type: &str, grace: Duration, leave_timeout: LeaveTimeo
             target: target::SCOPE, task_type, grace_secs, leave_secs,
             "leave_timeout ends before the grace period of a task, so a deploy may repeat it; raise leave_timeout"
         );
-    } else if leave_timeout.is_default() && total > POD_GRACE && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+    } else if !leave_timeout.is_acknowledged()
+        && total > POD_GRACE
+        && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+    {
         warn!(
             target: target::SCOPE, task_type, grace_secs,
             "a leave may wait for a task for longer than a pod gets by default; raise terminationGracePeriodSeconds"

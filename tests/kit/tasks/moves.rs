@@ -61,7 +61,8 @@ fn a_task_beyond_its_grace_period_continues_from_its_checkpoint_with_no_failure_
 #[test]
 #[ignore = "slow"]
 fn the_last_node_waits_for_tasks_but_not_beyond_a_leave_timeout_that_includes_them() {
-    let cases = [(10, None, 30, 1), (4, None, 4, 0), (10, Some(true), 10, 0), (4, Some(false), 30, 1)];
+    let cases =
+        [(10, None, 30, 1), (4, None, 30, 1), (4, Some(true), 4, 0), (10, Some(true), 10, 0), (4, Some(false), 30, 1)];
     for (leave_timeout, includes_tasks, lasted, notes) in cases {
         seeds(1, async move |cluster| {
             let outside = Outside::default();
