@@ -8,6 +8,7 @@ tests:
       - { series: 'haulout_scope_members{job="j",scope="s",node="b"}', values: 2x10 1x20 }
       - { series: 'haulout_calls_in_doubt_total{job="j",node="a"}', values: 0x10 0+50x20 }
       - { series: 'haulout_calls_undelivered_total{job="j",node="a"}', values: 0+1x31 }
+      - { series: 'haulout_calls_refused_total{job="j",node="a"}', values: 0x31 }
       - { series: 'haulout_call_duration_seconds_count{job="j",node="a"}', values: 0+1000x31 }
     promql_expr_test:
       - { expr: count(ALERTS), eval_time: 10m, exp_samples: [] }
@@ -86,7 +87,7 @@ tests:
           - { labels: '{alertname="HauloutListFailing"}', value: 1 }
           - { labels: '{alertname="HauloutPeriodicJobFailing"}', value: 1 }
           - { labels: '{alertname="HauloutInboxesBehind"}', value: 1 }
-  # In the job "shop", handlers refuse 30 % of the calls. In "down", as many fail otherwise, and "old" is of 0.1.3 and can't tell.
+  # In the job "shop", handlers refuse 30 % of the calls. In "down", as many fail otherwise.
   - interval: 1m
     input_series:
       - { series: 'haulout_calls_in_doubt_total{job="shop",node="a"}', values: 0x20 }
@@ -97,15 +98,11 @@ tests:
       - { series: 'haulout_calls_undelivered_total{job="down",node="a"}', values: 0+600x20 }
       - { series: 'haulout_calls_refused_total{job="down",node="a"}', values: 0+300x20 }
       - { series: 'haulout_call_duration_seconds_count{job="down",node="a"}', values: 0+1000x20 }
-      - { series: 'haulout_calls_in_doubt_total{job="old",node="a"}', values: 0x20 }
-      - { series: 'haulout_calls_undelivered_total{job="old",node="a"}', values: 0+300x20 }
-      - { series: 'haulout_call_duration_seconds_count{job="old",node="a"}', values: 0+1000x20 }
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertstate="firing", alertname!="HauloutAbsent"})
         eval_time: 15m
         exp_samples:
           - { labels: '{job="down"}', value: 1 }
-          - { labels: '{job="old"}', value: 1 }
   # A handler that is slow once raises no alert. One that stays hung does, and so does a panic.
   - interval: 1m
     input_series:

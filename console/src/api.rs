@@ -12,7 +12,7 @@ use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use haulout::admin::{ChildFilter, ChildOrder, Condition, Plan};
-use haulout::{AdminError, ChildId};
+use haulout::{AdminError, SpecError};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -56,6 +56,12 @@ impl IntoResponse for Failure {
     fn into_response(self) -> Response {
         let Failure(status, why) = self;
         (status, Json(json!({"error": why}))).into_response()
+    }
+}
+
+impl From<SpecError> for Failure {
+    fn from(error: SpecError) -> Self {
+        AdminError::from(error).into()
     }
 }
 
@@ -155,20 +161,6 @@ impl App {
     }
 }
 
-/// Returns the id that is shown as this text. The `0xff` of version 0.1.2 still means bytes, if nothing is known of such a text id.
-async fn resolve(scope: &Scope, text: &str) -> Result<ChildId, AdminError> {
-    let id = json::parse_id(text);
-    let binary = text.strip_prefix("0x").and_then(json::from_hex).and_then(|bytes| ChildId::new(bytes).ok());
-    let binary = match binary.filter(|binary| binary.to_string() == text) {
-        Some(binary) if with_handle!(scope.source, |handle| handle.explain(&binary).await).is_ok() => binary,
-        _ => return Ok(id?),
-    };
-    match id {
-        Ok(id) if !matches!(scope.child(&id).await, Err(AdminError::NotFound)) => Ok(id),
-        _ => Ok(binary),
-    }
-}
-
 async fn scopes(State(app): State<Arc<App>>, Extension(right): Extension<Right>) -> Json<Value> {
     let names: Vec<_> = app.scopes.iter().map(|scope| &scope.name).collect();
     Json(json!({
@@ -203,7 +195,7 @@ async fn children(State(app): State<Arc<App>>, Query(query): Query<Parameters>) 
 
 async fn child(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
     let scope = app.scope(&query.scope)?;
-    let id = resolve(scope, &query.id.unwrap_or_default()).await?;
+    let id = json::parse_id(&query.id.unwrap_or_default())?;
     Ok(Json(scope.child(&id).await?))
 }
 
@@ -211,7 +203,7 @@ async fn stored(State(app): State<Arc<App>>, Query(query): Query<Parameters>) ->
     let none = || Failure(StatusCode::NOT_FOUND, "this console has no store".into());
     let scope = app.scope(&query.scope)?;
     let database = app.database.as_ref().ok_or_else(none)?;
-    let id = resolve(scope, &query.id.unwrap_or_default()).await?;
+    let id = json::parse_id(&query.id.unwrap_or_default())?;
     Ok(Json(scope.stored(database, &id).await?))
 }
 
@@ -290,9 +282,9 @@ async fn change(
 
 async fn carry_out(scope: &Scope, Change { action, target, to, .. }: Change) -> Result<(), Failure> {
     with_handle!(scope.source, |handle| match action {
-        Action::Restart => handle.restart_child(&resolve(scope, &target).await?).await?,
+        Action::Restart => handle.restart_child(&json::parse_id(&target)?).await?,
         Action::Terminate => {
-            let id = resolve(scope, &target).await?;
+            let id = json::parse_id(&target)?;
             handle.terminate_child(&id).await.map_err(|error| Failure(StatusCode::CONFLICT, error.to_string()))?;
         }
         Action::Drain => {
@@ -300,18 +292,18 @@ async fn carry_out(scope: &Scope, Change { action, target, to, .. }: Change) -> 
         }
         Action::Undrain => handle.undrain(&target).await?,
         Action::Suspend => {
-            handle.suspend_child(&resolve(scope, &target).await?).await?;
+            handle.suspend_child(&json::parse_id(&target)?).await?;
         }
         Action::Resume => {
-            handle.resume_child(&resolve(scope, &target).await?).await?;
+            handle.resume_child(&json::parse_id(&target)?).await?;
         }
         Action::Move => {
             let to =
                 to.ok_or_else(|| Failure(StatusCode::BAD_REQUEST, "a move needs the name of a node in \"to\"".into()))?;
-            handle.move_child(&resolve(scope, &target).await?, &to).await?;
+            handle.move_child(&json::parse_id(&target)?, &to).await?;
         }
         Action::MoveBack => {
-            handle.move_child_back(&resolve(scope, &target).await?).await?;
+            handle.move_child_back(&json::parse_id(&target)?).await?;
         }
     });
     Ok(())

@@ -199,13 +199,12 @@ groups:
         annotations:
           summary: "Children have run twice, after a pause or a partition. See `haulout events`."
 
-      # Errors that handlers return, such as "not enough money", are left out. Nodes of 0.1.3 do not count them separately.
+      # Errors that handlers return, such as "not enough money", are left out.
       - alert: HauloutCallsFailing
         expr: >-
           sum by (job) (
             rate(haulout_calls_in_doubt_total[5m])
-            + (rate(haulout_calls_undelivered_total[5m]) - rate(haulout_calls_refused_total[5m])
-               or rate(haulout_calls_undelivered_total[5m]))
+            + rate(haulout_calls_undelivered_total[5m]) - rate(haulout_calls_refused_total[5m])
           )
           > 0.01 * sum by (job) (rate(haulout_call_duration_seconds_count[5m]))
         for: 5m

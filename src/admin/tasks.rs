@@ -76,9 +76,9 @@ pub enum TaskWait {
     /// It waits for a permit of the [shared rate](crate::actor::TaskOptions::shared_rate) that its type names.
     SharedRate,
     /// A reason that a later version of haulout has reported.
-    // serde needs this variant last, and its discriminant is released. A new variant needs an explicit, higher discriminant.
+    // serde needs this variant last.
     #[serde(other)]
-    Other = 14,
+    Other,
 }
 
 impl TaskWait {

@@ -7,17 +7,15 @@ const SLOW_MS = 3500;
 const app = { scope: null, scopes: null, mayChange: false, overview: null, previous: null, extras: {}, paint: null, turn: 0, timer: 0 };
 const find = (selector) => document.querySelector(selector);
 
-async function request(path, parameters = {}, body = null, asBearer = false) {
+async function request(path, parameters = {}, body = null) {
   const query = new URLSearchParams(Object.entries({ scope: app.scope, ...parameters }).filter(([, value]) => value));
   const headers = { "content-type": "application/json" };
   const token = /^[!-~]+$/.test(sessionStorage.token ?? "") && sessionStorage.token;
-  if (token) Object.assign(headers, asBearer ? { authorization: `Bearer ${token}` } : { "x-haulout-token": token });
+  if (token) headers["x-haulout-token"] = token;
   const options = { method: body ? "POST" : "GET", headers, body: body && JSON.stringify(body), signal: AbortSignal.timeout(30_000) };
   const response = await fetch(`${location.origin}${location.pathname.replace(/\/+$/, "")}/api/${path}?${query}`, options).catch(() => null);
   const answer = await response?.json().catch(() => null);
   if (response?.ok && answer) return answer;
-  // During a rolling update, an instance of 0.1.2 may answer.
-  if (response?.status === 401 && answer && !answer.token_header && token && !asBearer) return request(path, parameters, body, true);
   throw Object.assign(new Error(answer?.error ?? "the console does not answer"), { status: response?.status });
 }
 
