@@ -140,15 +140,7 @@ async fn every_metric_is_published_with_its_labels_and_kept_up_to_date() {
     for (key, figure) in &figures {
         let (kind, _) = value(key).expect("it is there");
         assert_eq!((kind, described[figure.metric].as_str()), (figure.kind, figure.help), "{key}");
-        if let Some(better) = figure.better_metric {
-            assert_eq!(value(&key.replace(figure.metric, better)).map(|(kind, _)| kind), Some(kind), "{better}");
-            assert_eq!(described[better], figure.help);
-        }
     }
-    assert!(
-        figures.iter().any(|(_, figure)| figure.better_metric.is_some()),
-        "both names of a renamed metric were seen"
-    );
 }
 
 /// Goal: counters keep increasing when a service restarts its node. Method: a node runs a child and leaves, and a second node with the same

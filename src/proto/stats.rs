@@ -23,8 +23,6 @@ pub struct Figure {
     pub name: &'static str,
     /// The published name: the name of the field, prefixed with `haulout_` or `haulout_scope_`.
     pub metric: &'static str,
-    /// A clearer name, if the field's name is misleading. The metric is published under both.
-    pub better_metric: Option<&'static str>,
     /// Whether it is a counter or a gauge.
     pub kind: FigureKind,
     /// A description of one or two sentences.
@@ -33,14 +31,12 @@ pub struct Figure {
     pub value: u64,
 }
 
-/// Defines a table of metrics that can be listed, summed and published. `old also new` publishes a metric under a better name too, and
-/// keeps the old name for existing dashboards.
+/// Defines a table of metrics that can be listed, summed and published.
 macro_rules! metrics_table {
-    (@figure $kind:ident $prefix:literal $name:ident $($better:ident)?: $($doc:literal)+) => {
+    (@figure $kind:ident $prefix:literal $name:ident: $($doc:literal)+) => {
         Figure {
             name: stringify!($name),
             metric: concat!($prefix, stringify!($name)),
-            better_metric: [$(concat!($prefix, stringify!($better)))?].first().copied(),
             kind: FigureKind::$kind,
             help: concat!($($doc),+).trim_ascii(),
             value: 0,
@@ -48,8 +44,8 @@ macro_rules! metrics_table {
     };
     (
         $(#[doc = $about:literal])+ $table:ident published as $prefix:literal
-        counters: $($(#[doc = $doc:literal])+ $name:ident $(also $better:ident)?,)*
-        gauges: $($(#[doc = $gauge_doc:literal])+ $gauge:ident $(also $better_gauge:ident)?,)*
+        counters: $($(#[doc = $doc:literal])+ $name:ident,)*
+        gauges: $($(#[doc = $gauge_doc:literal])+ $gauge:ident,)*
         $(beside: $(#[doc = $beside_doc:literal])+ $beside:ident: $beside_type:ty,)?
     ) => {
         $(#[doc = $about])+
@@ -67,8 +63,8 @@ macro_rules! metrics_table {
             #[doc(alias = "metrics")]
             pub fn figures(&self) -> impl Iterator<Item = Figure> + use<> {
                 static FIGURES: &[Figure] = &[
-                    $(metrics_table!(@figure Counter $prefix $name $($better)?: $($doc)+),)*
-                    $(metrics_table!(@figure Gauge $prefix $gauge $($better_gauge)?: $($gauge_doc)+),)*
+                    $(metrics_table!(@figure Counter $prefix $name: $($doc)+),)*
+                    $(metrics_table!(@figure Gauge $prefix $gauge: $($gauge_doc)+),)*
                 ];
                 FIGURES.iter().zip([$(self.$name,)* $(self.$gauge,)*]).map(|(figure, value)| Figure { value, ..*figure })
             }
@@ -142,8 +138,8 @@ metrics_table! {
     /// Encrypted packets refused without decrypting them, because their source sends too many from unknown senders.
     refused_rate,
     /// Challenges sent to unknown senders of encrypted packets, asking them to prove that they are alive.
-    challenges_sent also proofs_requested,
-    /// Handshakes and datagrams from `haulout-doctor` that this node answered.
+    proofs_requested,
+    /// Handshakes and datagrams from `haulout doctor` that this node answered.
     examinations,
     /// Packets and frames refused because this node does not support their protocol version.
     refused_wire_version,
@@ -297,7 +293,7 @@ metrics_table! {
     /// Times that another member was found to claim a child that this node owns and runs.
     claim_conflicts,
     /// Start rounds in which this node, which owns and runs a child, asked other members that claim it to stop.
-    challenges also claimer_stop_rounds,
+    claimer_stop_rounds,
     /// Runs that this node stopped because another node has a later run of the same child.
     yields,
     /// Runs that ended on this node while another node ran the same child, or may have.
@@ -314,8 +310,6 @@ metrics_table! {
     removed_unheld,
     /// Starts through this node that lost to a concurrent start of the same id with a different spec.
     starts_lost,
-    /// Always 0, because nodes forget no writes. Kept for existing dashboards.
-    seen_pruned,
     /// Starts, updates and terminations sent again because a member had not acknowledged them.
     directs_retried,
     /// Starts, updates and terminations that were also relayed through another member, because they were not acknowledged.
@@ -496,13 +490,13 @@ metrics_table! {
     /// children.
     shut_out,
     /// Incoming TCP connections that are currently open.
-    streams_accepted also accepted_streams_open,
+    accepted_streams_open,
     /// Watch connections that are currently open, in either direction. Members use them to detect each other's crashes.
     streams_standing,
     /// Records in the gossip queue.
     rumours_waiting,
     /// Start slots in use, out of `limits.starting_max`. A child holds one while it starts or moves here.
-    starting_places_taken also start_slots_taken,
+    start_slots_taken,
     /// Size of the kernel's UDP receive buffer, in bytes. The kernel may grant less than `limits.datagram_buffer_bytes`. The send buffer is
     /// not measured.
     datagram_buffer_bytes,

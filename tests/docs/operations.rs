@@ -9,15 +9,12 @@ use crate::golden::compare_or_update;
 
 fn table(title: &str, figures: impl Iterator<Item = Figure>) -> String {
     let mut text = format!("# {title}\n\n| metric | kind | what it says |\n|---|---|---|\n");
-    for Figure { metric, better_metric, kind, help, .. } in figures {
+    for Figure { metric, kind, help, .. } in figures {
         let kind = match kind {
             FigureKind::Counter => "counter",
             FigureKind::Gauge => "gauge",
         };
-        let _ = writeln!(text, "| `{}` | {kind} | {help} |", better_metric.unwrap_or(metric));
-        if let Some(better) = better_metric {
-            let _ = writeln!(text, "| `{metric}` | {kind} | The older name of `{better}`. |");
-        }
+        let _ = writeln!(text, "| `{metric}` | {kind} | {help} |");
     }
     text
 }

@@ -77,7 +77,6 @@ const MAY_BE_MISSING: &[(&str, &str)] = &[
     ("audit_repairs", "each one is a bug, and an invariant checks for it"),
     ("datagrams_unsent", "the simulated operating system takes every datagram"),
     ("streams_refused", "only foreign senders open so many connections at once"),
-    ("seen_pruned", "nothing is pruned"),
     (
         "watches_refused",
         "so many nodes choose the same peer only in clusters of thousands, or with a low connection limit",

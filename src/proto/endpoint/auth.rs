@@ -69,7 +69,7 @@ impl Auth {
     pub(crate) fn challenge(&mut self, cx: &mut Context, from: SocketAddr, stamp: Stamp) {
         self.refuse(cx, from, Refused::Unproven);
         if let Some(number) = self.senders.challenge(cx.now(), stamp.sender, || cx.random()) {
-            cx.count().challenges_sent += 1;
+            cx.count().proofs_requested += 1;
             // The challenge goes to the source address and is hardly longer than the shortest datagram, so it does not amplify.
             cx.send_datagram(from, &Message::Challenge(number));
         }

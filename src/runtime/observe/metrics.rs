@@ -95,11 +95,6 @@ fn key_of(series: &Series) -> SeriesKey {
     (series.family, series.labels.clone())
 }
 
-/// Returns the names of a metric: one, or an older and a newer one.
-fn names(figure: &Figure) -> impl Iterator<Item = &'static str> + use<> {
-    std::iter::once(figure.metric).chain(figure.better_metric)
-}
-
 /// Defines a module that records snapshots with one version of the `metrics` crate.
 macro_rules! facade {
     ($module:ident, $metrics:ident) => {
@@ -178,11 +173,9 @@ macro_rules! facade {
             /// Sets gauges to their current values, and counters to their totals.
             fn set_all(values: impl Iterator<Item = (Figure, Figure)>, labels: &[Label]) {
                 for (now, total) in values {
-                    for metric in names(&now) {
-                        match now.kind {
-                            FigureKind::Counter => counter!(metric, labels.to_vec()).absolute(total.value),
-                            FigureKind::Gauge => gauge!(metric, labels.to_vec()).set(now.value as f64),
-                        }
+                    match now.kind {
+                        FigureKind::Counter => counter!(now.metric, labels.to_vec()).absolute(total.value),
+                        FigureKind::Gauge => gauge!(now.metric, labels.to_vec()).set(now.value as f64),
                     }
                 }
             }
@@ -193,11 +186,9 @@ macro_rules! facade {
                     name if name.contains("bytes") => Unit::Bytes,
                     _ => Unit::Count,
                 };
-                for metric in names(&figure) {
-                    match figure.kind {
-                        FigureKind::Counter => describe_counter!(metric, unit, figure.help),
-                        FigureKind::Gauge => describe_gauge!(metric, unit, figure.help),
-                    }
+                match figure.kind {
+                    FigureKind::Counter => describe_counter!(figure.metric, unit, figure.help),
+                    FigureKind::Gauge => describe_gauge!(figure.metric, unit, figure.help),
                 }
             }
         }

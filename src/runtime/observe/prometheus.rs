@@ -12,7 +12,7 @@ use crate::proto::{Figure, FigureKind, ScopeStats};
 
 /// Returns the name of a metric by the conventions of Prometheus, and whether its value has to be converted to seconds.
 fn conventional(figure: &Figure) -> (String, bool) {
-    let name = figure.better_metric.unwrap_or(figure.metric);
+    let name = figure.metric;
     let suffix = if figure.kind == FigureKind::Counter { "_total" } else { "" };
     if let Some(stem) = name.strip_suffix("_nanos") {
         (format!("{stem}_seconds{suffix}"), true)

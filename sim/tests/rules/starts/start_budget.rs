@@ -109,7 +109,7 @@ fn calls_from_outside_get_one_level_of_the_reserve() {
         running(cluster) == ids.len()
     });
     assert_eq!(most, 4 + 8);
-    assert_eq!(cluster.node(A).expect("it runs").measured().starting_places_taken, 0);
+    assert_eq!(cluster.node(A).expect("it runs").measured().start_slots_taken, 0);
 }
 
 /// Goal: children that keep failing slowly do not delay a new child. Method: twenty of them on a single node.

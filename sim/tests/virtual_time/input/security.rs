@@ -97,7 +97,7 @@ fn packets_of_an_old_instance_create_no_member_when_nobody_remembers_it() {
     // Reachability queries are answered for any sender.
     let answered = stats.examinations - before.examinations;
     assert_eq!(stats.refused_unproven + answered, 2 * old.len() as u64);
-    assert!(stats.challenges_sent > 0);
+    assert!(stats.proofs_requested > 0);
 }
 
 /// Returns a keyring with one key for each number.

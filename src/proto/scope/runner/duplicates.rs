@@ -71,7 +71,7 @@ impl Runner<'_> {
         let number = self.state.rounds;
         let Some(version) = self.table.record(key).map(|record| record.dot) else { return };
         if self.table.run(key).is_some_and(|run| !run.is_challenging()) {
-            cx.count().challenges += 1;
+            cx.count().claimer_stop_rounds += 1;
             self.table.set_challenge(key, Some(Round::new(number, version)));
             self.ask(cx, key, number);
         }
