@@ -125,7 +125,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! |---|---|
 //! | `runtime` (default) | The tokio-based API. Without it, only the deterministic state machine is built, for the simulator. |
 //! | `metrics`, `metrics-0-25` | Publishing all of a node's metrics through version 0.24 or 0.25 of the `metrics` facade; see [`operations`]. |
-//! | `doctor` | The `doctor` module and the `haulout-doctor` program, which check whether nodes can reach each other. |
+//! | `doctor` | The `doctor` module, which checks whether nodes can reach each other. |
 //! | `postgres`, `sqlite` | A `Store` in that database. `postgres` turns on rustls's `ring`. Beside `aws-lc-rs`, your own `ClientConfig::builder()` then panics unless you have installed a provider. |
 //! | `postgres-no-provider` | PostgreSQL without `ring`. Call rustls's `CryptoProvider::install_default` before you connect. |
 //! | `json` | JSON for the tables of actors and for messages from SQL. `postgres`, `sqlite` and `testing` enable it. Enable it yourself to build an `SqlMessage` in a program without a store. |
@@ -173,7 +173,8 @@ pub use runtime::testing;
 pub use runtime::{Child, ChildContext, ChildRef, Inbox, Node, NodeBuilder, Request, ScopeBuilder, Supervisor};
 pub use spec::ChildSpec;
 
-// Released programs import these names from the root. A module for a new feature is not added to this list.
+// The crate's page promises these names at the root, and the guides and examples import them from there. The modules of other features
+// are not in this list, so that their names can't conflict with a user's names under `use haulout::*`.
 #[doc(no_inline)]
 pub use self::{calls::*, children::*, clients::*, commands::*, monitoring::*, nodes::*, store::*};
 

@@ -145,14 +145,26 @@ pub(crate) enum Command {
     Store(Store),
     /// Serves a live web page of the cluster
     Console(Console),
-    /// Checks whether the nodes can reach each other, like haulout-doctor
+    /// Checks whether the nodes can reach each other
+    ///
+    /// If nodes are running, run `check` on each host to test the paths from that host. If no node is running yet, run `serve` on one host
+    /// and `check` on the others to test both directions. Neither mode joins the cluster.
+    ///
+    /// The exit code is 1 if a check has failed, and 2 if nothing could be checked.
     Doctor {
-        /// `serve` stands in for this host's node while none is running
-        #[arg(default_value = "check", value_parser = ["check", "serve"])]
-        mode: String,
+        #[arg(default_value = "check")]
+        mode: DoctorMode,
     },
     /// Prints the script that completes this program's arguments in a shell
     Completions { shell: clap_complete::Shell },
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub(crate) enum DoctorMode {
+    /// Checks the seeds, and the members that they report, from this host
+    Check,
+    /// Stands in for this host's node while none is running: answers checks, and checks the way back
+    Serve,
 }
 
 #[derive(Args)]
@@ -169,7 +181,7 @@ pub(crate) struct Children {
     #[arg(long)]
     pub(crate) node: Option<String>,
     /// Only those in one of these conditions
-    #[arg(long, alias = "state", value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',')]
     #[arg(value_parser = PossibleValuesParser::new(Condition::ALL.iter().map(|condition| condition.as_str())))]
     pub(crate) condition: Vec<String>,
     /// The order

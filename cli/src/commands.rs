@@ -3,6 +3,7 @@
 mod changes;
 mod children;
 mod console;
+mod doctor;
 mod events;
 mod handlers;
 mod members;
@@ -12,12 +13,10 @@ mod status;
 mod store;
 mod top;
 
-use std::process::ExitCode;
-
 use clap::CommandFactory;
 
 use self::overrides::Change;
-use crate::arguments::{Cli, Command, Common};
+use crate::arguments::{Cli, Command};
 use crate::context::Context;
 use crate::failure::{Exit, Result};
 
@@ -52,35 +51,13 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Keys(command) => store::keys::run(context, command).await,
         Command::Store(command) => store::store(context, command).await,
         Command::Console(console) => console::serve(context, console).await,
+        Command::Doctor { mode } => doctor::run(context, mode).await,
         Command::Completions { shell } => {
             // The generator would panic on a closed pipe.
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "haulout", &mut script);
             context.out.verbatim(&script)?;
             Ok(Exit::Fine)
-        }
-        // The doctor needs a runtime of its own, so `main` runs that command.
-        Command::Doctor { .. } => Ok(Exit::Usage),
-    }
-}
-
-pub(crate) fn doctor(mode: &str, common: &Common) -> ExitCode {
-    let print = |finding: &haulout::doctor::Finding| {
-        let out = crate::output::Output { is_json: common.json };
-        // A closed pipe is no reason to stop checking.
-        let _ = out.either(&serde_json::json!(finding), finding);
-    };
-    let mut config = haulout::doctor::program::load(common.config.as_deref(), crate::output::warn);
-    if let Ok(config) = &mut config
-        && !common.seed.is_empty()
-    {
-        config.seeds.clone_from(&common.seed);
-    }
-    match config.and_then(|config| haulout::doctor::program::run(mode, config, print)) {
-        Ok(failed) => ExitCode::from(Exit::attention_if(failed > 0) as u8),
-        Err(why) => {
-            crate::output::Output { is_json: common.json }.error(Exit::Usage, &why);
-            ExitCode::from(Exit::Usage as u8)
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::arguments::Common;
 use crate::failure::{Failure, Result};
 use crate::output::Output;
 use crate::sqlite_log::NewLog;
+use crate::{configuration, warnings};
 
 pub(crate) struct Context {
     /// It is read once, because the file may be a pipe.
@@ -38,8 +39,8 @@ impl Context {
         if let Some(config) = self.config.get() {
             return Ok(config.clone());
         }
-        let config = haulout::doctor::program::load(self.common.config.as_deref(), crate::output::warn)
-            .map_err(Failure::usage)?;
+        warnings::print_from_now_on();
+        let config = configuration::load(self.common.config.as_deref())?;
         Ok(self.config.get_or_init(|| config).clone())
     }
 

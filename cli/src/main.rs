@@ -3,6 +3,7 @@
 mod arguments;
 mod clients;
 mod commands;
+mod configuration;
 mod context;
 mod database;
 mod discovery;
@@ -10,10 +11,11 @@ mod failure;
 mod output;
 mod sqlite_log;
 mod values;
+mod warnings;
 
 use std::process::ExitCode;
 
-use crate::arguments::{Cli, Command};
+use crate::arguments::Cli;
 use crate::context::Context;
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
@@ -39,9 +41,6 @@ fn run() -> ExitCode {
         }
         Err(error) => error.exit(),
     };
-    if let Command::Doctor { mode } = &command {
-        return commands::doctor(mode, &common);
-    }
 
     let context = Context::new(common);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();

@@ -1,5 +1,5 @@
-//! Checks whether the nodes of a configuration can reach each other, before a deployment or for troubleshooting. The program
-//! `haulout-doctor` is built on this module. A service that keeps its configuration elsewhere can call it directly.
+//! Checks whether the nodes of a configuration can reach each other, before a deployment or for troubleshooting. The command
+//! `haulout doctor` is built on this module. A service that keeps its configuration elsewhere can call it directly.
 //!
 //! [`check`] stands in for the configured node and examines the seeds and the members that they report, without joining the cluster. It
 //! tests each running node from outside: its TCP port, the handshake (cluster, versions, key, name), UDP round trips up to the largest
@@ -8,8 +8,6 @@
 
 mod endpoint;
 mod examination;
-#[doc(hidden)]
-pub mod program;
 mod responder;
 
 use std::collections::BTreeSet;

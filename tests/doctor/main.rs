@@ -3,7 +3,6 @@
 mod network;
 #[path = "../sockets/ports.rs"]
 mod ports;
-mod program;
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -128,9 +128,7 @@ impl Cluster {
     }
 
     pub(crate) async fn client(&self, scope: &str) -> haulout::Client {
-        let path = self.folder.join("client.toml");
-        std::fs::write(&path, format!("seeds = [{:?}]\nsecurity.keys = [{KEY:?}]", self.seed)).unwrap();
-        let config = haulout::doctor::program::load(path.to_str(), |_| {}).unwrap();
+        let config = toml::from_str(&format!("seeds = [{:?}]\nsecurity.keys = [{KEY:?}]", self.seed)).unwrap();
         haulout::Client::connect(config, scope).await.unwrap()
     }
 

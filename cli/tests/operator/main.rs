@@ -8,6 +8,7 @@ mod console;
 mod depth;
 mod derived_key;
 mod discovery;
+mod doctor;
 mod edits;
 mod exports;
 mod guide;

@@ -10,9 +10,7 @@ use crate::cluster::{Cluster, KEY, soon};
 #[tokio::test]
 async fn a_hold_is_shown_and_ended() {
     let cluster = Cluster::without_nodes();
-    let path = cluster.folder.join("node.toml");
-    std::fs::write(&path, format!("bind = \"127.0.0.1:0\"\nsecurity.keys = [{KEY:?}]")).unwrap();
-    let config = haulout::doctor::program::load(path.to_str(), |_| {}).unwrap();
+    let config = toml::from_str(&format!("bind = \"127.0.0.1:0\"\nsecurity.keys = [{KEY:?}]")).unwrap();
     let node = Node::builder(config).start().await.unwrap();
     node.scope("alone").join().await.unwrap();
     node.scope("feeds").shared_rate("provider", RateLimit::new(30, Duration::from_secs(1))).join().await.unwrap();

@@ -1,4 +1,4 @@
-//! Datagrams that test whether UDP passes between two hosts, for joining nodes and for `haulout-doctor`.
+//! Datagrams that test whether UDP passes between two hosts, for joining nodes and for `haulout doctor`.
 //!
 //! The asking side needs the keys of the cluster but does not become a member: as one, it would be given children and be missed
 //! afterwards. It learns no more than it needs, and an answer is never longer than its question.

@@ -116,7 +116,7 @@ fn explain_dial_error(addr: SocketAddr, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => {
             format!(
-                "its port refuses connections: start the node or haulout-doctor serve there, or open port {port} for TCP"
+                "its port refuses connections: start the node or haulout doctor serve there, or open port {port} for TCP"
             )
         }
         io::ErrorKind::TimedOut => {
@@ -241,7 +241,7 @@ async fn examined_by(
             Ok((_, findings)) => findings.into_iter().map(|finding| sanitized(finding, &way)).collect(),
             Err(_) => skipped("its findings can't be read: run the same version on both sides"),
         },
-        Ok(_) => skipped("a node runs there, and nodes make no checks: run haulout-doctor serve in its place"),
+        Ok(_) => skipped("a node runs there, and nodes make no checks: run haulout doctor serve in its place"),
         Err(_) => skipped("it sent no findings: see its own output"),
     }
 }
