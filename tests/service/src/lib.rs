@@ -1,4 +1,4 @@
-//! An actor and a child that hold JSON. They also compile against 0.1.7.
+//! An actor and a child that hold JSON.
 
 use haulout::actor::{Actor, ActorContext, Handle, Table};
 use haulout::{BoxError, Child, ChildContext, Config, Node, Store, Supervisor};

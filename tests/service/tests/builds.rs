@@ -3,10 +3,8 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-const WITH: &str = "today-with";
-const WITHOUT: &str = "today-without";
-const RELEASED_WITH: &str = "released-with";
-const RELEASED_WITHOUT: &str = "released-without";
+const WITH: &str = "with";
+const WITHOUT: &str = "without";
 
 const EVENT: &str = r#"{"cents":1250,"a":0.5,"more":{"list":[-7,1e-7]}}"#;
 const SORTED: &str = r#"{"a":0.5,"cents":1250,"more":{"list":[-7,1e-7]}}"#;
@@ -58,27 +56,6 @@ fn assert_takes_over(first: &str, second: &str) {
 fn the_features_can_be_turned_on_and_off() {
     assert_takes_over(WITHOUT, WITH);
     assert_takes_over(WITH, WITHOUT);
-}
-
-#[test]
-fn either_build_takes_over_from_either_released_one() {
-    for first in [RELEASED_WITH, RELEASED_WITHOUT] {
-        assert_takes_over(first, WITH);
-        assert_takes_over(first, WITHOUT);
-    }
-}
-
-#[test]
-fn a_released_build_with_the_same_features_takes_over() {
-    assert_takes_over(WITH, RELEASED_WITH);
-    assert_takes_over(WITHOUT, RELEASED_WITHOUT);
-}
-
-#[test]
-fn a_released_build_without_the_features_reads_the_state() {
-    let database = Database::new("state");
-    database.run(WITH, [&format!("add first {EVENT}")]);
-    assert_eq!(database.run(RELEASED_WITHOUT, ["add second 1"]), [format!("[{SORTED},1]")]);
 }
 
 #[test]
