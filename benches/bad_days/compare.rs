@@ -15,7 +15,6 @@ use crate::prices::price;
 use crate::service::Variant;
 use crate::subject::Subject;
 use crate::verdict::{Pair, worse};
-use crate::version::{Version, Versions};
 
 /// How many runs a sample gets for as long as it looks worse. Most days need only the first.
 const RUNS: [u64; 3] = [1, 3, 5];
@@ -46,7 +45,6 @@ pub(crate) struct Compare {
 impl Compare {
     /// Returns whether no day was worse.
     pub(crate) fn run(&self) -> Result<bool, BoxError> {
-        let versions = Versions { previous: version_of(&self.previous)?, current: version_of(&self.current)? };
         let next = AtomicU64::new(0);
         let failed = AtomicU64::new(0);
         let work = || {
@@ -55,7 +53,7 @@ impl Compare {
                 if number >= self.days {
                     return;
                 }
-                let has_passed = self.judge_day(self.from.wrapping_add(number), versions);
+                let has_passed = self.judge_day(self.from.wrapping_add(number));
                 failed.fetch_add(u64::from(!has_passed), Ordering::Relaxed);
             }
         };
@@ -69,9 +67,9 @@ impl Compare {
         Ok(failed == 0)
     }
 
-    fn judge_day(&self, seed: u64, versions: Versions) -> bool {
-        let day = Day::draw(seed, versions.oldest());
-        let mut runs = Runs { seed, versions, known: BTreeMap::new() };
+    fn judge_day(&self, seed: u64) -> bool {
+        let day = Day::draw(seed);
+        let mut runs = Runs { seed, known: BTreeMap::new() };
         let mut report = String::new();
         let subjects = if self.only.is_empty() { Subject::draw(&day).to_vec() } else { self.only.clone() };
         for subject in subjects {
@@ -122,7 +120,7 @@ impl Compare {
                 let after = runs.outcome(&self.current, with, run)?;
                 pairs.push(Pair { run, before, after });
             }
-            measures = worse(day, &pairs, |measure, pair| price(subject, runs.versions, day, measure, pair));
+            measures = worse(day, &pairs, |measure, pair| price(subject, day, measure, pair));
             if measures.is_empty() {
                 return Ok(None);
             }
@@ -136,7 +134,6 @@ impl Compare {
 /// The runs of one day so far. All subjects share those with the defaults.
 struct Runs {
     seed: u64,
-    versions: Versions,
     known: BTreeMap<(PathBuf, String, u64), Outcome>,
 }
 
@@ -148,7 +145,6 @@ impl Runs {
         }
         let mut command = Command::new(program);
         command.args(["day", &self.seed.to_string(), "--variant", &key.1, "--run", &run.to_string(), "--json"]);
-        command.args(["--features-of", &self.versions.oldest().to_string()]);
         let printed = output_of(&mut command)?;
         let outcome: Outcome =
             serde_json::from_str(&printed).map_err(|error| format!("{command:?} has printed no outcome: {error}"))?;
@@ -159,11 +155,6 @@ impl Runs {
         self.known.insert(key, outcome.clone());
         Ok(outcome)
     }
-}
-
-fn version_of(program: &Path) -> Result<Version, BoxError> {
-    let printed = output_of(Command::new(program).arg("version"))?;
-    printed.trim().parse()
 }
 
 /// Runs a command, and returns what it has printed.

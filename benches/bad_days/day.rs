@@ -9,7 +9,6 @@ use std::time::Duration;
 pub(crate) use self::rates::{Provider, Rates};
 pub(crate) use self::web_tier::{Activity, WebTier};
 use crate::random::Random;
-use crate::version::Version;
 use crate::{millis, secs};
 
 #[derive(Clone, Debug)]
@@ -190,14 +189,14 @@ pub(crate) enum Fault {
 impl Day {
     pub(crate) const PROBE_INTERVAL: Duration = secs(1);
 
-    /// Returns the day of a seed, without the features that the version `oldest` of the library lacks.
-    pub(crate) fn draw(seed: u64, oldest: Version) -> Day {
+    /// Returns the day of a seed.
+    pub(crate) fn draw(seed: u64) -> Day {
         let random = Random(seed);
         let mut rush = rush(random);
         // The rush begins in the first half of the day, and has to end before the day does.
         let length = secs(60 * random.pick("length", [4, 4, 4, 15, 30])).max(2 * rush.length);
         rush.at = time_in(random, length);
-        let service = service(random, oldest);
+        let service = service(random);
         Day {
             random,
             length,
@@ -298,10 +297,9 @@ impl fmt::Display for Day {
     }
 }
 
-fn service(random: Random, oldest: Version) -> Service {
-    let rows = if oldest.has_singletons() { Style::Rows } else { Style::Plain };
-    let style =
-        random.pick("style", [Style::Plain, Style::Grouped, Style::Exclusive, Style::Actors, Style::Actors, rows]);
+fn service(random: Random) -> Service {
+    let style = random
+        .pick("style", [Style::Plain, Style::Grouped, Style::Exclusive, Style::Actors, Style::Actors, Style::Rows]);
     Service {
         nodes: random.pick("nodes", [1, 2, 3, 3, 3, 4, 5, 6, 10]),
         children: random.pick("children", [10, 10, 30, 30, 60, 60, 60, 200, 500, 2_000]),
@@ -309,7 +307,7 @@ fn service(random: Random, oldest: Version) -> Service {
         has_store: matches!(style, Style::Exclusive | Style::Actors) || random.chance("store", 40),
         has_labels: !matches!(style, Style::Actors | Style::Rows) && random.chance("labels", 30),
         has_versions: random.chance("versions", 80),
-        has_singleton: oldest.has_singletons() && random.chance("singleton", 40),
+        has_singleton: random.chance("singleton", 40),
         hands_over: style != Style::Actors && random.chance("hands over", 60),
     }
 }

@@ -12,13 +12,11 @@ mod outcome;
 mod prices;
 mod random;
 mod rates;
-mod releases;
 mod run;
 mod service;
 mod subject;
 mod traffic;
 mod verdict;
-mod version;
 mod work;
 mod worker;
 mod world;
@@ -32,7 +30,6 @@ use haulout::BoxError;
 use crate::compare::Compare;
 use crate::day::Day;
 use crate::service::Variant;
-use crate::version::Version;
 
 #[derive(Parser)]
 enum Options {
@@ -44,9 +41,6 @@ enum Options {
         /// Selects the latencies of the network and the ids of the children.
         #[arg(long, default_value_t = 0)]
         run: u64,
-        /// Leaves out the features that this version of the library lacks, as a comparison with that version does.
-        #[arg(long, default_value_t = Version::of_this_build())]
-        features_of: Version,
         /// Also prints the events of the cluster.
         #[arg(long)]
         events: bool,
@@ -57,14 +51,12 @@ enum Options {
     Compare(Compare),
     /// Tests the verdict on a table of outcomes. `compare` begins with that too.
     Check,
-    /// Prints the version of the library.
-    Version,
 }
 
 fn main() -> Result<ExitCode, BoxError> {
     match Options::parse() {
-        Options::Day { seed, variant, run, features_of, events, json } => {
-            let day = Day::draw(seed, features_of);
+        Options::Day { seed, variant, run, events, json } => {
+            let day = Day::draw(seed);
             if !json {
                 println!("{day}");
             }
@@ -79,10 +71,6 @@ fn main() -> Result<ExitCode, BoxError> {
         Options::Compare(compare) => {
             verdict::cases::check();
             Ok(if compare.run()? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-        }
-        Options::Version => {
-            println!("{}", Version::of_this_build());
-            Ok(ExitCode::SUCCESS)
         }
         Options::Check => {
             verdict::cases::check();

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compares two revisions, and the protections with being off, on random bad days. See "bad_days" in benches/README.md.
 #   run.sh [PREVIOUS [CURRENT]] [OPTION...]
-# PREVIOUS and CURRENT are releases from 0.1.7 on, later revisions of git, or `today` for the working tree. The defaults are the newest
+# PREVIOUS and CURRENT are the newest release, later revisions of git, or `today` for the working tree. The defaults are the newest
 # release and `today`. The options are --from SEED, --days COUNT, and --only with any of
 # release,balanced-release,shedding,quarantine,reserves,balancing.
 set -euo pipefail
@@ -25,7 +25,6 @@ compile_against() {
   if [[ ! -d $tree ]]; then
     mkdir -p "$tree.part"
     git archive "$commit" | tar -x -C "$tree.part"
-    grep -q '"bad_days"' "$tree.part/Cargo.toml" || printf '\n[[bench]]\nname = "bad_days"\nharness = false\n' >>"$tree.part/Cargo.toml"
     mv "$tree.part" "$tree"
   fi
   rm -rf "$tree/benches/bad_days"

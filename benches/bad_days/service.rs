@@ -9,8 +9,6 @@ use haulout::{BoxError, ChildContext, ChildSpec, Node, ScopeBuilder, Supervisor}
 
 use crate::actor::{Account, Deliver};
 use crate::day::Style;
-#[allow(unused_imports, reason = "only older releases need it")]
-use crate::releases::LacksOptions;
 use crate::worker::{Worker, work};
 use crate::world::World;
 use crate::{rates, secs};

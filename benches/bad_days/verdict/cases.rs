@@ -1,25 +1,19 @@
 //! Tests the verdict on tables of outcomes. This program has no test harness, so each comparison runs them first.
 
 use super::{Pair, worse};
-use crate::day::{Change, Day, Shape};
+use crate::day::{Day, Shape};
 use crate::outcome::Measure::{
     self, AnsweredProbes, AnsweredReads, BusiestLoad, CallsInDoubt, DeploySecs, DoubleRuns, DowntimeSecs,
-    LongestOutageSecs, LostStates, MessageDelaySecs, Moves, P99Millis, RefusedCalls, ServedRoutes, TaskDelaySecs,
-    WebDeploySecs,
+    LongestOutageSecs, LostStates, Moves, P99Millis, RefusedCalls, ServedRoutes,
 };
 use crate::outcome::Outcome;
 use crate::prices::price;
 use crate::secs;
 use crate::subject::Subject;
-use crate::version::{Version, Versions};
-
-const SAME_RELEASE: Versions = Versions { previous: Version(0, 1, 8), current: Version(0, 1, 8) };
-const SINCE_0_1_7: Versions = Versions { previous: Version(0, 1, 7), current: Version(0, 1, 9) };
-const SINCE_0_1_8: Versions = Versions { previous: Version(0, 1, 8), current: Version(0, 1, 9) };
 
 /// Panics if a verdict is wrong.
 pub(crate) fn check() {
-    let mut day = Day::draw(0, Version(0, 1, 8));
+    let mut day = Day::draw(0);
     day.length = secs(1_800);
     day.service.children = 30;
     day.loads.shape = Shape::Steady;
@@ -27,9 +21,6 @@ pub(crate) fn check() {
     losses_must_exceed_the_noise_in_most_runs(&day);
     only_clear_gains_excuse_losses(&day);
     a_slower_failover_of_one_node_in_ten_is_noticed(&day);
-    backlogs_may_be_about_twice_as_slow_only_than_in_0_1_7(&day);
-    only_deploys_may_wait_longer_for_permits_than_in_0_1_7(&day);
-    only_two_killing_deploys_excuse_a_longer_wait_than_in_0_1_7(&day);
 }
 
 /// Returns a run in which each of these measures changes from the first value to the second.
@@ -102,70 +93,14 @@ fn only_clear_gains_excuse_losses(day: &Day) {
         (Subject::Balancing, (BusiestLoad, 900, 600), (Moves, 0, 36), Some(Moves)),
         (Subject::Balancing, (BusiestLoad, 900, 890), (Moves, 0, 35), Some(Moves)),
     ] {
-        let found =
-            worse(day, &[pair(&[gain, loss])], |measure, pair| price(subject, SAME_RELEASE, day, measure, pair));
+        let found = worse(day, &[pair(&[gain, loss])], |measure, pair| price(subject, day, measure, pair));
         assert_eq!(found, expected.as_slice(), "{subject:?}: {loss:?} beside {gain:?}");
     }
-}
-
-/// Returns what is worse in one run of a comparison of releases.
-fn worse_release(day: &Day, versions: Versions, changes: &[(Measure, u32, u32)]) -> Vec<Measure> {
-    worse(day, &[pair(changes)], |measure, pair| price(Subject::Release, versions, day, measure, pair))
 }
 
 /// A tenth of the children is down for 30 s longer. That adds only 3 s to the mean, which does not count.
 fn a_slower_failover_of_one_node_in_ten_is_noticed(day: &Day) {
     let changes = [(DowntimeSecs, 1, 4), (LongestOutageSecs, 10, 40)];
-    assert_eq!(worse_release(day, SINCE_0_1_8, &changes), [LongestOutageSecs]);
-}
-
-fn backlogs_may_be_about_twice_as_slow_only_than_in_0_1_7(day: &Day) {
-    for measure in [TaskDelaySecs, MessageDelaySecs] {
-        for (versions, reads, delay, is_worse) in [
-            (SINCE_0_1_7, 1_200, 210, false),
-            (SINCE_0_1_7, 1_200, 250, true),
-            (SINCE_0_1_7, 1_000, 210, true),
-            (SINCE_0_1_8, 1_200, 120, true),
-            (SAME_RELEASE, 1_200, 120, true),
-        ] {
-            let found = worse_release(day, versions, &[(AnsweredReads, 1_000, reads), (measure, 100, delay)]);
-            assert_eq!(found, is_worse.then_some(measure).as_slice(), "{versions:?}: {delay} s beside {reads} reads");
-        }
-    }
-}
-
-fn only_deploys_may_wait_longer_for_permits_than_in_0_1_7(day: &Day) {
-    let mut day = day.clone();
-    day.service.has_versions = true;
-    day.rates.connecting_all = Some(secs(60));
-    for (versions, change, measure, after, is_worse) in [
-        (SINCE_0_1_7, Change::RollingDeploy, DeploySecs, 80, false),
-        (SINCE_0_1_7, Change::RollingDeploy, DeploySecs, 100, true),
-        (SINCE_0_1_7, Change::RollingDeploy, WebDeploySecs, 80, true),
-        (SINCE_0_1_7, Change::ScaleUp, DeploySecs, 80, true),
-        (SINCE_0_1_8, Change::RollingDeploy, DeploySecs, 80, true),
-    ] {
-        day.change.what = change;
-        let found = worse_release(&day, versions, &[(measure, 20, after)]);
-        assert_eq!(found, is_worse.then_some(measure).as_slice(), "{versions:?}: {change:?} takes {after} s");
-    }
-}
-
-fn only_two_killing_deploys_excuse_a_longer_wait_than_in_0_1_7(day: &Day) {
-    let mut day = day.clone();
-    day.service.nodes = 1;
-    for (versions, change, outage, is_worse) in [
-        (SINCE_0_1_7, Change::TwoKillingDeploys, 120, false),
-        (SINCE_0_1_7, Change::TwoKillingDeploys, 130, true),
-        (SINCE_0_1_7, Change::KillingDeploy, 120, true),
-        (SINCE_0_1_8, Change::TwoKillingDeploys, 120, true),
-    ] {
-        day.change.what = change;
-        let found = worse_release(&day, versions, &[(LongestOutageSecs, 40, outage)]);
-        assert_eq!(
-            found,
-            is_worse.then_some(LongestOutageSecs).as_slice(),
-            "{versions:?}: {outage} s after {change:?}"
-        );
-    }
+    let found = worse(day, &[pair(&changes)], |measure, pair| price(Subject::Release, day, measure, pair));
+    assert_eq!(found, [LongestOutageSecs]);
 }
