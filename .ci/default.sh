@@ -46,9 +46,8 @@ step_clippy() {
 # this half, so that most dependencies are built once.
 lint_with_all_features() {
   local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
-  tests/released/run.sh lint
   # `--all-targets` leaves out tests with `test = false`.
-  cargo clippy --workspace --all-targets --test virtual_time --test faults --test deployment -- -D warnings
+  cargo clippy --workspace --features mixed-cluster/store --all-targets --test virtual_time --test faults --test deployment -- -D warnings
 }
 
 lint_with_few_features() {

@@ -16,8 +16,9 @@ step_docs() {
   cargo doc -p haulout --no-default-features --no-deps
 }
 
-step_released() {
-  tests/released/run.sh program
+step_stored() {
+  cargo build --workspace --bin haulout
+  .ci/postgres cargo test --workspace --test stored --test recorded
 }
 
 # The step `test` has run the library's other test programs, and they have no tests for further features.
@@ -90,15 +91,17 @@ step_released_kit() {
   may_skip all tests/released/run.sh kit --include-ignored "${LONG_KIT_TESTS[@]/#/--skip=}"
 }
 
-step_mixed_versions() {
-  beside_release "$(head -n 1 tests/released/revisions | cut -d ' ' -f 1)"
-  beside_release "$(tail -n 1 tests/released/revisions | cut -d ' ' -f 1)"
+step_released_manual() {
+  may_skip all tests/released/run.sh manual
 }
 
-# beside_release VERSION: forms clusters of that release and today's tree.
-beside_release() {
+step_mixed_versions() {
   need sqlite3 sqlite3 || fail "the version of the store is read by sqlite3 (as root: apt-get install sqlite3)"
-  may_skip part tests/released/run.sh cluster "$1"
+  may_skip all tests/released/run.sh cluster
+}
+
+step_refusal() {
+  may_skip all tests/released/run.sh refusal
 }
 
 # Kills a pod, deploys, scales to zero and back, and checks that every job runs once. The tests report it if they can't create

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The steps that `.ci/run release` adds: other platforms and toolchains, packaging, all releases, and the longest random runs.
+# The steps that `.ci/run release` adds: other platforms and toolchains, packaging, and the longest random runs.
 
 step_chaos() {
   build_optimised --test kit
@@ -15,13 +15,6 @@ step_chat_chaos() {
 step_rule_entries() {
   build_simulator
   timeout 1200 cargo test "${OPTIMISED[@]}" --test rules entries:: -- --ignored
-}
-
-step_other_versions() {
-  local version
-  for version in $(sed '1d; $d' tests/released/revisions | cut -d ' ' -f 1); do
-    beside_release "$version"
-  done
 }
 
 # The default steps check all features together.
@@ -204,13 +197,9 @@ step_peers() {
 }
 
 step_released_api() {
-  # Without the newest release in the history, there is nothing to compare with.
-  local extent=part
-  git cat-file -e "$(tail -n 1 tests/released/revisions | cut -d ' ' -f 2)" 2>/dev/null || extent=all
-  may_skip "$extent" tests/released/run.sh baseline
   # The tool reads the output of rustdoc, so a new version of Rust may need a newer one.
   command -v cargo-semver-checks >/dev/null || from_crates_io cargo-semver-checks 0.51.0
-  may_skip part tests/released/run.sh types
+  may_skip all tests/released/run.sh types
 }
 
 step_kubernetes() {

@@ -1,14 +1,12 @@
 #!/usr/bin/env bash
-# Checks today's tree against the released revisions in the file `revisions`; see the README beside this file.
-#   run.sh                            all of these but bench:
-#   run.sh program [OPTION...]        the programs written for the releases compile and pass against today's tree
-#   run.sh lint                       rustfmt and clippy on this folder
-#   run.sh baseline [VERSION]         each program compiles against its own release
-#   run.sh types [VERSION]            cargo-semver-checks finds no breaking change since any release, where it is installed
-#   run.sh cluster [VERSION]          nodes of each release form one cluster with today's
-#   run.sh kit [VERSION] [OPTION...]  a release's own tests of the kit (default: the newest) pass against today's library
-#   run.sh bench [REVISION]           builds the benchmark `cluster` of a version or a commit (default: the first) and prints its path
-#   VERSION selects one release. Each OPTION goes to the tests, such as a part of a name or --include-ignored.
+# Checks today's tree against the previous release, which is the last one in the file `revisions`. See the README beside this file.
+#   run.sh                         all of these but bench:
+#   run.sh cluster [SCENARIO...]   nodes of the previous release form one cluster with today's
+#   run.sh refusal                 today's nodes refuse those of the release before the previous one
+#   run.sh manual                  the previous release's examples and documentation tests pass against today's library
+#   run.sh kit [OPTION...]         so do its tests of the kit. Each OPTION goes to the tests, such as a part of a name.
+#   run.sh types                   cargo-semver-checks finds no breaking change but those that the changelog names
+#   run.sh bench                   builds the previous release's benchmark `cluster`, and prints its path
 # Needs cargo, bash, coreutils, git with the history, sqlite3, and what .ci/postgres needs.
 set -euo pipefail
 # Before `cd`, since it may be relative.
@@ -17,222 +15,90 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # One for all builds, so that dependencies are built once.
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
 work=$CARGO_TARGET_DIR/released
-here=(--manifest-path tests/released/Cargo.toml)
-# The packages whose sources are in this folder.
-own=(--package released-interface --package released-simulator --package mixed-cluster)
-# The manifest of `mixed-cluster` can't name these features, because releases before 0.1.2 lack them.
-with_store=--features=haulout/postgres,haulout/sqlite
-# Nor can any manifest name this one, which releases before 0.1.3 lack.
-with_kit=--features=haulout/testing
-# Nor these, which releases before 0.1.8 lack. `postgres` implies the second one, so naming it only checks that it still exists.
-with_integrations=--features=haulout/tokio-util,haulout/postgres-no-provider
-# Unoptimised, since the nodes mostly wait, but without debug assertions, as users run them.
-as_released=(--config profile.dev.package.haulout.debug-assertions=false)
+services=tests/released/previous/cluster
+read -r version commit < <(tail -n 1 tests/released/revisions)
+tree=$work/$commit
 
 main() {
-  # The versions that today's tree is built with. A lock file of its own would go out of date with every change of those.
-  # `kit` needs none, and may run beside another command.
-  if [[ ${1-} != kit ]]; then cp Cargo.lock tests/released/Cargo.lock; fi
   case ${1-all} in
-    program | lint | baseline | types | cluster | kit) "$@" ;;
-    bench) bench "${2-}" ;;
-    all) for step in program lint baseline types cluster kit; do "$step"; done ;;
+    cluster | refusal | manual | kit | types | bench) ;;
+    all)
+      for step in cluster refusal manual kit types; do tests/released/run.sh "$step"; done
+      return
+      ;;
     *)
       sed -n 's/^#   //p' tests/released/run.sh
       exit 2
       ;;
   esac
-}
-
-program() {
-  .ci/postgres cargo test "${here[@]}" --workspace --exclude mixed-cluster "$with_kit" "$with_integrations" -- "$@"
-}
-
-lint() {
-  cargo fmt "${here[@]}" "${own[@]}" --package released-operator --check
-  cargo clippy "${here[@]}" "${own[@]}" --package released-operator --all-targets --all-features "$with_kit" "$with_integrations" \
-    -- -D warnings
-}
-
-baseline() {
-  for_each_release baseline_of "${1-}"
-}
-
-baseline_of() {
-  local version=$1 tree=$2 packages=("${own[@]}")
-  if has_store "$version"; then packages+=(--package released-operator); fi
-  if has_actors "$version"; then packages+=("$with_kit"); fi
-  if has_singletons "$version"; then packages+=("$with_integrations"); fi
-  echo "the program for $version against $version:"
-  cargo check --manifest-path "$tree/tests/released/Cargo.toml" "${packages[@]}" --all-targets \
-    --no-default-features --features "$(feature "$version")"
-}
-
-types() {
-  if command -v cargo-semver-checks >/dev/null; then
-    for_each_release types_of "${1-}"
-  else
-    echo "skipped: cargo-semver-checks is not installed (cargo install --locked cargo-semver-checks)"
+  # In one build directory, cargo takes two workspaces with the same version for the same one, and would build only one of them.
+  if grep -qxF "version = \"$version\"" Cargo.toml; then
+    echo "FAILED: Cargo.toml still has the released version $version. Set the next version first." >&2
+    exit 1
   fi
-}
-
-# The tool leaves out the hidden module `proto`, and Cargo.toml disables one of its rules.
-types_of() {
-  local version=$1 tree=$2 features=runtime,metrics,doctor report=$work/types-$1.txt
-  if has_store "$version"; then features+=,metrics-0-25,postgres,sqlite; fi
-  if has_actors "$version"; then features+=,testing; fi
-  if has_singletons "$version"; then features+=,tokio-util; fi
-  echo "today's types against $version:"
-  if cargo semver-checks --package haulout --baseline-root "$tree" --release-type minor --color never \
-    --only-explicit-features --features "$features" | tee "$report"; then
-    return
-  fi
-  has_only_the_known_break "$version" "$report" || exit 1
-  echo "that is the one known difference from $version: see docs/upgrading.md"
-}
-
-# Whether the only failure in a report of cargo-semver-checks is the discriminant of `TaskWait::Other`. Three releases gave that variant
-# three different values, so no value agrees with all of them.
-has_only_the_known_break() {
-  local version=$1 report=$2 failures
-  [[ $version == 0.1.[56] ]] || return 1
-  failures=$(awk '/^--- / { is_failure = ($2 == "failure") } is_failure && /^  [^ ]/' "$report")
-  [[ ${failures% in *} =~ ^"  variant TaskWait::Other "(9|13)" -> 14"$ ]]
+  has_history "$commit" >&2 || return 0
+  check_out "$commit"
+  "$@"
 }
 
 cluster() {
-  # Before the long builds.
-  if [[ ${1-} ]]; then require_release "$1"; fi
-  cargo test "${as_released[@]}" "${here[@]}" --package mixed-cluster "$with_store"
-  build_services "$PWD" today "$with_store"
-  for_each_release cluster_with "${1-}"
-}
-
-cluster_with() {
-  local version=$1 tree=$2
-  local released=$work/bin/$version today=$work/bin/today features=(--no-default-features --features "$(feature "$version")")
-  if has_store "$version"; then features+=("$with_store"); fi
-  build_services "$tree" "$version" "${features[@]}"
-  # In the scenario with saves, messages must wait for released nodes. So those run the service as it was written for 0.1.2.
-  if has_store "$version"; then build_services "$tree" "$version/plain" --no-default-features --features v0_1_2 "$with_store"; fi
+  add_services "$tree"
+  build_all "$tree" "$version"
+  build_all . today
   echo "$version beside today's tree:"
-  "$today/mixed-cluster" "$released/service" "$today/service" "$today/next"
-  if has_store "$version"; then
-    .ci/postgres "$today/mixed-cluster" --saves "$released/plain/savers" "$today/savers"
-  else
-    "$today/mixed-cluster" --store "$released/service" "$today/stored"
-  fi
-  if has_actors "$version"; then .ci/postgres "$today/mixed-cluster" --transfers "$released/bank" "$today/bank"; fi
-  if has_tasks "$version"; then .ci/postgres "$today/mixed-cluster" --payments "$released/wallets" "$today/wallets"; fi
-  if has_waits "$version"; then .ci/postgres "$today/mixed-cluster" --waits "$released/queues" "$today/queues"; fi
-  # 0.1.0 has neither calls nor state transfer.
-  if [[ $version != 0.1.0 ]]; then "$today/mixed-cluster" --calls "$released/counters" "$today/counters"; fi
+  .ci/postgres "$work/bin/today/debug/mixed-cluster" "$work/bin/$version/debug" "$work/bin/today/debug" "$@"
 }
 
-# Builds programs of the package `mixed-cluster` in a tree, and copies them to $work/bin/NAME, because the next build overwrites them.
-build_services() {
-  local tree=$1 name=$2 programs
-  shift 2
-  case $name in
-    today) programs=(service counters next stored savers bank wallets queues mixed-cluster) ;;
-    0.1.0) programs=(service) ;;
-    0.1.[12]) programs=(service counters) ;;
-    0.1.3) programs=(service counters bank) ;;
-    0.1.4) programs=(service counters bank wallets) ;;
-    */plain) programs=(savers) ;;
-    *) programs=(service counters bank wallets queues) ;;
-  esac
-  cargo build "${as_released[@]}" --manifest-path "$tree/tests/released/Cargo.toml" --package mixed-cluster \
-    "${programs[@]/#/--bin=}" "$@"
-  mkdir -p "$work/bin/$name"
-  cp "${programs[@]/#/$CARGO_TARGET_DIR/debug/}" "$work/bin/$name/"
+refusal() {
+  local old_version old_commit
+  read -r old_version old_commit < <(tail -n 2 tests/released/revisions)
+  has_history "$old_commit" || return 0
+  check_out "$old_commit"
+  add_services "$work/$old_commit"
+  build "$work/$old_commit" "$old_version" --package mixed-cluster --features services --bin counters
+  build_all . today
+  echo "$old_version beside today's tree:"
+  "$work/bin/today/debug/mixed-cluster" "$work/bin/$old_version/debug" "$work/bin/today/debug" refusal
+}
+
+manual() {
+  tests/released/previous/manual/compare "$version" "$tree"
 }
 
 kit() {
-  local version commit
-  read -r version commit < <(tail -n 1 tests/released/revisions)
-  if [[ ${1-} == [0-9]* ]]; then
-    version=$1
-    shift
-    require_release "$version"
-    commit=$(sed -n "s/^$version //p" tests/released/revisions)
-  fi
-  if ! has_actors "$version"; then
-    echo "$version has no test kit" >&2
-    exit 2
-  fi
-  if has_history "$commit"; then
-    check_out "$commit"
-    tests/released/kit/compare "$version" "$work/$commit" "$@"
-  fi
+  tests/released/previous/kit/compare "$version" "$tree" "$@"
+}
+
+types() {
+  tests/released/previous/types/compare "$version" "$tree"
 }
 
 bench() {
-  local wanted=$1 version commit
-  while read -r version commit; do
-    if [[ $version == "$wanted" || $commit == "$wanted"* ]]; then break; fi
-  done <tests/released/revisions
-  if [[ -z $commit ]]; then
-    echo "$wanted is not in tests/released/revisions" >&2
-    exit 2
-  fi
-  has_history "$commit" >&2
-  lay_out "$commit"
-  # A target directory for each revision: their executables have the same name.
-  cargo bench --no-run --bench cluster --manifest-path "$work/$commit/Cargo.toml" --target-dir "$work/bench/$version" \
+  cargo bench --no-run --bench cluster --manifest-path "$tree/Cargo.toml" --target-dir "$work/bench/$version" \
     --message-format json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1
 }
 
-# The cargo feature that enables the code for a release: v0_1_1 for 0.1.1.
-feature() {
-  echo "v${1//./_}"
+# build_all TREE NAME: builds all services, their checker and the program `haulout` on one build of the library.
+build_all() {
+  build "$1" "$2" --package mixed-cluster --package haulout-cli --features mixed-cluster/store --bins
 }
 
-# Whether a release has the store, the console and the program `haulout`.
-has_store() {
-  [[ $1 != 0.1.[01] ]]
+# build TREE NAME OPTION...: builds programs in $work/bin/NAME/debug, where those of other revisions can't overwrite them.
+build() {
+  # Cargo 1.91 and later keep everything but the programs in this directory, so all revisions share the dependencies.
+  local -x CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR
+  # Unoptimised, since the nodes mostly wait, but without debug assertions, as users run them.
+  cargo build --config profile.dev.package.haulout.debug-assertions=false --manifest-path "$1/Cargo.toml" \
+    --target-dir "$work/bin/$2" "${@:3}"
 }
 
-# Whether a release has actors, durable messages and the test kit.
-has_actors() {
-  [[ $1 != 0.1.[012] ]]
-}
-
-# Whether a release has tasks, tables, keys and messages from outside.
-has_tasks() {
-  [[ $1 != 0.1.[0123] ]]
-}
-
-# Whether a release has tasks that wait for a time or a limit, and dormant actors.
-has_waits() {
-  [[ $1 != 0.1.[01234] ]]
-}
-
-# Whether a release has singletons and the features `tokio-util` and `postgres-no-provider`.
-has_singletons() {
-  [[ $1 != 0.1.[01234567] ]]
-}
-
-# Exits unless a version is that of a release.
-require_release() {
-  if ! cut -d ' ' -f 1 tests/released/revisions | grep -xF -- "$1" >/dev/null; then
-    echo "$1 is not in tests/released/revisions" >&2
-    exit 2
-  fi
-}
-
-# for_each_release FUNCTION VERSION: calls the function with the version and the tree of each release that the history has. A VERSION that
-# is not empty selects one release.
-for_each_release() {
-  local wanted=$2 version commit
-  if [[ $wanted ]]; then require_release "$wanted"; fi
-  while read -r -u 3 version commit; do
-    if [[ $wanted && $version != "$wanted" ]]; then continue; fi
-    if has_history "$commit"; then
-      lay_out "$commit"
-      "$1" "$version" "$work/$commit"
-    fi
-  done 3<tests/released/revisions
+# add_services TREE: makes today's services a member of a release's workspace.
+add_services() {
+  rm -rf "${1:?}/$services"
+  mkdir -p "$1/$services"
+  # The times of the files are kept, so that only what has changed is compiled again.
+  cp -a "$services"/{Cargo.toml,src} "$1/$services/"
+  grep -qF "\"$services\"" "$1/Cargo.toml" || sed -i "s|^members = \[|&\"$services\", |" "$1/Cargo.toml"
 }
 
 # Whether a commit is available; prints why not. It is a failure if a full history lacks it.
@@ -262,23 +128,6 @@ check_out() {
   # Another run may have been quicker.
   mv -T "$part/tree" "$tree" 2>/dev/null || [[ -d $tree ]]
   rm -r "$part"
-}
-
-# Checks a commit out, and replaces its copy of this folder by today's.
-lay_out() {
-  local tree=$work/$1
-  check_out "$1"
-  rm -rf "$tree/tests/released"
-  mkdir "$tree/tests/released"
-  # Only the sources. Their times are kept, so that only what has changed is compiled again.
-  cp -a tests/released/{Cargo.toml,clippy.toml,cluster,interface,programs,simulator} "$tree/tests/released/"
-  if [[ -d $tree/console ]]; then
-    cp -a tests/released/operator "$tree/tests/released/"
-  else
-    # That package and its dependencies need 0.1.2.
-    sed 's/"operator", //; /^postgres-protocol\./d; /^sha2\./d' tests/released/Cargo.toml >"$tree/tests/released/Cargo.toml"
-  fi
-  cp "$tree/Cargo.lock" "$tree/tests/released/"
 }
 
 main "$@"
