@@ -38,7 +38,9 @@ impl Package {
             }
         }
         let Some(patterns) = &self.include else { return true };
-        patterns.iter().any(|pattern| matches(pattern, inside))
+        // The last pattern that matches decides, and one that begins with `!` excludes.
+        let decisive = patterns.iter().rfind(|pattern| matches(pattern.trim_start_matches('!'), inside));
+        decisive.is_some_and(|pattern| !pattern.starts_with('!'))
     }
 }
 
