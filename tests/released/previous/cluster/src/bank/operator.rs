@@ -31,7 +31,10 @@ impl Story<'_> {
         let up = members.iter().filter(|member| member["state"] == "up");
         let found: BTreeMap<_, _> = up.map(|member| (text(&member["name"]), text(&member["haulout"]))).collect();
         if found != expected {
-            return Err(format!("status has the members {found:?} instead of {expected:?}: {status}"));
+            let states = Vec::from_iter(members.iter().map(|member| (text(&member["name"]), text(&member["state"]))));
+            return Err(format!(
+                "status has the versions {found:?} instead of {expected:?}, and the states {states:?}"
+            ));
         }
         Ok(())
     }

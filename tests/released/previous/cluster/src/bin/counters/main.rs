@@ -67,7 +67,8 @@ async fn serve(
         ["unload"] => load::stop().await?,
         ["read", id] => return Ok(child(id).call(Read).within(load::CALL_TIMEOUT).await?.to_string()),
         ["subscribe", id] => {
-            demanded(id)?.subscribe(Read).within(load::CALL_TIMEOUT).await?;
+            let subscription = demanded(id)?.subscribe(Read).within(load::CALL_TIMEOUT).await?;
+            drop(subscription);
         }
         ["demand", id] => {
             demanded(id)?.call(Read).within(load::CALL_TIMEOUT).await?;
