@@ -4,6 +4,7 @@ use super::crdt::MemberRecord;
 use super::crdt::records::record_bytes;
 use super::previous::{self, OUTDATED_RELEASES, RELEASE};
 use super::wire::{Message, Protocol};
+use super::{Rule, Rules};
 use crate::error::JoinScopeError;
 
 /// The messages that follow the Hello or its answer in the same frame, or that make up the third frame of a connection for calls.
@@ -53,11 +54,17 @@ pub(crate) fn announcement(carries_calls: bool) -> &'static [Message] {
 ///
 /// # Errors
 /// [`JoinScopeError::RecordTooLarge`] if the labels do not fit. Without them, the other members would take this node for outdated.
-pub(crate) fn announce_in(record: &mut MemberRecord, has_quarantine: bool, list: u64) -> Result<(), JoinScopeError> {
+pub(crate) fn announce_in(
+    record: &mut MemberRecord,
+    has_quarantine: bool,
+    list: u64,
+    rules: Rules,
+) -> Result<(), JoinScopeError> {
     let bytes = record_bytes(&record.version, &record.kinds, &record.labels);
     let labels = record.labels.len();
     previous::add_capability_labels(record);
-    record.add_features(Protocol::CURRENT.0, previous::RECORD_FLAGS, has_quarantine, list);
+    let protocol = if rules.obeys(Rule::ProtocolIsPublished) { Protocol::CURRENT } else { Protocol::OUTDATED };
+    record.add_features(protocol.0, previous::RECORD_FLAGS, has_quarantine, list);
     if record.is_too_large() {
         return Err(JoinScopeError::RecordTooLarge { bytes, labels });
     }

@@ -27,6 +27,7 @@ mod cluster {
     pub(crate) mod large;
     pub(crate) mod long_steps;
     pub(crate) mod membership;
+    pub(crate) mod outdated_members;
     pub(crate) mod overload;
     pub(crate) mod pauses;
     pub(crate) mod security;

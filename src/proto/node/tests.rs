@@ -3,8 +3,8 @@ use std::time::Duration;
 use crate::proto::crdt::ChildKey;
 use crate::proto::packet::seal_plaintext;
 use crate::proto::testing::{Nodes, setup};
-use crate::proto::wire::{Ask, Delta, Message, ScopeMessage, encode};
-use crate::proto::{Command, ScopeId};
+use crate::proto::wire::{Ask, Delta, Hello, Message, Protocol, Purpose, Refusal, ScopeMessage, encode};
+use crate::proto::{Command, ConnId, Output, ScopeId, StreamEvent, placement};
 use crate::spec::ChildId;
 use crate::status::Event;
 
@@ -32,6 +32,48 @@ fn a_node_of_another_cluster_learns_why_it_is_refused() {
     nodes.events.clear();
     nodes.call(1, Command::JoinScope(setup("later")));
     assert!(nodes.events.iter().any(|(node, event)| *node == 1 && is_why(event)));
+}
+
+/// Goal: a Hello is refused only for a protocol number that is not adjacent. The previous release sends no number.
+#[test]
+fn a_hello_of_a_distant_release_is_refused() {
+    let mut nodes = Nodes::settled(2);
+    let Protocol(current) = Protocol::CURRENT;
+    let cases = [(None, true), (Some(current), true), (Some(current + 1), true), (Some(current + 2), false)];
+    for (conn, (number, is_welcome)) in (1_000_000..).map(ConnId::accepted).zip(cases) {
+        let hello = Hello {
+            cluster: "haulout".into(),
+            placement: placement::fingerprint(),
+            name: "other".into(),
+            purpose: Purpose::Examine,
+            nonce: [0; 16],
+        };
+        let mut frame = nodes.nodes[1].cx.frame();
+        encode(&mut frame, &Message::Hello(hello));
+        if let Some(number) = number {
+            encode(&mut frame, &Message::Protocol(Protocol(number)));
+        }
+        seal_plaintext(&mut frame, 0);
+
+        let from = nodes.nodes[1].identity().addr;
+        let node = &mut nodes.nodes[0];
+        node.handle_stream(nodes.now, conn, StreamEvent::Accepted { from });
+        node.handle_stream(nodes.now, conn, StreamEvent::Frame(&frame));
+        let answer = std::iter::from_fn(|| node.poll_output()).find_map(|output| match output {
+            Output::Frame { bytes, .. } => Some(bytes),
+            _ => None,
+        });
+        let answer = answer.expect("the node answers");
+        let mut opened = Vec::new();
+        let packet = node.cx.codec().peek(&answer, &mut opened).unwrap();
+        let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).unwrap();
+        if is_welcome {
+            assert!(matches!(message, Message::Welcome(_)), "{number:?}: {message:?}");
+            assert_eq!(postcard::from_bytes(after), Ok(Message::Protocol(Protocol::CURRENT)));
+        } else {
+            assert_eq!(message, Message::Refuse(Refusal::Protocol(Protocol::CURRENT)));
+        }
+    }
 }
 
 /// Goal: a member that is cut off is declared down, and rejoins as the same instance with a new identity. Method: a partition of half a

@@ -12,7 +12,7 @@ use super::{Check, Finding, Outcome};
 use crate::proto::packet::refusal_hint::RefusalHint;
 use crate::proto::packet::{Binding, DATAGRAM_BYTES_MAX, Refused, Turn};
 use crate::proto::placement;
-use crate::proto::wire::{Hello, Message, Purpose, TableState, Welcome};
+use crate::proto::wire::{Hello, Message, Protocol, Purpose, TableState, Welcome};
 use crate::runtime::net::framed::FramedConnection;
 
 /// How long an answer to the handshake may take.
@@ -140,7 +140,8 @@ async fn shake_hands(endpoint: &Endpoint, connection: &mut FramedConnection) -> 
         purpose: Purpose::Examine,
         nonce,
     });
-    connection.send(&endpoint.packet(&hello, 0, Binding::Hello)).await.map_err(|error| ended(Some(error)))?;
+    let messages = (hello, Message::Protocol(Protocol::CURRENT));
+    connection.send(&endpoint.packet(&messages, 0, Binding::Hello)).await.map_err(|error| ended(Some(error)))?;
 
     let frame = connection.next().await.map_err(|error| ended(Some(error)))?.ok_or_else(|| ended(None))?;
     if let Some(hint) = RefusalHint::from_frame(&frame) {

@@ -256,6 +256,22 @@ fn a_node_outside_the_scope_is_skipped() {
     assert!(starts_within(&mut cluster, SLOW));
 }
 
+/// Goal: an outdated member is asked before each start, because it may compute other owners. Method: a third node joins and is paused.
+#[test]
+fn an_outdated_member_is_not_skipped() {
+    let is_skipped = |rules_of_c| {
+        let mut cluster = steady_with(Rules::default(), 2, |_, _| {});
+        let options = cluster.node_options_mut(B).clone();
+        cluster.deploy(rules_of_c);
+        cluster.add_node_with("c", options);
+        cluster.run_for(secs(3) + STEADY);
+        cluster.pause(C);
+        starts_within(&mut cluster, SLOW)
+    };
+    assert!(is_skipped(Rules::default()));
+    assert!(!is_skipped(Rules::without(Rule::ProtocolIsPublished)));
+}
+
 #[test]
 fn a_member_that_is_little_slower_than_the_rest_is_awaited() {
     needs(Rule::SkipsFollowRoundTrips, |rules| {

@@ -129,6 +129,30 @@ subject! {
     /// - Unnoticed in random runs: the first nodes run everything until the others join
     MembersAreAwaited,
 
+    // Other releases
+    // Explained in: mechanisms.md#other-releases
+
+    /// A member record shows the release of its node.
+    ///
+    /// Without it: The other nodes take the member for outdated, and do not settle beside it.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/negotiation.rs` `announce_in`
+    /// - Test: `sim/tests/rules/cluster/outdated_members.rs` `a_node_settles_beside_a_member_of_its_own_release`
+    /// - Profile: `swarm`, within a few seeds
+    ProtocolIsPublished,
+
+    /// A node does not settle while a member is outdated.
+    ///
+    /// Without it: An upgrade that skips a release moves children to nodes that the other members can't call.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope.rs` `is_held_by_outdated_member`
+    /// - Test: `sim/tests/rules/cluster/outdated_members.rs` `a_node_runs_nothing_beside_an_outdated_member`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: they have no outdated member
+    OutdatedMembersAreRefused,
+
     // Exchanges
     // Explained in: mechanisms.md#exchanges
 
