@@ -6,7 +6,6 @@ pub(crate) mod supervisor;
 pub(crate) mod actors;
 pub(crate) mod apply;
 mod child_supervisor;
-mod erasure;
 pub(crate) mod node;
 pub(crate) mod or_update;
 mod rollout;

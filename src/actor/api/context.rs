@@ -206,8 +206,7 @@ impl<A: Actor> ActorContext<A> {
     /// [`manual::erasing`](crate::manual::erasing).
     ///
     /// Some keys stay until they expire, because they guard retries: that of this request, those of messages that are still pending, and
-    /// those that haulout has generated. The commit takes a few seconds for each million keys. On PostgreSQL without schema addition 6,
-    /// the handler fails, with an error that says what to run.
+    /// those that haulout has generated. The commit takes a few seconds for each million keys.
     #[doc(alias = "erase", alias = "purge", alias = "forget")]
     pub fn delete_with_keys(&self) {
         self.delete();

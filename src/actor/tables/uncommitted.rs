@@ -140,11 +140,6 @@ impl Tables {
         self.lock().draft.get_or_insert_default().changes.key_deletion = Some(deletion);
     }
 
-    /// Whether the draft deletes the actor's keys.
-    pub(in crate::actor) fn deletes_keys(&self) -> bool {
-        self.lock().draft.as_ref().is_some_and(|draft| draft.changes.key_deletion.is_some())
-    }
-
     /// Takes the draft of the handler that has ended. One that has written nothing gets an empty draft if its commit may have to drop all
     /// rows.
     pub(in crate::actor) fn take_draft(&self, deletes: bool) -> Option<Box<Draft>> {

@@ -1,4 +1,4 @@
-//! Durable messages as the store sees them: their rows, their limits, and the parts of the operations on them (A1 to A12).
+//! Durable messages as the store sees them: their rows, their limits, and the parts of the operations on them (A1 to A11).
 //!
 //! All times are those of the store's clock, in microseconds since 1970.
 

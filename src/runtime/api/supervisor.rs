@@ -12,8 +12,7 @@ use super::node::Node;
 use super::or_update::StartOrUpdate;
 use super::rollout::RolloutCheck;
 use crate::error::{
-    DurabilityError, RolloutError, SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError,
-    WhereisError,
+    RolloutError, SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError,
 };
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
 use crate::runtime::admin::Admin;
@@ -210,8 +209,7 @@ impl Supervisor {
     ///
     /// # Errors
     /// Returns the same errors as `delete_child`. After `NotDurable`, call this method again, because the database may still be deleting if
-    /// there are millions of keys. If a PostgreSQL database lacks addition 6 to haulout's schema, the error is `NotApplied`, and its text
-    /// says what to run.
+    /// there are millions of keys.
     ///
     /// # Example
     /// ```no_run
@@ -228,7 +226,6 @@ impl Supervisor {
         let id = id.try_into().map_err(SpecError::from);
         consume_budget().await;
         let id = id?;
-        self.dispatcher().check_erasure(self.inner.scope).await.map_err(DurabilityError::NotApplied)?;
         self.delete(id, true).await
     }
 

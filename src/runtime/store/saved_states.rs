@@ -152,12 +152,6 @@ impl SavedStates {
         Ok(had_data)
     }
 
-    /// Erases nothing, which fails like any erasure if the database lacks the SQL or the rights for that.
-    pub(in crate::runtime) async fn try_erasure(&self, timeout: Duration) -> Result<(), StoreError> {
-        let erase = Operation::Erase { floor: 0, slots: Vec::new(), with_keys: true };
-        self.store.run(&self.scope, erase, timeout).await.map(drop)
-    }
-
     /// Sets the saved state of a child to [bytes that were read](SavedState::bytes) from a store. It is for imports.
     ///
     /// A run that has loaded the state is superseded: its next save fails, and it restarts with this state. An actor keeps its tables.

@@ -32,29 +32,11 @@ pub(crate) struct SharedStore {
     origin: AtomicU64,
     has_messages: bool,
     key_retention: Duration,
-    /// Whether the store has shown that it has what a delete with keys needs.
-    can_erase: AtomicBool,
 }
 
 impl SharedStore {
     pub(crate) fn new(clock: Clock, has_messages: bool, key_retention: Duration) -> Self {
-        let can_erase = AtomicBool::new(false);
-        SharedStore {
-            clock,
-            until_nanos: AtomicU64::new(0),
-            origin: AtomicU64::new(0),
-            has_messages,
-            key_retention,
-            can_erase,
-        }
-    }
-
-    pub(crate) fn can_erase(&self) -> bool {
-        self.can_erase.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn note_can_erase(&self) {
-        self.can_erase.store(true, Ordering::Relaxed);
+        SharedStore { clock, until_nanos: AtomicU64::new(0), origin: AtomicU64::new(0), has_messages, key_retention }
     }
 
     pub(crate) fn set_clock(&self, origin: u64) {
