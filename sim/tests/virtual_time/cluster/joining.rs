@@ -2,7 +2,9 @@
 
 use haulout::{Config, Event, Security, Standing};
 use haulout_sim::journal::Run;
-use haulout_sim::{Cluster, Link, NameService, NodeIdx, NodeOptions, Options, PacketClass, Range, for_each_seed};
+use haulout_sim::{
+    Cluster, Firewall, Link, NameService, NodeIdx, NodeOptions, Options, PacketClass, Range, for_each_seed,
+};
 
 use crate::input::security::ring;
 use crate::support::*;

@@ -12,8 +12,8 @@ use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::evidence::{Batch, Down, DownCause, DownReport, Release, SuspectReport, Suspicion};
 use haulout::proto::wire::preferences::{BUCKETS, Load, LoadDetails, Mover, NodeLoad, Preference, PreferenceReport};
 use haulout::proto::wire::{
-    Answer, Ask, Delta, Exchange, Fate, Hello, Members, Message, Opening, Purpose, Refusal, Report, ScopeMessage, Snap,
-    Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
+    Answer, Ask, Delta, Exchange, Fate, Hello, Members, Message, Opening, Protocol, Purpose, Refusal, Report,
+    ScopeMessage, Snap, Status, Step, TableEntry, TableState, Turn, Verdict, Welcome,
 };
 use haulout::proto::{Dot, Epoch, Identity, InstanceId, ScopeId};
 use haulout::{ChildId, ChildSpec, Kind, Outcome, Restart, Shutdown};
@@ -173,6 +173,7 @@ fn of_members() -> Vec<Sample> {
         ("Refusal::Full", Message::Refuse(Refusal::Full)),
         ("Refusal::Scope", Message::Refuse(Refusal::Scope)),
         ("Refusal::NotReady", Message::Refuse(Refusal::NotReady)),
+        ("Refusal::Protocol", Message::Refuse(Refusal::Protocol(Protocol(300)))),
         ("Message::Suspected", Message::Suspected(identity(1), 5)),
         ("Message::YouAreDown", Message::YouAreDown(identity(1), 70_000)),
         ("Message::TableRequest", Message::TableRequest),
@@ -206,9 +207,10 @@ fn of_members() -> Vec<Sample> {
         ("Message::CallBack", Message::CallBack(300)),
         ("Message::Settled", Message::Settled(true)),
         ("Message::Delta", Message::Delta(Delta { key: key(), steps: Some([1, -2, 300]), args: Some("a".into()) })),
-        ("Message::Capabilities", Message::Capabilities(postcard::from_bytes(&[0b11]).expect("two capabilities"))),
+        ("Message::Capabilities", Message::Capabilities(0b11)),
         ("Message::CheckCalls", Message::CheckCalls(7)),
         ("Message::CallsServed", Message::CallsServed(7)),
+        ("Message::Protocol", Message::Protocol(Protocol(300))),
     ]
 }
 

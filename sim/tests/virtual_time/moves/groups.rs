@@ -1,8 +1,8 @@
 //! Children of a group are spread evenly as nodes join and leave, and as children start and end.
 
-use haulout::proto::{Reply, Rules};
+use haulout::proto::Reply;
 use haulout::{ChildSpec, ChildState, GROUP_CHILDREN_MAX, SpecError, StartError, Unplaced, UpdateError};
-use haulout_sim::{Cluster, NodeIdx, Options};
+use haulout_sim::Cluster;
 
 use crate::support::*;
 
