@@ -114,7 +114,7 @@ step_containers() {
 
 step_consumers() {
   need redis-server redis-server || fail "the consumers need a broker (as root: apt-get install redis-server)"
-  cargo build --workspace --bin haulout --bin haulout-sim --example service_monitor
+  cargo build --workspace --bin haulout
   cargo test --workspace --test consumers --no-run
   timeout 900 cargo test --workspace --test consumers -- --ignored --nocapture
 }
