@@ -55,6 +55,9 @@ pub(crate) struct Cluster {
     pub(crate) startup: String,
     /// The URL that nodes get in `HAULOUT_STORE`.
     pub(crate) store: String,
+    /// The `settle_timeout` of the nodes that join others from now on. By default, such a node can't form its own cluster if it finds no
+    /// member, because that would hide the fault.
+    pub(crate) settle_timeout: &'static str,
     nodes: Vec<Process>,
     /// The paused processes.
     paused: Vec<Process>,
@@ -87,6 +90,7 @@ impl Cluster {
             seeds,
             startup,
             store: String::new(),
+            settle_timeout: "never",
             nodes,
             paused,
             started: 0,
@@ -145,8 +149,7 @@ impl Cluster {
     /// Returns the configuration file of a node, in the released format.
     fn config(&self, name: &str) -> Result<String, String> {
         let place = self.names.iter().position(|known| *known == name).expect("it is one of them");
-        // A later node that finds no member must not form its own cluster, which would hide the fault.
-        let settle_timeout = if self.nodes.is_empty() { "0s" } else { "never" };
+        let settle_timeout = if self.nodes.is_empty() { "0s" } else { self.settle_timeout };
         let seeds = &self.addrs[..self.seeds];
         let seeds: Vec<String> = seeds.iter().map(SocketAddr::to_string).collect();
         let mut config = format!(
@@ -170,6 +173,11 @@ impl Cluster {
     pub(crate) fn take(&mut self, name: &str) -> Process {
         let place = self.nodes.iter().position(|node| node.name == name).expect("it runs");
         self.nodes.remove(place)
+    }
+
+    /// Returns a node that was taken to the list.
+    pub(crate) fn put_back(&mut self, node: Process) {
+        self.nodes.push(node);
     }
 
     /// SIGKILL.

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::ledger::Ledger;
+use crate::process::Process;
 use crate::process::Revision::{self, Released, Todays};
 
 pub(crate) const NAMES: [&str; 4] = ["node-a", "node-b", "node-c", "node-d"];
@@ -24,15 +25,14 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<(), String> {
     let _: Ledger = Ledger::create(&cluster.journal.path().with_file_name("ledger"))?;
     cluster.want("startup", "everywhere");
 
-    form(cluster, &NAMES[..2], Released)?;
-    new_node_is_refused(cluster)?;
+    form(cluster, Released)?;
+    change_children(cluster, "first")?;
+    let newcomer = new_node_is_refused(cluster)?;
+    change_children(cluster, "second")?;
     new_client_is_refused(cluster)?;
-    cluster.leave_all()?;
-    for id in cluster.wanted().iter().filter(|id| *id != "startup") {
-        cluster.want_no_more(id);
-    }
+    new_node_takes_over(cluster, newcomer)?;
 
-    form(cluster, &NAMES[..3], Todays)?;
+    form(cluster, Todays)?;
     old_client_is_refused(cluster)?;
     old_node_joins(cluster)?;
     calls_do_not_cross(cluster)?;
@@ -47,12 +47,12 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<(), String> {
     old_node_is_gone(cluster, "has crashed")
 }
 
-fn form(cluster: &mut Cluster, names: &[&str], revision: Revision) -> Result<(), String> {
-    for name in names {
+/// Starts the first two nodes.
+fn form(cluster: &mut Cluster, revision: Revision) -> Result<(), String> {
+    for name in &NAMES[..2] {
         cluster.start(name, revision)?;
     }
-    cluster.converge(&format!("{revision} nodes form a cluster"))?;
-    change_children(cluster, "first")
+    cluster.converge(&format!("two {revision} nodes have started"))
 }
 
 /// Each node starts children, and terminates one that the next node has started.
@@ -74,34 +74,42 @@ fn change_children(cluster: &mut Cluster, batch: &str) -> Result<(), String> {
     cluster.converge("each node has terminated a child")
 }
 
-fn new_node_is_refused(cluster: &mut Cluster) -> Result<(), String> {
+/// Returns the new node. It is not in the cluster's list, so every later step checks that it neither settles nor gets a child.
+fn new_node_is_refused(cluster: &mut Cluster) -> Result<Process, String> {
     let old_names = cluster.names();
     let runs = |cluster: &Cluster| Vec::from_iter(cluster.wanted().iter().map(|id| cluster.journal.runs(id)));
     let runs_before = runs(cluster);
 
+    // The new node must be able to settle alone, once the old nodes have left.
+    let usual_timeout = std::mem::replace(&mut cluster.settle_timeout, "3s");
     cluster.start(NAMES[2], Todays)?;
+    cluster.settle_timeout = usual_timeout;
     let mut newcomer = cluster.take(NAMES[2]);
     let began = Instant::now();
     let error = newcomer.call("why-not-ready")?;
     if began.elapsed() > REFUSAL_TIMEOUT {
         return Err(format!("ready took {:?} to fail", began.elapsed()));
     }
-    let names_member = old_names.iter().any(|name| error.contains(name));
-    if !names_member || !error.contains(TOO_OLD) || !REMEDIES.iter().all(|remedy| error.contains(remedy)) {
-        return Err(format!("the error of ready lacks the member, its release or a remedy: {error:?}"));
+    if !error.contains(TOO_OLD) || !REMEDIES.iter().all(|remedy| error.contains(remedy)) {
+        return Err(format!("the error of ready lacks the release or a remedy: {error:?}"));
     }
+    let names_member =
+        |line: &String| old_names.iter().any(|name| line.contains(&format!("{name} runs haulout {TOO_OLD}")));
+    cluster.wait_for("the new node's log names an old member", |_| Ok(newcomer.warnings().iter().any(names_member)))?;
 
-    // The process is still running, so only its own leave can have removed it from the scope.
-    for name in &old_names {
-        let what = format!("{name} sees that the new node has left the scope");
-        cluster.wait_for(&what, |cluster| Ok(!cluster.ask(name, "all-members")?.contains(NAMES[2])))?;
-    }
-    newcomer.leave()?;
     cluster.converge(&format!("a new node is refused ({error})"))?;
     if runs(cluster) != runs_before {
         return Err("a child was restarted because of the refused node".into());
     }
-    Ok(())
+    Ok(newcomer)
+}
+
+fn new_node_takes_over(cluster: &mut Cluster, newcomer: Process) -> Result<(), String> {
+    cluster.leave(NAMES[0])?;
+    cluster.converge("the last old node runs all children")?;
+    cluster.leave(NAMES[1])?;
+    cluster.put_back(newcomer);
+    cluster.converge("the old nodes have left, and the new node runs their children")
 }
 
 fn new_client_is_refused(cluster: &mut Cluster) -> Result<(), String> {
@@ -118,11 +126,16 @@ fn old_client_is_refused(cluster: &mut Cluster) -> Result<(), String> {
     if client.call("reach startup")? != "reached" {
         return Err(format!("{client} does not reach a child"));
     }
-    match cluster.start_client(Released) {
-        Ok(client) => Err(format!("new nodes have accepted {client}")),
-        Err(error) if error.contains("not connected") => cluster.converge("an old client is refused"),
-        Err(error) => Err(error),
+    // The old client may finish its part of the handshake before the node closes the connection, so `connect` can succeed.
+    let outcome = match cluster.start_client(Released) {
+        Ok(mut client) => client.call("reach startup")?,
+        Err(error) if error.contains("not connected") => "not connected".into(),
+        Err(error) => return Err(error),
+    };
+    if outcome == "reached" {
+        return Err("an old client has reached a child through new nodes".into());
     }
+    cluster.converge(&format!("an old client reaches no child ({outcome})"))
 }
 
 fn old_node_joins(cluster: &mut Cluster) -> Result<(), String> {
@@ -154,15 +167,20 @@ fn await_reports(cluster: &mut Cluster, what: &str, is_expected: bool) -> Result
     cluster.converge(what)
 }
 
-/// Calls between two new nodes show that it is the release which keeps the other calls from their children.
 fn calls_do_not_cross(cluster: &mut Cluster) -> Result<(), String> {
-    for (caller, host, expected) in
-        [(NAMES[0], NAMES[1], "reached"), (NAMES[0], LATECOMER, "undelivered"), (LATECOMER, NAMES[0], "undelivered")]
-    {
-        let child = cluster.journal.children().find(|(_, run)| run.node == host);
-        let (id, _) = child.ok_or_else(|| format!("{host} runs nothing"))?;
-        let request = format!("reach {id}");
-        cluster.ask_for(caller, &request, expected)?;
+    // This shows that it is the release which keeps the other calls from their children.
+    cluster.ask_for(NAMES[0], &reach_child_on(cluster, NAMES[1])?, "reached")?;
+    cluster.ask_for(NAMES[0], &reach_child_on(cluster, LATECOMER)?, "undelivered")?;
+    // The old node may send its call before the new node closes the connection, so that call can also end in doubt.
+    if cluster.ask(LATECOMER, &reach_child_on(cluster, NAMES[0])?)? == "reached" {
+        return Err("the old node has reached a child on a new node".into());
     }
     cluster.converge("no call passes between the old node and a new one")
+}
+
+/// Returns the request that calls some child of a node.
+fn reach_child_on(cluster: &Cluster, host: &str) -> Result<String, String> {
+    let child = cluster.journal.children().find(|(_, run)| run.node == host);
+    let (id, _) = child.ok_or_else(|| format!("{host} runs nothing"))?;
+    Ok(format!("reach {id}"))
 }

@@ -152,10 +152,6 @@ async fn serve<V: Version>(supervisor: &Supervisor, request: &str) -> Result<Str
             let settled = members.iter().filter(|member| member.settled && !member.draining);
             Ok(settled.map(|member| member.name.to_string()).collect::<Vec<_>>().join(";"))
         }
-        ["all-members"] => {
-            let members = supervisor.members().borrow().clone();
-            Ok(members.iter().map(|member| member.name.to_string()).collect::<Vec<_>>().join(";"))
-        }
         ["why-not-ready"] => Ok(supervisor.ready().await.err().ok_or("it is ready")?.to_string()),
         ["problems"] => {
             let problems = supervisor.status().await?.problems();

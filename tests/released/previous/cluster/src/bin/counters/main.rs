@@ -9,7 +9,7 @@
 //! | `read ID` | returns the value of a counter |
 //! | `subscribe ID` | reads a counter as a stream |
 //! | `demand ID` | reads a counter through an on-demand handle |
-//! | `reach ID` | calls a counter with a short timeout, and returns `reached` or `undelivered` |
+//! | `reach ID` | calls a counter with a short timeout, and returns `reached`, `undelivered` or `in-doubt` |
 
 mod counter;
 mod ledger;
@@ -73,17 +73,17 @@ async fn serve(
         ["demand", id] => {
             demanded(id)?.call(Read).within(load::CALL_TIMEOUT).await?;
         }
-        ["reach", id] => return reach(&child(id)).await,
+        ["reach", id] => return Ok(reach(&child(id)).await.into()),
         _ => return Err("no such request".into()),
     }
     Ok(String::new())
 }
 
-async fn reach(counter: &ChildRef) -> Result<String, BoxError> {
+async fn reach(counter: &ChildRef) -> &'static str {
     match counter.call(Read).within(REACH_TIMEOUT).await {
-        Ok(_) => Ok("reached".into()),
-        Err(CallError::Undelivered(_)) => Ok("undelivered".into()),
-        Err(error) => Err(error.into()),
+        Ok(_) => "reached",
+        Err(CallError::Undelivered(_)) => "undelivered",
+        Err(CallError::InDoubt(_)) => "in-doubt",
     }
 }
 
