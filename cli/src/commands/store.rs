@@ -56,10 +56,17 @@ async fn pending_messages(context: &Context, database: Database) -> Result<Pendi
     Ok(store.messages(&cluster, &scope))
 }
 
-/// A store with an old schema refuses a delete before its first step, so the state is known to be unchanged.
 fn failed_delete(error: DeleteStateError) -> Failure {
     match error {
-        DeleteStateError::Store(StoreError::Permission(why)) if why.contains("migrate the schema") => Failure::new(
+        DeleteStateError::Store(error) => failed_change(error),
+        error => error.into(),
+    }
+}
+
+/// A store with an old schema refuses a change before its first step, so its data is known to be unchanged.
+fn failed_change(error: StoreError) -> Failure {
+    match error {
+        StoreError::Permission(why) if why.contains("migrate the schema") => Failure::new(
             Exit::Refused,
             format_args!("it is not possible {why}, or with the SQL of `haulout store schema` on PostgreSQL"),
         ),

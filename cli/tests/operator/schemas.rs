@@ -5,7 +5,7 @@ use crate::cluster::Cluster;
 const DUMPS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/store");
 
 /// The commands that use a store, with their exit code and a part of their output for the dumps. None changes their data.
-const COMMANDS: [(&str, i32, &str); 10] = [
+const COMMANDS: [(&str, i32, &str); 11] = [
     ("store export", 0, r#""id":"account""#),
     ("state get account", 0, "7"),
     ("messages list --child nobody", 0, "No message is pending"),
@@ -13,6 +13,7 @@ const COMMANDS: [(&str, i32, &str); 10] = [
     ("rows", 0, "No row was found"),
     ("state delete nobody", 3, "no saved state"),
     ("state delete account", 5, "migrate the schema first"),
+    ("keys delete account note-1", 5, "migrate the schema first"),
     ("messages retry 1-2-3", 3, "no such message"),
     ("messages delete 1-2-3", 3, "no such message"),
     ("messages send order/1 paid", 5, "outside_messages"),

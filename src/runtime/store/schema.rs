@@ -97,18 +97,20 @@ pub(super) fn postgres_sql(name: &str) -> Result<String, StoreError> {
     Ok(sql.replace("{schema}", "\"{name}\"").replace("{name}", name))
 }
 
-/// Returns the names of all functions in PostgreSQL, in the order of their installation.
+/// Returns the name of each function in PostgreSQL, with the name of its first argument, which is empty if it has none. The functions
+/// are in the order of their installation.
 #[cfg(feature = "postgres-no-provider")]
-pub(super) fn postgres_functions() -> Vec<&'static str> {
-    let mut names = Vec::new();
-    for line in POSTGRES_MIGRATIONS.iter().chain(&POSTGRES_ADDITIONS).flat_map(|sql| sql.lines()) {
-        if let Some(signature) = line.strip_prefix("CREATE FUNCTION {schema}.")
-            && let Some((name, _)) = signature.split_once('(')
-        {
-            names.push(name);
+pub(super) fn postgres_functions() -> Vec<(&'static str, &'static str)> {
+    let mut functions = Vec::new();
+    for sql in POSTGRES_MIGRATIONS.iter().chain(&POSTGRES_ADDITIONS) {
+        for definition in sql.split("CREATE FUNCTION {schema}.").skip(1) {
+            let Some((name, arguments)) = definition.split_once('(') else { continue };
+            let arguments = arguments.trim_start().trim_start_matches("OUT ");
+            let first_argument = arguments.split([' ', ')']).next().unwrap_or_default();
+            functions.push((name, first_argument));
         }
     }
-    names
+    functions
 }
 
 /// The name of the schema is the only text that reaches SQL other than as a parameter or in hexadecimal.

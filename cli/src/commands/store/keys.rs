@@ -30,7 +30,7 @@ pub(in crate::commands) async fn run(context: &Context, command: Keys) -> Result
             let store = pending_messages(context, database).await?;
             let mut unknown = Vec::new();
             for (key, bytes) in keys.iter().zip(all_bytes) {
-                if store.delete_keys(&id, &[bytes]).await? == 0 {
+                if store.delete_keys(&id, &[bytes]).await.map_err(super::failed_change)? == 0 {
                     unknown.push(key.as_str());
                 }
             }

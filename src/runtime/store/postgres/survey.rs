@@ -18,10 +18,10 @@ use crate::runtime::store::schema_level::SchemaLevel;
 /// The functions that only the application's own SQL calls. An administrator may withhold them from the service's role.
 const PUBLIC_FUNCTIONS: [&str; 3] = ["check_token", "send", "send_if_exists"];
 
-/// The arguments are the name of the schema, the names of the tables and the names of the functions.
+/// The arguments are the name of the schema, the names of the tables, the names of the functions, and those of their first arguments.
 ///
 /// - Only an installation writes to the tables `store` and `schema_additions`.
-/// - The application may have a function with the name of one of haulout's, so one allowed function of each name is enough.
+/// - The application may have a function with the name of one of haulout's, so the first argument has to match too.
 /// - Identity columns need no rights on their sequences. But `last_outside_number` and `count_outside` read a sequence and a table with
 ///   the rights of their owner. That is the role which installs addition 6, and another role may have installed addition 4.
 const QUERY: &str = "\
@@ -37,8 +37,9 @@ const QUERY: &str = "\
       LEFT JOIN pg_catalog.pg_class c ON c.relnamespace = n.id AND c.relname = u.name::name
     ), functions AS (
       SELECT u.name, u.position, min(p.proowner) AS owner, bool_or(has_function_privilege(p.oid, 'EXECUTE')) AS is_allowed
-      FROM namespace n CROSS JOIN unnest($3) WITH ORDINALITY u (name, position)
+      FROM namespace n CROSS JOIN unnest($3, $4) WITH ORDINALITY u (name, first_argument, position)
       LEFT JOIN pg_catalog.pg_proc p ON p.pronamespace = n.id AND p.proname = u.name::name
+        AND coalesce(p.proargnames[1], p.proargtypes::text) = u.first_argument
       GROUP BY u.name, u.position
     ), definer AS (
       SELECT coalesce(pg_get_userbyid(f.owner), CASE WHEN has_schema_privilege(n.id, 'CREATE') THEN current_user END) AS name
@@ -80,9 +81,14 @@ impl Survey {
     pub(super) async fn read(client: &Client, name: &str) -> Result<Survey> {
         let tables = Vec::from_iter(all_tables().map(|(table, _)| *table));
         let mut functions = schema::postgres_functions();
-        functions.retain(|function| !PUBLIC_FUNCTIONS.contains(function));
-        let arguments =
-            [(&name as _, Type::TEXT), (&tables as _, Type::TEXT_ARRAY), (&functions as _, Type::TEXT_ARRAY)];
+        functions.retain(|(function, _)| !PUBLIC_FUNCTIONS.contains(function));
+        let (functions, first_arguments): (Vec<&str>, Vec<&str>) = functions.into_iter().unzip();
+        let arguments = [
+            (&name as _, Type::TEXT),
+            (&tables as _, Type::TEXT_ARRAY),
+            (&functions as _, Type::TEXT_ARRAY),
+            (&first_arguments as _, Type::TEXT_ARRAY),
+        ];
         let rows = select(client, QUERY, &arguments).await.map_err(classify)?;
 
         let row = first(&rows)?;

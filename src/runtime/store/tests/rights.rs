@@ -142,6 +142,17 @@ async fn the_owner_of_a_function_needs_the_right_on_its_sequence() {
     assert_eq!(refusal(&place, &url).await, text);
 }
 
+/// Goal: a function of the application is not taken for the one function of addition 7, whose name it has.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_function_of_the_application_hides_no_missing_addition() {
+    let place = Place::postgres(PRIMARY);
+    place.restore_with(6).await;
+    place.sql("CREATE FUNCTION @carry_messages(text) RETURNS void LANGUAGE sql AS ''").await;
+    use_everything(&Store::connect(place.url()).await.unwrap()).await;
+    assert_eq!(place.number("SELECT last_addition::bigint FROM @schema_additions").await, 7);
+}
+
 /// Method: the last role lacks the rights on all that a node never uses, among it a table and functions of the application.
 #[tokio::test]
 #[ignore = "needs .ci/postgres"]
@@ -300,7 +311,7 @@ async fn the_list_of_functions_is_that_of_the_schema() {
     let sql = format!("SELECT proname::text FROM pg_proc WHERE pronamespace = '{}'::regnamespace", place.schema());
     let rows = admin().await.query(&sql, &[]).await.unwrap();
     let mut installed = Vec::from_iter(rows.iter().map(|row| row.get::<_, &str>(0)));
-    let mut listed = schema::postgres_functions();
+    let mut listed = Vec::from_iter(schema::postgres_functions().into_iter().map(|(name, _)| name));
     installed.sort_unstable();
     listed.sort_unstable();
     assert_eq!(listed, installed);
