@@ -16,6 +16,8 @@ pub(crate) struct Extras {
     pub(crate) is_settled: Option<bool>,
     /// `None` if the messages do not show the protocol.
     pub(crate) protocol: Option<Protocol>,
+    /// The number of messages that were read.
+    pub(crate) count: u64,
 }
 
 impl Extras {
@@ -30,6 +32,7 @@ impl Extras {
                 Message::Protocol(protocol) => extras.protocol = Some(protocol),
                 _ => break,
             }
+            extras.count += 1;
             bytes = rest;
         }
         extras
@@ -131,9 +134,9 @@ mod tests {
     #[test]
     fn the_number_follows_the_other_extras() {
         let mut bytes = encoded(&[Message::CallBack(7)]);
-        assert_eq!(Extras::read(&bytes), Extras { call_back: Some(7), ..Extras::default() });
+        assert_eq!(Extras::read(&bytes), Extras { call_back: Some(7), count: 1, ..Extras::default() });
         bytes.extend(encoded(announcement(false)));
-        let expected = Extras { call_back: Some(7), is_settled: None, protocol: Some(Protocol::CURRENT) };
+        let expected = Extras { call_back: Some(7), is_settled: None, protocol: Some(Protocol::CURRENT), count: 2 };
         assert_eq!(Extras::read(&bytes), expected);
     }
 }
