@@ -1,7 +1,7 @@
 //! The text of a [`Claim`], which is either the child's last error or what its member waits for.
 //!
-//! Both share one field, because a node of another release would reject a claim with an extra field. So the texts of the waits are part of the wire format,
-//! and an error that reads like a wait is escaped with a leading space.
+//! Both share one field, because a node of another release would reject a claim with an extra field. So the texts of the waits are part of
+//! the wire format, and an error that reads like a wait is escaped with a leading space.
 
 use std::sync::Arc;
 

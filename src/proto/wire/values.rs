@@ -8,8 +8,8 @@
 
 use bytes::Bytes;
 
-/// The prefix of an extended value. It is not valid MessagePack, so no reader of plain values can misread it, and it is long enough that a user's raw
-/// bytes don't begin with it by chance.
+/// The prefix of an extended value. It is not valid MessagePack, so no reader of plain values can misread it, and it is long enough that a
+/// user's raw bytes don't begin with it by chance.
 pub const EXTENDED: [u8; 8] = [MARK, 0xff, 0x68, 0x6c, 0x9d, 0xe4, 0x17, 0x01];
 
 /// The first byte of a mark.

@@ -87,8 +87,8 @@ mod tests {
         assert!(error.contains("BTreeMap<u8, u8>"), "{error}");
     }
 
-    /// Goal: a state that fits under the limit in its plain form is handed over. Method: addresses, with and without their type, and a limit that has
-    /// no room for their second forms.
+    /// Goal: a state that fits under the limit in its plain form is handed over. Method: addresses, with and without their type, and a
+    /// limit that has no room for their second forms.
     #[test]
     fn second_forms_do_not_make_a_state_too_large() {
         let state = vec![std::net::IpAddr::from([10, 0, 0, 1]); 100];
