@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use crate::proto::crdt::ChildKey;
-use crate::proto::packet::seal_plaintext;
+use crate::proto::packet::{Binding, seal_plaintext};
 use crate::proto::testing::{Nodes, setup};
 use crate::proto::wire::{Ask, Delta, Hello, Message, Protocol, Purpose, Refusal, ScopeMessage, encode};
 use crate::proto::{Command, ConnId, Output, ScopeId, StreamEvent, placement};
@@ -65,7 +65,7 @@ fn a_hello_of_a_distant_release_is_refused() {
         });
         let answer = answer.expect("the node answers");
         let mut opened = Vec::new();
-        let packet = node.cx.codec().peek(&answer, &mut opened).unwrap();
+        let packet = node.cx.codec().open(&answer, Binding::Welcome([0; 16]), &mut opened).unwrap();
         let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).unwrap();
         if is_welcome {
             assert!(matches!(message, Message::Welcome(_)), "{number:?}: {message:?}");
