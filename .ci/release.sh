@@ -81,7 +81,7 @@ step_toolchain() {
 
 # Nothing is linked or run. The features `postgres` and `sqlite` are left out, because they need a C compiler for the target.
 step_platforms() {
-  local mac=aarch64-apple-darwin windows=x86_64-pc-windows-msvc version=1.94.0
+  local mac=aarch64-apple-darwin windows=x86_64-pc-windows-msvc version=1.100.1
   local check=(cargo check --locked -p haulout --features 'doctor,metrics,metrics-0-25,testing' --target-dir target/platforms)
   local -x RUSTFLAGS="-D warnings"
   if ! { has_target "$mac" && has_target "$windows"; } &&

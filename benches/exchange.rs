@@ -122,9 +122,9 @@ impl Exchange {
         let sender = Identity { addr: addr(other), bump: 0, instance: InstanceId::new(other as u64 + 1) };
         let mut packet = Vec::with_capacity(DATAGRAM_BYTES_MAX);
         Codec::plaintext(&Config::default().cluster).begin(&mut packet, &[]);
-        packet = postcard::to_extend(&sender, packet).expect("it can be encoded");
+        postcard::to_extend(&sender, &mut packet).expect("it can be encoded");
         for message in messages {
-            packet = postcard::to_extend(message, packet).expect("it can be encoded");
+            postcard::to_extend(message, &mut packet).expect("it can be encoded");
         }
         seal_plaintext(&mut packet, 0);
         let began = Instant::now();

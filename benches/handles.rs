@@ -75,7 +75,7 @@ fn monitor() -> Monitor {
 fn new_specs() {
     let monitor = monitor();
     timing::time("child_spec_new", 200, || (), |()| ChildSpec::new("db", &monitor).expect("the arguments round-trip"));
-    let write = || postcard::to_stdvec(&monitor).expect("it serializes");
+    let write = || postcard::to_vec(&monitor).expect("it serializes");
     timing::time("child_spec_written_only", 200, || (), |()| ChildSpec::raw("db", Monitor::KIND, write()));
 }
 

@@ -113,14 +113,14 @@ fn encode(times: usize) {
     let mut buffer = Vec::with_capacity(1_400);
     for _ in 0..times {
         buffer.clear();
-        buffer = postcard::to_extend(black_box(&message), buffer).expect("it can be encoded");
+        postcard::to_extend(black_box(&message), &mut buffer).expect("it can be encoded");
         black_box(&buffer);
     }
 }
 
 /// Decodes the start of a child.
 fn decode(times: usize) {
-    let bytes = postcard::to_allocvec(&message()).expect("it can be encoded");
+    let bytes = postcard::to_vec(&message()).expect("it can be encoded");
     for _ in 0..times {
         black_box(postcard::from_bytes::<Message>(black_box(&bytes)).expect("it was just encoded"));
     }

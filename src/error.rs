@@ -311,9 +311,9 @@ pub enum StateError {
     Reserved,
 }
 
-impl From<std::convert::Infallible> for SpecError {
-    fn from(never: std::convert::Infallible) -> Self {
-        match never {}
+impl From<!> for SpecError {
+    fn from(never: !) -> Self {
+        never
     }
 }
 

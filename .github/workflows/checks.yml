@@ -48,9 +48,7 @@ jobs:
           # The released revisions are taken from the history.
           fetch-depth: 0
       # Pinned, so that a new lint or code generator does not change the result for an old commit.
-      - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
-      - if: matrix.name == 'toolchain'
-        run: rustup toolchain install "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)" --profile minimal
+      - run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt && rustup default 1.100
       - if: matrix.name == 'platforms'
         run: rustup target add aarch64-apple-darwin x86_64-pc-windows-msvc
       - if: contains(fromJSON('["aarch64", "musl", "windows"]'), matrix.name)
@@ -86,7 +84,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - run: cargo run --example service_monitor
       - if: ${{ !cancelled() }}
         run: cargo test --features sqlite,testing --no-fail-fast

@@ -121,7 +121,7 @@ fn stream(count: usize) -> Result<(u64, usize), BoxError> {
             let mut frame = Vec::new();
             for number in batch * BATCH..count.min((batch + 1) * BATCH) {
                 let (key, record) = record(number, &spec)?;
-                frame = postcard::to_extend(&Message::Scoped(ScopeMessage::Put(key, record)), frame)?;
+                postcard::to_extend(&Message::Scoped(ScopeMessage::Put(key, record)), &mut frame)?;
             }
             bytes += frame.len();
             sender.write_all(&u32::try_from(frame.len())?.to_be_bytes())?;

@@ -142,5 +142,5 @@ impl Forger {
 /// Encodes a part as foca's codec does.
 fn encode(bytes: &mut Vec<u8>, part: &impl Serialize) {
     // Encoding into memory does not fail.
-    bytes.extend(postcard::to_stdvec(part).unwrap_or_default());
+    bytes.extend(postcard::to_vec(part).unwrap_or_default());
 }

@@ -1,5 +1,5 @@
 # docker build -f docs/deploy/Dockerfile -t jobs:1 .
-FROM rust:1-slim-trixie AS build
+FROM rust:1.100-slim-trixie AS build
 WORKDIR /haulout
 COPY . .
 RUN cargo build --release --features postgres --example jobs

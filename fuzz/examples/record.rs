@@ -127,7 +127,10 @@ fn datagram(received: &Packet) -> Vec<u8> {
     let swim = &received.swim[..received.swim.len().min(255)];
     let mut bytes = vec![received.from, swim.len() as u8];
     bytes.extend_from_slice(swim);
-    received.messages.iter().fold(bytes, |bytes, message| postcard::to_extend(message, bytes).expect("a message"))
+    received
+        .messages
+        .iter()
+        .fold(bytes, |bytes, message| postcard::serialize_with_flavor(message, bytes).expect("a message"))
 }
 
 /// Converts packets into steps for one node. Its connections open and its children start immediately.

@@ -63,10 +63,10 @@ impl Peers {
         let mut packet = Vec::new();
         self.codec(from).begin(&mut packet, contents.swim);
         if !(contents.messages.is_empty() && contents.noise.is_empty()) {
-            packet = postcard::to_extend(&identity(from), packet).expect("an identity");
+            postcard::to_extend(&identity(from), &mut packet).expect("an identity");
         }
         for message in contents.messages {
-            packet = postcard::to_extend(message, packet).expect("a message");
+            postcard::to_extend(message, &mut packet).expect("a message");
         }
         packet.extend_from_slice(contents.noise);
         self.seal(from, packet, place)

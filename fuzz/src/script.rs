@@ -87,7 +87,10 @@ pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Vec<T> {
 
 /// Encodes steps.
 pub fn write<T: Serialize>(steps: &[T]) -> Vec<u8> {
-    steps.iter().take(STEPS_MAX).fold(Vec::new(), |bytes, step| postcard::to_extend(step, bytes).expect("a step"))
+    steps
+        .iter()
+        .take(STEPS_MAX)
+        .fold(Vec::new(), |bytes, step| postcard::serialize_with_flavor(step, bytes).expect("a step"))
 }
 
 /// Returns the identity of a peer. Peers are numbered like the simulator's nodes: 0 is the node itself, 8 is a newer instance at its

@@ -37,7 +37,7 @@ fn packet() -> Vec<u8> {
     let from = Identity { addr: ([10, 0, 0, 1], 7946).into(), bump: 0, instance: InstanceId::new(1) };
     let mut packet = Vec::new();
     Codec::plaintext("haulout").begin(&mut packet, &[7; 100]);
-    packet = postcard::to_extend(&from, packet).expect("an identity can be written");
+    postcard::to_extend(&from, &mut packet).expect("an identity can be written");
     seal_plaintext(&mut packet, 0);
     packet
 }
@@ -50,7 +50,7 @@ fn a_decoder_allocates_at_most_a_small_multiple_of_its_input() {
     let lengths: [&[u8]; 4] = [&[0x7f], &[0xff, 0x7f], &[0xff, 0xff, 0x7f], &[0xff, 0xff, 0xff, 0xff, 0x0f]];
     let mut greatest = 0;
     for (name, message) in samples::samples() {
-        let bytes = postcard::to_stdvec(&message).expect("a message can be written");
+        let bytes = postcard::to_vec(&message).expect("a message can be written");
         for place in 0..bytes.len() {
             for length in lengths {
                 for (filler, count) in [(0, 0), (1, 6_000)] {

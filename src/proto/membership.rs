@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
-use foca::{Foca, Member, PostcardCodec, State, Timer};
+use foca::{Foca, Member, State, Timer};
 use rand_core::{Rng, SeedableRng};
 
 use super::base::timer::Timers;
@@ -19,6 +19,7 @@ use crate::status::Blocked;
 mod address_takeover;
 mod capacity;
 mod discovery;
+mod foca_codec;
 mod foca_config;
 mod foca_runtime;
 mod health;
@@ -31,6 +32,7 @@ mod tables;
 mod timeouts;
 
 use capacity::Capacity;
+pub use foca_codec::{FocaCodec, FocaCodecError};
 use foca_config::{Conditions, REMOVE_DOWN_AFTER, foca_config};
 use foca_runtime::Collected;
 use health::Health;
@@ -122,7 +124,7 @@ enum Tick {
 
 /// The members as this node sees them.
 pub(crate) struct Membership {
-    foca: Foca<Identity, PostcardCodec, ChaCha8Rng, foca::NoCustomBroadcast>,
+    foca: Foca<Identity, FocaCodec, ChaCha8Rng, foca::NoCustomBroadcast>,
     rng: ChaCha8Rng,
     profile: Profile,
     capacity: Capacity,
@@ -179,7 +181,7 @@ impl Membership {
         rng.fill_bytes(&mut foca_seed);
         let config = foca_config(profile, Conditions::default());
         let mut membership = Membership {
-            foca: Foca::new(me, config, ChaCha8Rng::from_seed(foca_seed), PostcardCodec),
+            foca: Foca::new(me, config, ChaCha8Rng::from_seed(foca_seed), FocaCodec),
             rng,
             profile,
             capacity,

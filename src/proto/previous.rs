@@ -99,6 +99,7 @@ impl<'de, T> Deserialize<'de> for Zero<T> {
 }
 
 /// Reads the field as an `Option`, because serde lets only those be missing. The next release will not send the field.
+#[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime has such fields"))]
 fn skip_field<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     Option::<IgnoredAny>::deserialize(deserializer)?;
     Ok(())

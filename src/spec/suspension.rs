@@ -33,10 +33,7 @@ impl<'a> Suspension<'a> {
 
     fn to_option(self) -> String {
         let origin = if self.is_listed { 'l' } else { 'u' };
-        let mut end = self.by.len().min(BY_BYTES_MAX);
-        while !self.by.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = self.by.floor_char_boundary(BY_BYTES_MAX);
         // Commas separate the options.
         let by = self.by[..end].replace(',', ";");
         format!("{SUSPENDED}{}:{origin}:{by}", self.since)

@@ -94,7 +94,7 @@ pub(crate) fn prose(page: &str) -> Vec<(usize, String)> {
 /// Returns the code spans of a line, each with the text since the previous one.
 pub(crate) fn spans(line: &str) -> Vec<(&str, &str)> {
     let parts: Vec<&str> = line.split('`').collect();
-    parts.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect()
+    parts.as_chunks().0.iter().map(|&[text, span]| (text, span)).collect()
 }
 
 /// Returns the files that a line names, each with the items that follow it.

@@ -85,7 +85,7 @@ build_all() {
 
 # build TREE NAME OPTION...: builds programs in $work/bin/NAME/debug, where those of other revisions can't overwrite them.
 build() {
-  # Cargo 1.91 and later keep everything but the programs in this directory, so all revisions share the dependencies.
+  # Cargo keeps everything but the programs in this directory, so all revisions share the dependencies.
   local -x CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR
   # Unoptimised, since the nodes mostly wait, but without debug assertions, as users run them.
   cargo build --config profile.dev.package.haulout.debug-assertions=false --manifest-path "$1/Cargo.toml" \

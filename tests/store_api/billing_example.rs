@@ -34,8 +34,7 @@ struct Billers {
 
 impl Billers {
     fn start_one(&mut self, flags: &[&str]) {
-        let program = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("examples/billing");
-        let mut child = Command::new(program)
+        let mut child = Command::new(crate::programs::example("billing"))
             .args(["--store", &self.database.url(), "--schedule", "* * * * * *", "--lease", "3"])
             .args(flags)
             .stdout(Stdio::piped())

@@ -5,6 +5,7 @@ mod durable;
 mod erased_bytes;
 mod exclusive;
 mod on_demand;
+mod programs;
 mod reports;
 mod saved_state;
 mod sql;

@@ -14,8 +14,7 @@ use crate::support::{Database, soon};
 async fn a_signal_while_ready_is_pending_ends_the_program() {
     let database = Database::new().await;
     let seed = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let program = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("examples/bank");
-    let mut command = Command::new(program);
+    let mut command = Command::new(crate::programs::example("bank"));
     command.args(["--store", &database.url()]).env("HAULOUT_SEEDS", seed.local_addr().unwrap().to_string());
     command.env("HAULOUT_SETTLE_TIMEOUT", "never").stdout(std::process::Stdio::piped()).kill_on_drop(true);
     // It can't settle through the store either.

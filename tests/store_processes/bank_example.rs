@@ -43,8 +43,7 @@ impl Bank<'_> {
         let addr = self.unused.pop().expect("an address");
         let path = self.folder.file(&format!("{}.log", addr.port()));
         let log = File::create(&path).unwrap();
-        let program = std::env::current_exe().unwrap();
-        let mut command = Command::new(program.ancestors().nth(2).unwrap().join("examples/bank"));
+        let mut command = Command::new(crate::programs::example("bank"));
         command
             .args(["--store", &self.url, "--month", &MONTH.as_secs().to_string()])
             .env("HAULOUT_BIND", addr.to_string());

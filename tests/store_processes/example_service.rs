@@ -49,11 +49,10 @@ impl<'a> ExampleService<'a> {
         let addr = self.addresses[self.logs.len()];
         let path = self.folder.file(&format!("{}.log", addr.port()));
         let log = File::create(&path).unwrap();
-        let this_program = std::env::current_exe().unwrap();
-        let mut command = Command::new(this_program.ancestors().nth(2).unwrap().join("examples").join(self.name));
+        let mut command = Command::new(crate::programs::example(self.name));
         command.args(&self.arguments).env("HAULOUT_BIND", addr.to_string());
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).kill_on_drop(true);
-        self.processes.push_back(command.spawn().expect("the example is built: cargo build --workspace --examples"));
+        self.processes.push_back(command.spawn().unwrap());
         until("the process is ready", async || {
             let log = std::fs::read_to_string(&path).unwrap();
             if log.contains("Ready.") { Ok(()) } else { Err(log) }

@@ -25,6 +25,8 @@ mod overrun;
 #[path = "../sockets/ports.rs"]
 mod ports;
 mod process;
+#[path = "../store_api/programs.rs"]
+mod programs;
 mod scenarios;
 mod service;
 #[path = "../accounts/waiting.rs"]

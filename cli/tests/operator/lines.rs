@@ -33,7 +33,7 @@ impl<'a> Message<'a> {
         let mut id = [0_u8; 20];
         id[16..].copy_from_slice(&self.number.to_be_bytes());
         let fields = (1_u8, id, self.alarm, "write", self.body, self.due, self.due, 0_u32, self.error, None::<()>);
-        line("message", self.to, &postcard::to_stdvec(&fields).unwrap())
+        line("message", self.to, &postcard::to_vec(&fields).unwrap())
     }
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn outside(to: &str, json: &str) -> Value {
     let body = [b"\xc1\x00j", json.as_bytes()].concat();
     let none = None::<()>;
     let fields = (1_u8, none, "write", &body[..], none, none, 1_u64, none, Some(1_u64));
-    let bytes = postcard::to_stdvec(&fields).unwrap();
+    let bytes = postcard::to_vec(&fields).unwrap();
     assert!(OutsideMessage::from_bytes(haulout::ChildId::new(to).unwrap(), &bytes).is_some());
     line("outside_message", to, &bytes)
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use haulout::{BoxError, Config, Node, Store};
+use sqlx::AssertSqlSafe;
 use sqlx::postgres::PgPoolOptions;
 use tokio::net::TcpListener;
 use tracing_subscriber::filter::LevelFilter;
@@ -62,7 +63,7 @@ async fn serve(node: &Node, settings: Settings) -> Result<(), BoxError> {
     let store = Store::connect(&database).await?;
     let pool = PgPoolOptions::new().max_connections(4).connect(&database).await?;
     // A real service does this in its migrations. The lock is for replicas that start together.
-    sqlx::raw_sql(&format!("SELECT pg_advisory_xact_lock(1); {}", work::TABLE)).execute(&pool).await?;
+    sqlx::raw_sql(AssertSqlSafe(format!("SELECT pg_advisory_xact_lock(1); {}", work::TABLE))).execute(&pool).await?;
 
     let clean = {
         let pool = pool.clone();

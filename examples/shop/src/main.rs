@@ -13,6 +13,7 @@ use std::time::Duration;
 use clap::Parser;
 use haulout::actor::ActorOptions;
 use haulout::{BoxError, Config, Node, Store};
+use sqlx::AssertSqlSafe;
 use sqlx::postgres::PgPoolOptions;
 use tracing_subscriber::filter::LevelFilter;
 
@@ -43,7 +44,7 @@ async fn start(node: &Node, database: &str) -> Result<web::App, BoxError> {
     let store = Store::connect(database).await?;
     let pool = PgPoolOptions::new().max_connections(8).connect(database).await?;
     // A real service does this in its migrations. The lock is for processes that start together.
-    sqlx::raw_sql(&format!("SELECT pg_advisory_xact_lock(1); {}; {}", web::TABLES, provider::TABLE))
+    sqlx::raw_sql(AssertSqlSafe(format!("SELECT pg_advisory_xact_lock(1); {}; {}", web::TABLES, provider::TABLE)))
         .execute(&pool)
         .await?;
 

@@ -10,7 +10,7 @@ use axum::{Form, Json, Router};
 use haulout::Supervisor;
 use haulout::actor::SqlMessage;
 use serde::Deserialize;
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgPool};
 
 use crate::order::{Order, Paid, Place};
 use crate::stock::{ITEMS, Item};
@@ -73,7 +73,7 @@ async fn webhook(State(app): State<App>, Json(Payment { event, order, cents }): 
         let mut transaction = app.pool.begin().await?;
         let insert = sqlx::query("INSERT INTO payments VALUES ($1, $2, $3) ON CONFLICT DO NOTHING");
         insert.bind(&event).bind(&order).bind(i64::from(cents)).execute(&mut *transaction).await?;
-        sqlx::query(&send).bind(parameter).execute(&mut *transaction).await?;
+        sqlx::query(AssertSqlSafe(send)).bind(parameter).execute(&mut *transaction).await?;
         transaction.commit().await
     };
     record.await.map_err(|error| failure(true, error))

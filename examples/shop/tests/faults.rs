@@ -9,7 +9,7 @@ use std::time::Duration;
 use haulout::{BoxError, Store};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use sqlx::{Connection, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
@@ -138,7 +138,8 @@ impl Shop {
     async fn check(&self) {
         let (mut database, store) =
             (PgConnection::connect(&self.url).await.unwrap(), Store::connect(&self.url).await.unwrap());
-        let mut number = async |sql: &str| sqlx::query_scalar::<_, i64>(sql).fetch_one(&mut database).await.unwrap();
+        let mut number =
+            async |sql: &str| sqlx::query_scalar::<_, i64>(AssertSqlSafe(sql)).fetch_one(&mut database).await.unwrap();
         let open = "SELECT count(*) + (SELECT count(*) FROM haulout.outside_messages) \
                     + (SELECT count(*) FROM haulout.durable_messages WHERE due >= 0) FROM provider_charges WHERE posted < 2";
         until("all is done", async || number(open).await == 0).await;
@@ -179,7 +180,7 @@ impl Shop {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_books_and_the_page_are_right_to_the_cent() {
     let (server, name) = (variable("HAULOUT_TEST_POSTGRES"), format!("shop_{}", std::process::id()));
-    sqlx::raw_sql(&format!("CREATE DATABASE {name}"))
+    sqlx::raw_sql(AssertSqlSafe(format!("CREATE DATABASE {name}")))
         .execute(&mut PgConnection::connect(&server).await.unwrap())
         .await
         .unwrap();

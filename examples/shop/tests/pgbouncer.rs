@@ -5,7 +5,7 @@ use std::time::Duration;
 use haulout::actor::{Actor, ActorContext, Handle, SqlMessage};
 use haulout::{BoxError, Config, Node, Store};
 use serde::{Deserialize, Serialize};
-use sqlx::{Connection, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Till(Vec<u64>);
@@ -43,7 +43,7 @@ async fn only_committed_sends_count_and_each_key_once() -> Result<(), BoxError> 
         let (sql, parameter) =
             SqlMessage::<Till>::new("tills", 7, Pay(Some(cents))).key(cents).schema(&schema).to_postgres()?;
         let mut transaction = connection.begin().await?;
-        sqlx::query(&sql).bind(parameter).persistent(false).execute(&mut *transaction).await?;
+        sqlx::query(AssertSqlSafe(sql)).bind(parameter).persistent(false).execute(&mut *transaction).await?;
         if commits { transaction.commit().await? } else { transaction.rollback().await? }
     }
     for _ in 0..600 {

@@ -70,8 +70,8 @@ impl Random {
     /// Returns 32 random bytes to seed a node.
     pub fn seed(&mut self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        for chunk in bytes.chunks_exact_mut(8) {
-            chunk.copy_from_slice(&self.bits().to_le_bytes());
+        for chunk in bytes.as_chunks_mut().0 {
+            *chunk = self.bits().to_le_bytes();
         }
         bytes
     }

@@ -36,7 +36,7 @@ impl Books {
     const PREFIX: &[u8] = b"account:";
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, Self::PREFIX.to_vec()).expect("numbers can be serialized")
+        postcard::serialize_with_flavor(self, Self::PREFIX.to_vec()).expect("numbers can be serialized")
     }
 
     /// Returns the table rows that belong to this state: one for each of its three latest messages, with its balance.

@@ -64,13 +64,13 @@ fn compared(file: &str, lines: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 fn encoded(message: &Message) -> Vec<u8> {
-    postcard::to_stdvec(message).expect("a message can be written")
+    postcard::to_vec(message).expect("a message can be written")
 }
 
 fn packet_of(messages: &[u8]) -> Vec<u8> {
     let mut packet = Vec::new();
     Codec::plaintext("haulout").begin(&mut packet, &[]);
-    packet = postcard::to_extend(&identity(2), packet).expect("an identity can be written");
+    postcard::to_extend(&identity(2), &mut packet).expect("an identity can be written");
     packet.extend_from_slice(messages);
     seal_plaintext(&mut packet, 0);
     packet
@@ -181,7 +181,7 @@ fn datagram(keys: &[Key]) -> Vec<u8> {
     let mut codec = Codec::keyed("haulout", keys, sender);
     let mut packet = Vec::new();
     codec.begin(&mut packet, &[]);
-    packet = postcard::to_extend(&identity(2), packet).expect("an identity can be written");
+    postcard::to_extend(&identity(2), &mut packet).expect("an identity can be written");
     packet.extend(encoded(&Message::Roots([(scope(), 7)].into_iter().collect())));
     codec.seal(&mut packet, 0, Binding::Datagram);
     packet

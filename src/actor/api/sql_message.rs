@@ -33,7 +33,7 @@ use crate::{ChildId, Request};
 /// use haulout::actor::SqlMessage;
 ///
 /// let (sql, parameter) = SqlMessage::<Order>::new("shop", 42, Paid { cents: 500 }).key("evt_1").to_postgres()?;
-/// // sqlx:           sqlx::query(&sql).bind(parameter).execute(&mut *transaction).await?;
+/// // sqlx:           sqlx::query(AssertSqlSafe(sql)).bind(parameter).execute(&mut *transaction).await?;
 /// // tokio-postgres: transaction.execute(&sql, &[&parameter]).await?;
 /// # Ok::<(), BoxError>(())
 /// ```

@@ -12,7 +12,6 @@
 //! A worker commits nothing itself, but sends notes to the table. The table aborts it when the end of the task is committed, or when the
 //! run ends. That is why some functions here wait for ever in place of returning.
 
-use std::convert::Infallible;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
@@ -250,7 +249,7 @@ impl LiveTask {
     }
 
     /// Gives the turn of a suspect up once its code has run for a while, so that a long one does not hold up the others.
-    async fn end_suspect_turn(self: Arc<Self>, turn: SuspectTurn) -> Infallible {
+    async fn end_suspect_turn(self: Arc<Self>, turn: SuspectTurn) -> ! {
         let earlier = self.progress().head.crashes.saturating_sub(SUSPECT_CRASHES_MIN);
         self.shared.child.sleep(delay(SUSPECT_TURN, earlier)).await;
         if turn.is_alone() {

@@ -6,7 +6,7 @@ use crate::proto::InstanceId;
 
 /// A small sorted set of instances. It uses binary search, so large sets work too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct InstanceSet(SmallVec<[InstanceId; 2]>);
+pub(crate) struct InstanceSet(SmallVec<InstanceId, 2>);
 
 impl InstanceSet {
     /// Adds an instance. Returns whether it was new.

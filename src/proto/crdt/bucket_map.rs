@@ -40,7 +40,7 @@ struct Pointer {
 /// One cache line.
 #[derive(Clone, Debug, Default)]
 #[repr(align(64))]
-struct Bucket(SmallVec<[Pointer; IN_PLACE]>);
+struct Bucket(SmallVec<Pointer, IN_PLACE>);
 
 /// A sorted map for keys that begin with a hash.
 #[derive(Debug)]

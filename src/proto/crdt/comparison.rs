@@ -264,7 +264,7 @@ mod tests {
     }
 
     fn bytes(step: &SeenStep) -> usize {
-        postcard::to_allocvec(step).unwrap().len()
+        postcard::to_vec(step).unwrap().len()
     }
 
     /// Runs a comparison to the end. Returns both sides, the number of steps after the first sums, and the total bytes.

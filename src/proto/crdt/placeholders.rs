@@ -29,7 +29,7 @@ impl EntryName {
     /// Computes the hashes of an entry.
     pub fn of(scope: ScopeId, child: &ChildSpec) -> Self {
         let hash = |spec: &Spec| {
-            let encoded = postcard::to_extend(&(child.id(), spec), scope.get().to_be_bytes().to_vec());
+            let encoded = postcard::serialize_with_flavor(&(child.id(), spec), scope.get().to_be_bytes().to_vec());
             debug_assert!(encoded.is_ok(), "a spec can't fail to be encoded");
             XxHash3_64::oneshot(&encoded.unwrap_or_default())
         };

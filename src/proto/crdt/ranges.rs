@@ -262,7 +262,7 @@ mod tests {
     #[test]
     fn ranges_beyond_the_last_number_are_refused() {
         for bad in [vec![(1, u64::MAX)], vec![(u64::MAX, 0), (0, 0)], vec![(5, u64::MAX - 6), (0, 0)]] {
-            let bytes = postcard::to_allocvec(&bad).unwrap();
+            let bytes = postcard::to_vec(&bad).unwrap();
             assert!(postcard::from_bytes::<Ranges>(&bytes).is_err(), "{bad:?}");
         }
         let mut honest = Ranges::default();
@@ -270,7 +270,7 @@ mod tests {
             assert!(honest.insert(n));
         }
         assert_eq!(honest.iter().collect::<Vec<_>>(), [(1, 2), (4, 5), (9, 9), (u64::MAX, u64::MAX)]);
-        let bytes = postcard::to_allocvec(&honest).unwrap();
+        let bytes = postcard::to_vec(&honest).unwrap();
         assert_eq!(postcard::from_bytes::<Ranges>(&bytes).unwrap(), honest);
     }
 

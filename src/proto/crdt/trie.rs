@@ -191,12 +191,12 @@ mod tests {
         for present in [0u16, 1, 0x8421, u16::MAX] {
             let sums =
                 Sums(std::array::from_fn(|index| if present >> index & 1 == 0 { 0 } else { mix(index as u64 + 1) }));
-            let bytes = postcard::to_allocvec(&sums).unwrap();
+            let bytes = postcard::to_vec(&sums).unwrap();
             assert_eq!(postcard::from_bytes::<Sums>(&bytes).unwrap(), sums);
             let content: &[u8] = postcard::from_bytes(&bytes).unwrap();
             assert_eq!(content.len(), 2 + 8 * present.count_ones() as usize);
             for len in 0..content.len() {
-                let short = postcard::to_allocvec(&content[..len]).unwrap();
+                let short = postcard::to_vec(&content[..len]).unwrap();
                 assert!(postcard::from_bytes::<Sums>(&short).is_err(), "{len} bytes of {sums:?}");
             }
         }

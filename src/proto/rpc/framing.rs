@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut};
 use postcard::ser_flavors::Flavor;
+use postcard::{BufferFull, SerializerError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -186,7 +187,7 @@ impl Outgoing {
 }
 
 /// Uses the flavor of small messages, so that each serializer is compiled once.
-fn encoded(message: &impl Serialize) -> postcard::Result<Vec<u8>> {
+fn encoded(message: &impl Serialize) -> Result<Vec<u8>, SerializerError<BufferFull, BufferFull>> {
     let mut bytes = Vec::new();
     postcard::serialize_with_flavor(message, Appending { frame: &mut bytes, end_max: usize::MAX })?;
     Ok(bytes)
@@ -200,22 +201,24 @@ struct Appending<'a> {
 
 impl Flavor for Appending<'_> {
     type Output = ();
+    type PushError = BufferFull;
+    type FinalizeError = BufferFull;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), BufferFull> {
         self.try_extend(&[byte])
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), BufferFull> {
         if self.frame.len() + bytes.len() > self.end_max {
-            return Err(postcard::Error::SerializeBufferFull);
+            return Err(BufferFull);
         }
         self.frame.extend_from_slice(bytes);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), BufferFull> {
         Ok(())
     }
 }
@@ -354,7 +357,7 @@ mod tests {
         assert_eq!(read(&chunk(1, &[0, 0, 0, 1, 7, 7])), Err(Malformed), "longer than it says");
         let many: Vec<u8> = (1..=9).flat_map(|number| chunk(number, &[0, 0, 0, 9, 7])).collect();
         assert_eq!(read(&many), Err(Malformed));
-        let text = |text: &str| chunk(0, &postcard::to_stdvec(text).unwrap());
+        let text = |text: &str| chunk(0, &postcard::to_vec(text).unwrap());
         let mixed = [text("a"), chunk(0, &[200, 200]), text("b")].concat();
         assert_eq!(read(&mixed), Ok(vec!["a".to_owned(), "b".to_owned()]));
     }

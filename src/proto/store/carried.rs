@@ -65,7 +65,7 @@ impl Carried {
             name: &content.name,
             request: &content.body,
         };
-        postcard::to_extend(&body, Vec::new()).unwrap_or_default().into()
+        postcard::to_vec(&body).unwrap_or_default().into()
     }
 
     /// Reads the body of a wake call to a child. Returns `None` if it is empty or invalid, so that the child fetches.

@@ -1,7 +1,6 @@
 //! The work of a run beside its requests. It keeps the run from being idle, and a move or a leave waits for it (K5). It also keeps the
 //! run alive through an outage of the store (T5).
 
-use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -198,10 +197,10 @@ impl Drop for Awake {
 }
 
 impl Working {
-    /// Lets a stop wait for this work only for `period`, which is shorter than the run's grace period. It never returns.
-    pub(crate) async fn limit_to(&mut self, period: Duration) -> Infallible {
+    /// Lets a stop wait for this work only for `period`, which is shorter than the run's grace period.
+    pub(crate) async fn limit_to(&mut self, period: Duration) -> ! {
         let ctx = self.ctx.clone();
-        let Some(work) = ctx.work() else { return std::future::pending().await };
+        let Some(work) = ctx.work() else { std::future::pending::<!>().await };
         loop {
             work.wait_for(Counts::is_winding_down).await;
             let is_cancelled = |counts: &Counts| !counts.is_winding_down();

@@ -112,7 +112,7 @@ enum Fidelity {
 /// Encodes the arguments in postcard, if they survive the round trip. This form is short, and is what a closure receives. It has neither
 /// names nor types, so the decoded value has to be compared.
 fn write_plain<C: Arguments>(child: &C, digested: Option<Digested>, is_deep: bool) -> Option<(Vec<u8>, Fidelity)> {
-    let write = |child: &C| postcard::to_extend(child, Vec::with_capacity(USUAL_BYTES)).ok();
+    let write = |child: &C| postcard::serialize_with_flavor(child, Vec::with_capacity(USUAL_BYTES)).ok();
     let written = write(child)?;
     let back = read_plain::<C>(&written, is_deep).ok()?;
     let back_digested = digest(&back);

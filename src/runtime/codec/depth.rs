@@ -70,7 +70,7 @@ fn has_more_levels(value: &[u8], levels: usize, is_level: impl Fn(Token) -> bool
     let mut rest = value.strip_prefix(&EXTENDED).unwrap_or(value);
     // How many values the innermost level still has, and the same for each level around it.
     let mut left: usize = 1;
-    let mut outer = SmallVec::<[usize; SHALLOW_LEVELS]>::new();
+    let mut outer = SmallVec::<usize, SHALLOW_LEVELS>::new();
     while let Some(token) = skip_token(&mut rest) {
         let values = token.values().unwrap_or(usize::MAX);
         left -= 1;

@@ -138,9 +138,9 @@ impl RequestRecord {
         let digest = self.digest;
         let Some((mut outline, mut details)) = self.outline else { return RecordedCall { digest, reply } };
         let append = |outline: &Outline, details: &Details| {
-            let mut all = postcard::to_extend(&(outline, details), [&reply, MARKER].concat()).ok()?;
+            let mut all = postcard::serialize_with_flavor(&(outline, details), [&reply, MARKER].concat()).ok()?;
             if let Some(plain) = &self.plain {
-                all = postcard::to_extend(plain, all).ok()?;
+                postcard::to_extend(plain, &mut all).ok()?;
             }
             let fits = all.len() <= REPLY_BYTES_MAX && outline.fields.len() <= FIELDS_MAX;
             fits.then(|| Bytes::from(all))

@@ -77,7 +77,7 @@ pub(super) fn kind(key: &ChildKey, kind: &[u8]) -> Result<Kind> {
 }
 
 pub(super) fn spec_column(spec: &Spec) -> Result<Vec<u8>> {
-    postcard::to_stdvec(spec).map_err(|error| StoreError::Database(format!("cannot encode a spec: {error}").into()))
+    postcard::to_vec(spec).map_err(|error| StoreError::Database(format!("cannot encode a spec: {error}").into()))
 }
 
 /// Checks the version of the schema, after any migration.

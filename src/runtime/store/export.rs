@@ -58,7 +58,7 @@ impl StoredChild {
 
     /// Encodes everything but the id. Later versions of haulout can read it.
     pub fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_stdvec(&(FORMAT, &self.record, self.has_run)).unwrap_or_default()
+        postcard::to_vec(&(FORMAT, &self.record, self.has_run)).unwrap_or_default()
     }
 
     /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.

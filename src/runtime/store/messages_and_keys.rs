@@ -284,7 +284,7 @@ impl OutsideMessage {
         let OutsideRow { spec, name, body, due, key, digest, deadline, sent, .. } = &self.row;
         let exported: ExportedMessage<'_> =
             (FORMAT, spec.clone(), name, body, *due, key.as_deref(), digest.0, *deadline, *sent);
-        postcard::to_stdvec(&exported).unwrap_or_default()
+        postcard::to_vec(&exported).unwrap_or_default()
     }
 
     /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.
@@ -350,8 +350,7 @@ impl StoredKey {
     /// Encodes everything but the actor's id. Later versions of haulout can read it.
     pub fn to_bytes(&self) -> Vec<u8> {
         let KeyRow { key, call, expires, .. } = &self.0;
-        postcard::to_stdvec::<ExportedKey<'_>>(&(FORMAT, &key.0, call.digest.0, &call.reply, *expires))
-            .unwrap_or_default()
+        postcard::to_vec::<ExportedKey<'_>>(&(FORMAT, &key.0, call.digest.0, &call.reply, *expires)).unwrap_or_default()
     }
 
     /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.

@@ -259,7 +259,7 @@ impl PendingMessage {
             self.error(),
             self.spec.clone(),
         );
-        postcard::to_stdvec(&exported).unwrap_or_default()
+        postcard::to_vec(&exported).unwrap_or_default()
     }
 
     /// Reverses [`to_bytes`](Self::to_bytes). Returns `None` if the bytes are damaged, or are of a later version of haulout.

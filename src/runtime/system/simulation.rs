@@ -49,11 +49,10 @@ mod switch {
 
 #[cfg(not(feature = "testing"))]
 mod switch {
-    use std::convert::Infallible;
     use std::marker::PhantomData;
 
     #[derive(Debug)]
-    pub(crate) struct Simulated<T: ?Sized>(Infallible, PhantomData<std::sync::Arc<T>>);
+    pub(crate) struct Simulated<T: ?Sized>(!, PhantomData<std::sync::Arc<T>>);
 
     impl<T: ?Sized> Clone for Simulated<T> {
         fn clone(&self) -> Self {

@@ -73,7 +73,7 @@ async fn forged_watch(watcher: SocketAddr, watched: Identity) -> TcpStream {
     let mut frame = Vec::new();
     let cluster = Config::default().cluster;
     Codec::plaintext(&cluster).begin(&mut frame, &[]);
-    let mut frame = postcard::to_extend(&watched, frame).expect("an identity can be written");
+    let mut frame = postcard::serialize_with_flavor(&watched, frame).expect("an identity can be written");
     let hello = Hello {
         cluster,
         placement: placement::fingerprint(),
@@ -81,7 +81,7 @@ async fn forged_watch(watcher: SocketAddr, watched: Identity) -> TcpStream {
         purpose: Purpose::Watch,
         nonce: [0; 16],
     };
-    frame = postcard::to_extend(&Message::Hello(hello), frame).expect("a Hello can be written");
+    postcard::to_extend(&Message::Hello(hello), &mut frame).expect("a Hello can be written");
     seal_plaintext(&mut frame, 0);
     let mut stream = soon("the watcher accepts a connection", TcpStream::connect(watcher)).await.expect("it listens");
     let length = u32::try_from(frame.len()).expect("it is short").to_be_bytes();

@@ -7,8 +7,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
-use foca::{Config, Foca, Member, NoCustomBroadcast, Notification, PeriodicParams, PostcardCodec, Timer};
+use foca::{Config, Foca, Member, NoCustomBroadcast, Notification, PeriodicParams, Timer};
 use haulout::Profile;
+use haulout::proto::FocaCodec;
 use haulout::proto::{Identity, InstanceId, Time};
 use rand_core::SeedableRng;
 
@@ -50,7 +51,7 @@ impl foca::Runtime<Identity> for Collected {
     }
 }
 
-type Node = Foca<Identity, PostcardCodec, ChaCha8Rng, NoCustomBroadcast>;
+type Node = Foca<Identity, FocaCodec, ChaCha8Rng, NoCustomBroadcast>;
 
 /// A cluster that knows all its members from the beginning.
 struct Swim {
@@ -85,8 +86,7 @@ impl Swim {
             })
             .collect();
         let config = config(profile, nodes);
-        let node =
-            |&id: &Identity| Foca::new(id, config.clone(), ChaCha8Rng::from_seed(boot_random.seed()), PostcardCodec);
+        let node = |&id: &Identity| Foca::new(id, config.clone(), ChaCha8Rng::from_seed(boot_random.seed()), FocaCodec);
         let mut swim = Swim {
             now: Time::ZERO,
             nodes: identities.iter().map(node).collect(),

@@ -105,7 +105,8 @@ impl Operator {
     }
 
     fn move_to(&mut self, id: &str) -> Act {
-        let to = Some(self.node()).filter(|_| self.random.chance(0.8));
+        let target = self.node();
+        let to = self.random.chance(0.8).then_some(target);
         Action::Move { id: id.into(), on: self.node(), to }.into()
     }
 

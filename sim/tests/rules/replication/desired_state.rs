@@ -276,9 +276,9 @@ fn add_writers(cluster: &mut Cluster, writers: u64) {
             let del = ScopeMessage::Del { key, dot, birth: 1, direct: false };
             let mut packet = Vec::new();
             Codec::plaintext(&Config::default().cluster).begin(&mut packet, &[]);
-            packet = postcard::to_extend(&sender, packet).expect("it can be encoded");
+            postcard::to_extend(&sender, &mut packet).expect("it can be encoded");
             for message in [Message::Scope(cluster.scope()), Message::Scoped(del)] {
-                packet = postcard::to_extend(&message, packet).expect("it can be encoded");
+                postcard::to_extend(&message, &mut packet).expect("it can be encoded");
             }
             seal_plaintext(&mut packet, 0);
             cluster.inject(from, to, &packet);

@@ -25,8 +25,8 @@ impl Visitor {
     fn packet(&mut self, message: &Message, bytes: usize, place: Binding) -> Vec<u8> {
         let mut packet = Vec::new();
         self.codec.begin(&mut packet, &[]);
-        packet = postcard::to_extend(&self.me, packet).expect("an identity can be written");
-        packet = postcard::to_extend(message, packet).expect("a message can be written");
+        postcard::to_extend(&self.me, &mut packet).expect("an identity can be written");
+        postcard::to_extend(message, &mut packet).expect("a message can be written");
         let end = if self.codec.is_keyed() { 16 } else { 4 };
         packet.resize(packet.len().max(bytes.saturating_sub(end)), 0);
         self.codec.seal(&mut packet, 0, place);

@@ -231,9 +231,10 @@ fn requested_crash_checks_are_rate_limited() {
     let request = |number| -> Vec<u8> {
         let mut packet = Vec::new();
         Codec::plaintext(&Config::default().cluster).begin(&mut packet, &[]);
-        let packet = postcard::to_extend::<Identity, _>(&asker, packet).expect("an identity can be written");
+        let packet =
+            postcard::serialize_with_flavor::<Identity, _>(&asker, packet).expect("an identity can be written");
         let look = Message::Look(number, suspect);
-        let mut packet = postcard::to_extend(&look, packet).expect("a request can be written");
+        let mut packet = postcard::serialize_with_flavor(&look, packet).expect("a request can be written");
         seal_plaintext(&mut packet, 0);
         packet
     };

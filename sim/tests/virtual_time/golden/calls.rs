@@ -107,7 +107,7 @@ fn answers() -> Vec<(&'static str, Answer)> {
 }
 
 fn lines<M: Serialize>(samples: &[(&'static str, M)]) -> String {
-    let written = |message| hex(&postcard::to_stdvec(message).expect("a message can be written"));
+    let written = |message| hex(&postcard::to_vec(message).expect("a message can be written"));
     samples.iter().map(|(name, message)| format!("{name} {}\n", written(message))).collect()
 }
 

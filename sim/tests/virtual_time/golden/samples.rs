@@ -150,7 +150,7 @@ pub(crate) fn samples() -> Vec<Sample> {
 }
 
 fn of_members() -> Vec<Sample> {
-    let inner = postcard::to_stdvec(&Message::Probe(7)).expect("a message");
+    let inner = postcard::to_vec(&Message::Probe(7)).expect("a message");
     vec![
         ("Message::Hello", hello(Purpose::Messages)),
         ("Purpose::Messages", hello(Purpose::Messages)),

@@ -18,9 +18,9 @@ fn peer() -> Identity {
 fn packet(swim: &[u8], message: Option<Message>, rest: &[u8]) -> Vec<u8> {
     let mut packet = Vec::new();
     Codec::plaintext("haulout").begin(&mut packet, swim);
-    packet = postcard::to_extend(&peer(), packet).expect("an identity can be written");
+    postcard::to_extend(&peer(), &mut packet).expect("an identity can be written");
     if let Some(message) = message {
-        packet = postcard::to_extend(&message, packet).expect("a message can be written");
+        postcard::to_extend(&message, &mut packet).expect("a message can be written");
     }
     packet.extend_from_slice(rest);
     seal_plaintext(&mut packet, 0);

@@ -285,8 +285,8 @@ fn hello_of(dialler: Identity, purpose: Purpose) -> Vec<u8> {
     let cluster = "haulout".into();
     let placement = placement::fingerprint();
     let message = Message::Hello(Hello { cluster, placement, name: "anybody".into(), purpose, nonce: [0; 16] });
-    frame = postcard::to_extend(&dialler, frame).expect("an identity can be written");
-    frame = postcard::to_extend(&message, frame).expect("a Hello can be written");
+    postcard::to_extend(&dialler, &mut frame).expect("an identity can be written");
+    postcard::to_extend(&message, &mut frame).expect("a Hello can be written");
     seal_plaintext(&mut frame, 0);
     frame
 }
@@ -384,8 +384,8 @@ fn relayed_messages_have_a_bounded_length() {
     let say = |single: &mut SingleNode, message: &Message| {
         let mut frame = Vec::new();
         Codec::plaintext("haulout").begin(&mut frame, &[]);
-        frame = postcard::to_extend(&identity(1), frame).expect("an identity can be written");
-        frame = postcard::to_extend(message, frame).expect("a message can be written");
+        postcard::to_extend(&identity(1), &mut frame).expect("an identity can be written");
+        postcard::to_extend(message, &mut frame).expect("a message can be written");
         seal_plaintext(&mut frame, 0);
         single.node.handle_stream(single.now, conn, StreamEvent::Frame(&frame));
         single.drain();
@@ -434,11 +434,11 @@ fn a_flood_of_invented_members_is_accepted_at_a_bounded_rate() {
     let dst = Identity { addr: me, bump: 0, instance: InstanceId::new(99) };
     for number in 0..100 {
         let header = foca::Header { src: identity(0), src_incarnation: number, dst, message: foca::Message::Gossip };
-        let mut swim = postcard::to_stdvec(&header).expect("a header can be written");
+        let mut swim = postcard::to_vec(&header).expect("a header can be written");
         swim.extend(50_u16.to_be_bytes());
         for made_up in 1..=50 {
             let update = foca::Member::alive(identity(u64::from(number) * 50 + made_up));
-            swim = postcard::to_extend(&update, swim).expect("an update can be written");
+            postcard::to_extend(&update, &mut swim).expect("an update can be written");
         }
         let mut packet = Vec::new();
         Codec::plaintext("haulout").begin(&mut packet, &swim);

@@ -238,8 +238,8 @@ impl Peer {
     fn datagram_with(&mut self, message: &Message) -> Vec<u8> {
         let mut packet = Vec::new();
         self.codec.begin(&mut packet, &[]);
-        packet = postcard::to_extend(&self.me, packet).expect("an identity can be written");
-        packet = postcard::to_extend(message, packet).expect("a message can be written");
+        postcard::to_extend(&self.me, &mut packet).expect("an identity can be written");
+        postcard::to_extend(message, &mut packet).expect("a message can be written");
         self.codec.seal(&mut packet, 0, Binding::Datagram);
         packet
     }

@@ -17,7 +17,7 @@ const LOSERS_MAX: usize = 16_384;
 /// The records that have recently lost, by child and by age.
 #[derive(Debug, Default)]
 pub(crate) struct Losers {
-    by_child: BucketMap<ChildKey, SmallVec<[Record<Desired>; 1]>>,
+    by_child: BucketMap<ChildKey, SmallVec<Record<Desired>, 1>>,
     /// In the order in which they lost.
     all: VecDeque<Loser>,
 }

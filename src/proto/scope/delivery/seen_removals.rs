@@ -33,7 +33,7 @@ struct Arrival {
 #[derive(Debug, Default)]
 pub(super) struct SeenRemovals {
     /// With each removal, the serial number of this node's next write when it first heard of it.
-    by_child: BucketMap<ChildKey, SmallVec<[(SeenRemoval, u64); 1]>>,
+    by_child: BucketMap<ChildKey, SmallVec<(SeenRemoval, u64), 1>>,
     /// In order of arrival.
     all: VecDeque<Arrival>,
 }

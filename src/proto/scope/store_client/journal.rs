@@ -40,7 +40,7 @@ pub(crate) struct Entry {
     /// Its place in the queue.
     serial: u64,
     /// Versions that the store may hold or be about to receive. Those that the node does not hold are removed there.
-    versions: SmallVec<[Dot; 2]>,
+    versions: SmallVec<Dot, 2>,
 }
 
 /// An entry that is being written.
@@ -183,7 +183,7 @@ impl Journal {
             entry.versions.dedup();
 
             // A version that this node has seen and no longer holds has ended, so the store has to remove it too.
-            let mut removed: SmallVec<[Dot; 1]> = SmallVec::new();
+            let mut removed: SmallVec<Dot, 1> = SmallVec::new();
             for &version in &entry.versions {
                 if Some(version) != held && table.has_seen(version) {
                     removed.push(version);

@@ -52,7 +52,7 @@ impl Skip {
 
 /// When a round has sent its latest attempts.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Attempts(SmallVec<[(u32, Time); 2]>);
+pub(crate) struct Attempts(SmallVec<(u32, Time), 2>);
 
 impl Attempts {
     /// Returns when an attempt was sent, unless it is too old.
@@ -81,7 +81,7 @@ pub(crate) struct Round {
     pub(crate) attempt: u32,
     attempts: Attempts,
     /// The members that have answered Free, in order, each with the expiry of its answer.
-    frees: SmallVec<[(InstanceId, Time); 2]>,
+    frees: SmallVec<(InstanceId, Time), 2>,
     /// The member that ran the child until it answered Free. It waits to hear of the next run.
     pub(crate) predecessor: Option<InstanceId>,
     pub(crate) previous: Option<PreviousRun>,
@@ -157,7 +157,7 @@ impl Round {
     }
 
     /// Returns the members whose Free is valid, in order.
-    pub(crate) fn permitted(&self, now: Time) -> SmallVec<[InstanceId; 8]> {
+    pub(crate) fn permitted(&self, now: Time) -> SmallVec<InstanceId, 8> {
         self.frees.iter().filter(|(_, until)| *until > now).map(|(member, _)| *member).collect()
     }
 

@@ -242,8 +242,8 @@ pub(crate) fn abridged(text: &str) -> Arc<str> {
         return text.into();
     }
     let half = TEXT_BYTES_MAX / 2 - 3;
-    let head = (0..=half).rfind(|at| text.is_char_boundary(*at)).unwrap_or_default();
-    let tail = (text.len() - half..).find(|at| text.is_char_boundary(*at)).unwrap_or(text.len());
+    let head = text.floor_char_boundary(half);
+    let tail = text.ceil_char_boundary(text.len() - half);
     format!("{} ... {}", &text[..head], &text[tail..]).into()
 }
 

@@ -115,7 +115,7 @@ impl Bench {
     }
 
     fn act(&mut self, act: &Act) {
-        let args = postcard::to_stdvec(act).unwrap();
+        let args = postcard::to_vec(act).unwrap();
         self.start(RUN, kinds::typed::<Act>(), args);
     }
 
@@ -371,7 +371,7 @@ async fn a_child_that_never_yields_harms_no_other_and_is_reported_when_it_ends()
     bench.runs.stop(at(1), RUN, Shutdown::Brutal, StopReason::Terminated);
 
     let sibling = RunId(2);
-    bench.start(sibling, kinds::typed::<Act>(), postcard::to_stdvec(&Act::Return).unwrap());
+    bench.start(sibling, kinds::typed::<Act>(), postcard::to_vec(&Act::Return).unwrap());
     assert_eq!(bench.report().await.0, sibling);
     assert!(matches!(bench.report().await, (run, ChildEvent::Exited(Outcome::Success)) if run == sibling));
 

@@ -3,12 +3,13 @@
 
 use std::cell::Cell;
 
+use postcard::Deserializer as Postcard;
 use postcard::de_flavors::Slice;
-use postcard::{Deserializer as Postcard, Error};
 use serde::Deserialize;
 use serde::de::value::U32Deserializer;
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, SeqAccess, VariantAccess, Visitor};
 
+use super::plain::{Error, describe};
 use crate::runtime::codec::budget;
 use crate::runtime::codec::guard::guard;
 
@@ -21,9 +22,9 @@ pub(super) fn read<'de, T: Deserialize<'de>>(
 ) -> Result<T, String> {
     budget::read(is_deep, |budget| {
         let mut input = Input { bytes, has_failed: false };
-        let value = T::deserialize(guard(Tail(&mut input), budget)).map_err(|error| error.to_string())?;
+        let value = T::deserialize(guard(Tail(&mut input), budget)).map_err(|error| describe(&error))?;
         has_failed.set(input.has_failed);
-        if input.bytes.is_empty() { Ok(value) } else { Err(Error::DeserializeUnexpectedEnd.to_string()) }
+        if input.bytes.is_empty() { Ok(value) } else { Err(format!("{} bytes too many", input.bytes.len())) }
     })
 }
 

@@ -12,8 +12,9 @@ use crate::waiting::LONG;
 /// Runs a program in the root of the repository, with only these environment variables. Its path is relative to `target/debug`.
 pub async fn run(program: &str, arguments: &[&str], variables: &[(&str, &str)]) -> Output {
     let test = env::current_exe().unwrap();
-    let path = test.ancestors().nth(2).expect("tests are in deps/").join(program);
-    assert!(path.exists(), "{} is not built: tests/released/stored/README.md has the command", path.display());
+    let found = test.ancestors().map(|directory| directory.join(program)).find(|path| path.is_file());
+    let path =
+        found.unwrap_or_else(|| panic!("{program} is not built: tests/released/stored/README.md has the command"));
 
     let mut command = Command::new(path);
     command.args(arguments).current_dir(ROOT).env_clear().envs(variables.iter().copied()).kill_on_drop(true);

@@ -150,7 +150,7 @@ fn mark(file_hash: u64, step: u64, last: u32, body: &[u8]) -> PendingMessage {
     id[16..].copy_from_slice(&last.to_be_bytes());
     // Format 1 of an export: the id, no alarm, the name, the body, the due and the retry time, no attempts, no error and no spec.
     let fields = (1_u8, id, None::<()>, "unfinished import", body, DUE, DUE, 0_u32, None::<()>, None::<()>);
-    let bytes = postcard::to_stdvec(&fields).unwrap_or_default();
+    let bytes = postcard::to_vec(&fields).unwrap_or_default();
     PendingMessage::from_bytes(receiver(), &bytes).expect("every release reads format 1")
 }
 

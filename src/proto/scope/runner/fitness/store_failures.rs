@@ -111,8 +111,7 @@ impl Runner<'_> {
 
         // The text goes into the decline of every child, so it is kept short.
         let mut error = format!("its node can't load or save: {error}");
-        let end = (0..=error.len().min(256)).rfind(|end| error.is_char_boundary(*end)).unwrap_or(0);
-        error.truncate(end);
+        error.truncate(error.floor_char_boundary(256));
         let error = Arc::<str>::from(error);
         for kind in new {
             self.blame_host(cx, kind, Blame { error: error.clone(), cause: Cause::Store });

@@ -111,7 +111,7 @@ pub(super) fn message_ids<'a>(all: impl IntoIterator<Item = &'a MessageId>) -> V
 fn group_column(WakeGroup { kind, is_repeat }: &WakeGroup) -> Option<Vec<u8>> {
     let first = vec![u8::from(*is_repeat)];
     match kind {
-        Some(kind) => postcard::to_extend(kind, first).ok(),
+        Some(kind) => postcard::serialize_with_flavor(kind, first).ok(),
         None => Some(first),
     }
 }

@@ -142,7 +142,7 @@ impl Queues {
     }
 
     /// Returns the groups of a lane that should go out now, the most urgent first.
-    pub(super) fn ready(&self, lane: Lane, busy: &[Busy], now: Instant) -> SmallVec<[Group; 5]> {
+    pub(super) fn ready(&self, lane: Lane, busy: &[Busy], now: Instant) -> SmallVec<Group, 5> {
         let mut groups = SmallVec::new();
         if lane == Lane::Data {
             if !self.data.is_empty() {
