@@ -39,6 +39,14 @@ impl Database {
         self.select("count(*)", "durable_messages")
     }
 
+    /// Returns the first pending messages, alarms and tasks, and the wake times, to explain a failure.
+    pub(crate) fn describe_pending(&self) -> Result<String, String> {
+        let prefix = self.prefix();
+        let messages = self.run(&format!("SELECT * FROM {prefix}durable_messages LIMIT 10"), Access::Read)?;
+        let wakes = self.run(&format!("SELECT * FROM {prefix}wakes LIMIT 10"), Access::Read)?;
+        Ok(format!("pending:\n{messages}wakes:\n{wakes}"))
+    }
+
     /// Counts the messages from outside that no node has moved, and the moved ones that are not handled yet.
     pub(crate) fn undelivered_messages(&self) -> Result<u64, String> {
         // In this order, a message that is moved meanwhile is not missed.

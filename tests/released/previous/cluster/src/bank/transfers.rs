@@ -87,7 +87,10 @@ impl Story<'_> {
 
     pub(super) fn audit_transfers(&mut self) -> Result<(), String> {
         let what = "all messages have arrived";
-        self.cluster.wait_within(DELIVERY_TIMEOUT, what, |_| Ok(self.database.pending_messages()? == 0))?;
+        let arrived = self.cluster.wait_within(DELIVERY_TIMEOUT, what, |_| Ok(self.database.pending_messages()? == 0));
+        if let Err(failure) = arrived {
+            return Err(format!("{failure}\n{}", self.database.describe_pending()?));
+        }
         let books = books(self.cluster, &mut self.ledger, what)?;
         books.check_balanced()?;
         let Results { acknowledged, undelivered, in_doubt } = &self.ledger.calls.transfers;
