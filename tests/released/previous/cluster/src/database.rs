@@ -35,8 +35,9 @@ impl Database {
         }
     }
 
+    /// Counts messages, alarms and tasks. In PostgreSQL, the table also has a lasting row, due at -2, for each actor that has tables.
     pub(crate) fn pending_messages(&self) -> Result<u64, String> {
-        self.select("count(*)", "durable_messages")
+        self.select("count(*)", "durable_messages WHERE due <> -2")
     }
 
     /// Returns the first pending messages, alarms and tasks, and the wake times, to explain a failure.
