@@ -68,14 +68,17 @@ fn recorded(seed: u64) -> Vec<Packet> {
     let received = Rc::new(RefCell::new(Vec::new()));
     let link = Link { loss: 0.02, delay: Range::millis(1, 5), ..Link::default() };
     let mut cluster = Cluster::new(Options { link, ..Options::seeded(seed) });
-    let (kept, codec) = (Rc::clone(&received), Codec::plaintext(&cluster.options().config.cluster));
+    let kept = Rc::clone(&received);
+    let codec = Codec::plaintext(&cluster.options().config.cluster);
     let mut opened = Vec::new();
     cluster.on_packet(move |packet| {
-        let (from, is_stream) = (packet.from.0 as u8, packet.is_stream);
+        let from = packet.from.0 as u8;
+        let is_stream = packet.is_stream;
         if packet.to == NodeIdx(0)
             && let Ok(open) = codec.peek(packet.bytes, &mut opened)
         {
-            let (mut messages, mut rest) = (Vec::new(), open.messages);
+            let mut messages = Vec::new();
+            let mut rest = open.messages;
             while let Ok((message, after)) = postcard::take_from_bytes(rest) {
                 messages.push(message);
                 rest = after;

@@ -72,7 +72,8 @@ pub enum Report {
 
 /// Decodes steps, skipping bytes that do not decode.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Vec<T> {
-    let (mut steps, mut rest) = (Vec::new(), bytes);
+    let mut steps = Vec::new();
+    let mut rest = bytes;
     while !rest.is_empty() && steps.len() < STEPS_MAX {
         match postcard::take_from_bytes(rest) {
             Ok((step, after)) => {
