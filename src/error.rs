@@ -31,7 +31,7 @@ pub use admin::AdminError;
 pub(crate) use admin::listed;
 pub use calls::{CallError, InDoubt, Undelivered};
 #[cfg(feature = "runtime")]
-pub(crate) use calls::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNAUTHORISED};
+pub(crate) use calls::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNAUTHORISED, UNCONFIRMED};
 #[cfg(feature = "runtime")]
 pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};

@@ -147,9 +147,7 @@ pub enum Progress {
 pub enum TokenVerdict {
     /// The store had the run's token and its last commit at some time after the run asked.
     Confirmed,
-    /// The store is away, and the node has no reason to doubt the token.
-    Waived,
-    /// The store is away, and another node may have taken the token. The run may ask again.
+    /// The store is away, so another node may have taken the token. The run may ask again.
     Inconclusive,
 }
 

@@ -227,9 +227,7 @@ metrics_table! {
     states_saved,
     /// Checks in which the store confirmed that an actor on this node was current, for replies whose handlers had committed nothing.
     token_checks_confirmed,
-    /// Such checks that were skipped because the store was away and nothing suggested a partition. The actor replied from memory.
-    token_checks_waived,
-    /// Such checks that got no answer from the store while the actor may have been outdated. Its replies waited, or ended in doubt.
+    /// Such checks that got no answer, because the store was failing. The actor's replies waited for another check, or ended in doubt.
     token_checks_inconclusive,
     /// Runs that were stopped because a newer run had loaded their saved state, or the database had lost their commits.
     runs_superseded,

@@ -14,16 +14,21 @@ const RELEASE_LABEL: &str = "@release";
 
 /// The rules that a release had and that have been removed, under all their names.
 const REMOVED_RULES: &[&str] = &[
+    "DeletesOutlastYoungSilence",
     "DeltasOnlyToReaders",
     "DiallersAreHeard",
+    "DoubtForbidsWaivers",
     "GreetedBeforeJoin",
     "JoinersMustReceiveUdp",
     "KnocksNeedCapability",
     "ListsAreFollowed",
     "NewcomersWritePlaceholders",
     "OlderMembersAreNotSkipped",
+    "OutagesWaiveChecks",
     "OverridesAreAnnounced",
+    "PausesRaiseDoubt",
     "SequelsOnlyToReaders",
+    "SilenceRaisesDoubt",
     "StateIsChunked",
     "UsedActorsMoveFirst",
     "WakeCallsNeedCapability",

@@ -7,6 +7,7 @@ use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::time::SystemTime;
 
+use crate::actor::execution::effects::Release;
 use crate::actor::execution::run_context::RunContext;
 use crate::actor::tasks::TaskFailure;
 use crate::actor::{Actor, Background, HandleStream, Lists, Recipient, Table, TableRef, Task};
@@ -230,8 +231,8 @@ impl<A: Actor> ActorContext<A> {
     where
         A: HandleStream<R>,
     {
-        self.run.effects().on_commit(Box::new(|subscribers, undone| {
-            if undone.is_none() {
+        self.run.effects().on_commit(Box::new(|subscribers, release| {
+            if release == Release::Confirmed {
                 subscribers.publish::<R>(item);
             }
         }));

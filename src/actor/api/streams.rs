@@ -10,9 +10,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::actor::execution::confirmation::Confirmation;
+use crate::for_actors::{OWN_REFUSAL, UNCONFIRMED};
 use crate::{ChildContext, ReplyTo, Request, SendItemError};
 
 /// How many items may be queued for one subscriber before it counts as being behind.
@@ -35,8 +36,10 @@ pub struct Subscriber<R: Request> {
 
 enum Event<T> {
     Item(Arc<T>, Place),
-    /// The later events wait for this confirmation. If it fails, the stream is dropped.
-    Hold(Confirmation),
+    /// The later events wait until this says whether the store has confirmed the run's token. If it is closed, the stream is dropped.
+    Hold(oneshot::Receiver<bool>),
+    /// The store has not confirmed the token, so the stream ends.
+    Unconfirmed,
     /// The handler is committed, and has kept the stream open. The subscriber gets its stream now even if there is no item.
     Open,
     Finish,
@@ -108,7 +111,7 @@ pub(in crate::actor) trait AnySubscriber: Any + Send {
     fn is_open_for_good(&self) -> bool;
 
     /// Holds back the result of the handler and all later items, until the store has confirmed that the actor is current (H10).
-    fn hold(&self, until: Confirmation);
+    fn hold(&self, until: oneshot::Receiver<bool>);
 
     /// Ends or keeps the stream, when the result of its handler is committed.
     fn finish(self: Box<Self>, result: Result<(), String>, all: &mut Subscribers);
@@ -119,7 +122,7 @@ impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
         self.has_sent && self.stays_open
     }
 
-    fn hold(&self, until: Confirmation) {
+    fn hold(&self, until: oneshot::Receiver<bool>) {
         _ = self.events.send(Event::Hold(until));
     }
 
@@ -159,6 +162,10 @@ async fn forward<R: Request<Reply: Sync>>(
             reply.refuse(error);
             return;
         }
+        Some(Event::Unconfirmed) => {
+            reply.withhold();
+            return;
+        }
         Some(_) => reply.stream(),
     };
     loop {
@@ -173,6 +180,10 @@ async fn forward<R: Request<Reply: Sync>>(
             }
             Some(Event::Fail(error)) => {
                 stream.fail(error);
+                return;
+            }
+            Some(Event::Unconfirmed) => {
+                stream.fail(format_args!("{OWN_REFUSAL}{UNCONFIRMED}"));
                 return;
             }
             None => return,
@@ -192,8 +203,9 @@ async fn next_event<T>(events: &mut mpsc::UnboundedReceiver<Event<T>>) -> Option
             Event::Hold(until) => until,
             event => return Some(event),
         };
-        if !until.is_committed().await {
-            return None;
+        let is_confirmed = until.await.ok()?;
+        if !is_confirmed {
+            return Some(Event::Unconfirmed);
         }
     }
 }

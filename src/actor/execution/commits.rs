@@ -17,7 +17,7 @@ use super::acknowledgements::Acknowledgements;
 use super::actor_type::ActorType;
 use super::checks::{Checked, UNDONE_WITH_EARLIER, Unchecked};
 use super::confirmation::{Confirmation, Confirmer};
-use super::effects::{AfterCommit, Effects};
+use super::effects::{AfterCommit, Effects, Release};
 use super::state::{Snapshot, Write};
 use crate::actor::api::streams::Subscribers;
 use crate::actor::tables::Tables;
@@ -137,8 +137,8 @@ impl Commits {
     fn release_uncommitted(&mut self, actions: Vec<AfterCommit>) {
         for AfterCommit { act, acknowledges_until } in actions {
             match acknowledges_until {
-                Some(until) => self.acknowledgements.push(act, until),
-                None => act(&mut self.subscribers, None),
+                Some(until) => self.acknowledgements.push(act, until, &self.child, &mut self.subscribers),
+                None => act(&mut self.subscribers, Release::Confirmed),
             }
         }
     }
@@ -147,7 +147,7 @@ impl Commits {
     fn release_committed(&mut self, actions: Vec<AfterCommit>) {
         self.acknowledgements.note_commit(&mut self.subscribers);
         for AfterCommit { act, .. } in actions {
-            act(&mut self.subscribers, None);
+            act(&mut self.subscribers, Release::Confirmed);
         }
     }
 
@@ -366,7 +366,7 @@ impl Commits {
     ) -> Poll<Result<F::Output, SaveError>> {
         self.take_notes(cx);
         // The check and the commit that are under way are polled first, so that their replies go out even if `work` is always ready.
-        self.acknowledgements.poll_check(cx, &self.child, &mut self.subscribers)?;
+        self.acknowledgements.poll_check(cx, &mut self.subscribers)?;
         if self.batches.front().is_some_and(|first| first.commit.is_some()) {
             self.advance(cx)?;
         }
@@ -392,7 +392,9 @@ impl Commits {
     /// Waits until all handlers so far are committed, and their callers have their replies.
     pub(super) async fn finish(&mut self) -> Result<(), SaveError> {
         self.commit_all().await?;
-        self.advance_while(|commits| commits.acknowledgements.is_worth_waiting_for()).await
+        self.advance_while(|commits| commits.acknowledgements.is_worth_waiting_for()).await?;
+        self.acknowledgements.give_up_all(&mut self.subscribers);
+        Ok(())
     }
 
     fn uncommitted_batches(&self) -> usize {
@@ -413,7 +415,7 @@ impl Commits {
     fn advance(&mut self, cx: &mut Context<'_>) -> Result<(), SaveError> {
         store_only!();
         self.advance_commits(cx)?;
-        // A commit that is under way would confirm the token too, but only a check can be waived in an outage.
+        // A commit that is under way would confirm the token too, but it may be large, or wait for a lock in the database.
         self.acknowledgements.advance(cx, &self.child, &mut self.subscribers)
     }
 

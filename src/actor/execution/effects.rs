@@ -18,8 +18,19 @@ use crate::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Commit, Delivery, M
 const TOO_MANY_TASKS: &str =
     "a handler can start 2,000 tasks with 15 MiB of input: start a part, and set an alarm for the rest";
 
-/// An action, such as sending a reply. It gets a reason if its handler was [undone](Effects::undo) after it had returned.
-pub(in crate::actor) type Act = Box<dyn FnOnce(&mut Subscribers, Option<&str>) + Send>;
+/// An action, such as sending a reply.
+pub(in crate::actor) type Act = Box<dyn FnOnce(&mut Subscribers, Release<'_>) + Send>;
+
+/// Why an action waits no longer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::actor) enum Release<'a> {
+    /// The result of its handler stands.
+    Confirmed,
+    /// Its handler was [undone](Effects::undo) for this reason after it had returned.
+    Undone(&'a str),
+    /// The store has not confirmed the run's token in time. Only an action that acknowledges a request gets this.
+    Unconfirmed,
+}
 
 /// An action that waits for a commit (H4). It is dropped if the commit fails.
 pub(super) struct AfterCommit {
@@ -237,7 +248,11 @@ impl Effects {
         let mut reports = Effects::default();
         for AfterCommit { act, acknowledges_until } in self.after_commit {
             let why = why.clone();
-            reports.reply(acknowledges_until, Box::new(move |all, _| act(all, Some(&why))));
+            let report: Act = Box::new(move |all, release| match release {
+                Release::Unconfirmed => act(all, release),
+                Release::Confirmed | Release::Undone(_) => act(all, Release::Undone(&why)),
+            });
+            reports.reply(acknowledges_until, report);
         }
         reports
     }

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 
 use super::commits::Commits;
-use super::effects::Effects;
+use super::effects::{Effects, Release};
 use super::panics::guarded;
 use super::state::Write;
 use crate::actor::tables::Tables;
@@ -180,7 +180,8 @@ pub(super) fn answer_without_handler(
     if let Some((_, to)) = received.into_raw() {
         effects.reply(
             acknowledges_until,
-            Box::new(|_, _| match reply {
+            Box::new(|_, release| match reply {
+                _ if release == Release::Unconfirmed => to.withhold(),
                 Ok(reply) => to.send_raw(reply),
                 Err(why) => to.refuse(why),
             }),

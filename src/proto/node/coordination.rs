@@ -95,12 +95,6 @@ impl Node {
         self.silence.handle_pause(cx);
         self.pauses.handle_pause(cx, &mut self.scopes, lateness);
         self.hold.handle_pause(cx, downtime);
-        // No member is declared down sooner. A throttled process has many shorter pauses, and would always doubt its tokens.
-        if downtime >= cx.config().profile.suspicion_min() {
-            for scope in self.scopes.values_mut() {
-                scope.note_pause(now);
-            }
-        }
         true
     }
 

@@ -288,9 +288,8 @@ impl Durability<'_> {
                 sweeps.send(cx, self.table.scope());
             }
             self.store.reads.send(cx, self.table.scope(), &self.store.saves);
-            // Checks are sent even if they are about to be waived, because only an answer shows that the store is back.
             self.store.token_checks.send(cx, self.table.scope());
-            self.store.settle_token_checks(cx);
+            self.store.token_checks.expire(cx);
         }
         if may_send && may_load {
             self.store.splits.advance(cx, self.table, &mut self.store.saves);
@@ -312,7 +311,7 @@ impl Durability<'_> {
             store.outside.as_ref().and_then(|outside| outside.deadline(may_poll)),
             store.sweeps.as_ref().and_then(Sweeps::deadline),
             store.reads.deadline(),
-            store.token_checks_deadline(cx.now()),
+            store.token_checks.deadline(cx.now()),
             if may_load { store.splits.deadline(&store.saves) } else { None },
         ];
         let others = [

@@ -9,7 +9,7 @@
 //! - `lease` and `locks`: the session, and the locks of exclusive children.
 //! - `journal`: the changes of children that the store has not confirmed.
 //! - `saves` and `reads`: the states and tables of runs. `health` tracks whether loads and saves work.
-//! - `token_checks`: whether a run that commits nothing still has its token. `splits` tracks whether that is in doubt.
+//! - `token_checks`: whether a run that commits nothing still has its token. `splits` decides when to verify the tokens of all runs.
 //! - `wakes` and `message_mover`: the delivery of durable messages.
 //! - `sweeps`: the removal of data that is no longer needed.
 //!
@@ -17,9 +17,7 @@
 
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::base::store_gate::store_only;
-use crate::proto::context::Context;
 use crate::proto::store::StoreSetup;
-use crate::proto::{Rule, Time};
 use crate::spec::Kind;
 
 mod channel;
@@ -84,25 +82,6 @@ impl StoreState {
             outside: None,
             loading_kinds: OrdSet::new(),
         }
-    }
-
-    /// Gives the checks of tokens their results without the store, if that is away (V6).
-    pub(super) fn settle_token_checks(&mut self, cx: &mut Context) {
-        if !self.token_checks.is_store_away(cx.now(), &self.lease.channel) {
-            return;
-        }
-        let has_doubt = self.splits.has_doubt(cx, &self.saves) && cx.obeys(Rule::DoubtForbidsWaivers);
-        if has_doubt || cx.lacks(Rule::OutagesWaiveChecks) {
-            self.token_checks.expire(cx);
-        } else {
-            self.token_checks.waive_all(cx, &self.saves);
-        }
-    }
-
-    /// Returns when the checks of tokens need attention next.
-    pub(super) fn token_checks_deadline(&self, now: Time) -> Option<Time> {
-        let end_of_doubt = if self.token_checks.is_idle() { None } else { self.splits.end_of_pause_doubt(now) };
-        [self.token_checks.deadline(now), end_of_doubt].into_iter().flatten().min()
     }
 
     /// Returns all channels, beginning with those of the session and the journal.

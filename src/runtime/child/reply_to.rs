@@ -11,7 +11,7 @@ use tokio::task::coop::consume_budget;
 
 use super::context::ChildContext;
 use super::stream_sender::StreamSender;
-use crate::error::UNAUTHORISED;
+use crate::error::{UNAUTHORISED, UNCONFIRMED};
 use crate::proto::rpc::{Ended, ReplyAddress};
 use crate::runtime::rpc::request::{self, Request};
 
@@ -91,6 +91,11 @@ impl<R: Request> ReplyTo<R> {
 impl<R> ReplyTo<R> {
     pub(super) fn new(answering: Answering) -> Self {
         ReplyTo { answering, reply: PhantomData }
+    }
+
+    /// Ends the call in doubt, because the store has not confirmed that the reply comes from the current run.
+    pub(crate) fn withhold(mut self) {
+        self.answering.end(Err(Ended::Unsent(UNCONFIRMED.into())));
     }
 
     /// Refuses the request after reading it. The caller receives the reason and assumes that the request had no effect, so make sure that

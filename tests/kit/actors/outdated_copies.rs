@@ -1,5 +1,5 @@
-//! A copy of an actor that another node has replaced acknowledges nothing, and does not outlast its partition. Calls that change nothing
-//! still work while only the database is away.
+//! A copy of an actor that another node has replaced acknowledges nothing, and does not outlast its partition. Only `ReadOnly`
+//! calls work while the database is away.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -156,6 +156,12 @@ async fn outdate(cluster: &Cluster) -> Result<Nodes, BoxError> {
 
 const DROPPED: CallError = CallError::InDoubt(InDoubt::Dropped);
 
+/// Whether a call has failed with the error that names the database.
+fn is_unconfirmed<T>(result: &Result<T, CallError>) -> bool {
+    let Err(error @ CallError::InDoubt(_)) = result else { return false };
+    error.is_temporary() && error.to_string().contains("the database has not confirmed")
+}
+
 /// Goal: an outdated copy gives no reply that the current state would not give. Method: each sort of request that changes nothing there.
 #[test]
 fn an_outdated_copy_neither_acknowledges_nor_refuses() {
@@ -217,7 +223,22 @@ fn an_outdated_copy_without_its_store_acknowledges_nothing() {
             let result = plan(&nodes.host).call(Change::Revoke(7)).await;
             assert!(matches!(result, Err(CallError::InDoubt(_))), "{result:?}");
         }
-        assert_eq!(stats(&nodes.host).await.token_checks_waived, 0);
+        Ok(())
+    });
+}
+
+/// Goal: the same for a node that has never had a sign of another. Method: the only node is cut off from everything, and is replaced.
+#[test]
+fn the_only_node_acknowledges_nothing_after_it_was_replaced() {
+    seeds(3, async |cluster| {
+        let old = cluster.start(1, service::<Document>).await?.remove(0);
+        plan(&old).call(Change::Grant(1)).await?;
+        cluster.partition([&old]);
+        cluster.store().cut_off(&old);
+        cluster.advance(secs(30)).await;
+        let new = cluster.start(1, service::<Document>).await?.remove(0);
+        plan(&new).call(Change::Grant(7)).within(secs(60)).await?;
+        assert!(is_unconfirmed(&plan(&old).call(Change::Revoke(7)).await));
         Ok(())
     });
 }
@@ -338,34 +359,77 @@ fn reads_and_items_overtake_a_check() {
     });
 }
 
-/// Goal: programs that read through `Handle` outlast an outage. Method: the database refuses requests or is silent for a minute, and a
-/// node leaves meanwhile.
+/// Makes the database refuse the requests of all nodes, or leave them unanswered.
+fn begin_outage(cluster: &Cluster, is_silent: bool) {
+    if !is_silent {
+        cluster.store().down();
+        return;
+    }
+    for node in cluster.nodes() {
+        cluster.store().cut_off(&node);
+    }
+}
+
+/// Goal: in a long outage, a `Handle` fails with an error that names the database, and `ReadOnly` calls go on. Method: the database refuses
+/// requests or is silent for a minute, and a node leaves meanwhile.
 #[test]
-fn calls_that_change_nothing_work_while_the_database_is_away() {
+fn only_reads_work_while_the_database_is_away() {
     for is_silent in [false, true] {
         seeds(3, async |cluster| {
             let nodes = start::<false>(&cluster).await?;
-            plan(&nodes.other).call(Change::Grant(7)).await?;
-            if is_silent {
-                for node in cluster.nodes() {
-                    cluster.store().cut_off(&node);
+            let document = plan(&nodes.other);
+            document.call(Change::Grant(7)).await?;
+            begin_outage(&cluster, is_silent);
+            for round in 0..12 {
+                let result = document.call(Change::Open(7)).await;
+                assert!(is_unconfirmed(&result), "{result:?}");
+                assert!(timed(&cluster, document.call(Readers {})).await? < millis(50));
+                if round == 1 {
+                    _ = nodes.third.leave().await;
                 }
-            } else {
-                cluster.store().down();
             }
-            assert!(timed(&cluster, plan(&nodes.other).call(Change::Open(7))).await? < millis(1_100));
+            assert!(is_unconfirmed(&document.call(Change::Open(8)).await));
+            assert!(is_unconfirmed(&document.call(Change::Open(7)).within(millis(500)).await));
 
-            cluster.advance(secs(3)).await;
-            _ = nodes.third.leave().await;
-            for _ in 0..20 {
-                cluster.advance(secs(3)).await;
-                assert!(timed(&cluster, plan(&nodes.other).call(Change::Open(7))).await? < millis(50));
-            }
-            let refusal = plan(&nodes.other).call(Change::Open(8)).await.unwrap_err();
-            assert_eq!(refusal.handler_error(), Some("no access"));
+            cluster.store().up();
+            document.call(Change::Open(7)).within(secs(15)).await?;
             Ok(())
         });
     }
+}
+
+/// Goal: an outage that is shorter than the timeout of calls fails none. Method: calls all through an outage of 3 s.
+#[test]
+fn a_short_outage_fails_no_call() {
+    seeds(3, async |cluster| {
+        let nodes = start::<false>(&cluster).await?;
+        cluster.store().down();
+        let mut calls = Vec::new();
+        for _ in 0..30 {
+            calls.push(begin(plan(&nodes.other).call(Change::Revoke(7))));
+            cluster.advance(millis(100)).await;
+        }
+        cluster.store().up();
+        for call in calls {
+            call.await??;
+        }
+        Ok(())
+    });
+}
+
+/// Goal: a stream does not open without the store, and opens again afterwards.
+#[test]
+fn a_stream_that_could_not_open_in_an_outage_opens_afterwards() {
+    seeds(3, async |cluster| {
+        let nodes = start::<false>(&cluster).await?;
+        cluster.store().down();
+        assert!(is_unconfirmed(&plan(&nodes.other).subscribe(Follow { revoke: 0 }).await));
+        cluster.store().up();
+        let mut stream = plan(&nodes.other).subscribe(Follow { revoke: 0 }).await?;
+        plan(&nodes.other).call(Change::Announce(1)).await?;
+        assert_eq!(stream.next().await, Some(Ok(1)));
+        Ok(())
+    });
 }
 
 /// Goal: waiting checks cost other requests nothing, and end no run. Method: a member is lost during an outage, and a client then makes
@@ -394,7 +458,7 @@ fn reads_go_on_while_checks_are_inconclusive() {
             results.push(call.await?);
         }
         let (earlier, latest) = results.split_at(results.len() - 256);
-        assert!(earlier.iter().all(|result| *result == Err(DROPPED)));
+        assert!(earlier.iter().all(is_unconfirmed));
         assert!(latest.iter().all(Result::is_ok));
         assert_eq!(stats(&nodes.host).await.states_loaded, 1);
         Ok(())
@@ -457,26 +521,6 @@ fn an_actor_with_a_subscriber_recovers_from_inconclusive_checks() {
     });
 }
 
-/// Goal: in an outage, a call does not fail for a write that comes after it. Method: the call waits behind the check of an earlier one.
-#[test]
-fn a_later_write_does_not_hold_up_a_check() {
-    seeds(1, async |cluster| {
-        let Nodes { host, .. } = start::<false>(&cluster).await?;
-        cluster.store().down();
-        let mut calls = Vec::new();
-        for change in [Change::Revoke(7), Change::Revoke(8), Change::Grant(7)] {
-            calls.push(begin(plan(&host).call(change)));
-            cluster.advance(millis(20)).await;
-        }
-        let mut succeeded = Vec::new();
-        for call in calls {
-            succeeded.push(call.await?.is_ok());
-        }
-        assert_eq!(succeeded, [true, true, false]);
-        Ok(())
-    });
-}
-
 /// Goal: an actor without callers costs nothing in an outage. Method: its only call times out while its checks are inconclusive.
 #[test]
 fn checks_end_when_their_callers_have_given_up() {
@@ -511,7 +555,7 @@ fn an_actor_leaves_a_node_that_cannot_check_its_token() {
                 assert!(cluster.elapsed() < secs(45), "the actor is stuck");
             }
             assert!(cluster.node_of("s", ID) == nodes.other);
-            assert_eq!(waiting.await?, Err(DROPPED));
+            assert!(matches!(waiting.await?, Err(CallError::InDoubt(_))));
             Ok(())
         });
     }

@@ -4,11 +4,10 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use haulout::proto::store::Operation;
-use haulout::proto::{Command, Reply, Rule, Rules};
-use haulout::{ChildId, Profile};
+use haulout::proto::{Rule, Rules};
 use haulout_sim::{CHECKS, Cluster, NodeIdx, ONLY_LOADS, Passage, SAVES, StorePath, Treatment};
 
-use super::support::{cluster, cluster_with_profile, holds};
+use super::support::{cluster, holds};
 use crate::support::{A, B, C, RECOVERY, id_owned, needs, run_child, runs, scenario_needs, secs, spec};
 
 /// Returns a cluster in which a runs a child that has loaded and then does what these words say, and the id of that child.
@@ -85,18 +84,20 @@ fn no_pass_is_made_until_a_partition_ends() {
     holds(&cluster, "reported-losses-are-real").unwrap();
 }
 
-/// Goal: an outdated run passes no check. Method: b can load only late in a long partition, just when a loses the store.
+/// Goal: no outdated run stays. Method: b can load only late in a long partition, and crashes afterwards.
 #[test]
 fn a_split_lasts_while_the_store_shows_a_live_stranger() {
     needs(Rule::StrangersProlongSplits, |rules| {
-        let (mut cluster, _) = with_reader(rules, &["a", "b"], CHECKS);
+        let (mut cluster, _) = with_reader(rules, &["a", "b"], "");
         cluster.set_store_path(B, StorePath::for_states(Passage::Refused));
         cluster.cut(A, B);
         cluster.run_for(secs(30));
-        cut_off_from_store(&mut cluster, A, Passage::Refused);
         cluster.set_store_path(B, StorePath::default());
         cluster.run_for(secs(30));
-        holds(&cluster, "outdated-runs-pass-no-check")
+        cluster.crash(B);
+        cluster.heal();
+        cluster.run_for(secs(90));
+        holds(&cluster, "no-run-stays-outdated")
     });
 }
 
@@ -117,30 +118,33 @@ fn a_stranger_that_was_never_a_member_causes_a_pass() {
     assert_eq!(cluster.stats(A).runs_superseded, 1);
 }
 
-/// Goal: an outage alone fails no check, and only the first waits for a silent store. Method: the store refuses requests, or loses them.
+/// Goal: an outage passes no check and ends no run. Method: the store refuses requests, or loses them, and then returns.
 #[test]
-fn checks_pass_while_the_database_is_away() {
-    needs(Rule::OutagesWaiveChecks, |rules| {
-        for passage in [Passage::Refused, Passage::Cut] {
-            let (mut cluster, _) = with_reader(rules, &["a", "b", "c"], CHECKS);
-            for node in [A, B, C] {
-                cut_off_from_store(&mut cluster, node, passage);
-            }
-            cluster.run_for(secs(60));
-            let stats = cluster.stats(A);
-            // A run that never waits makes about 300 checks in this time.
-            if stats.token_checks_inconclusive > 0 || stats.token_checks_waived < 250 {
-                return Err(format!("{} checks have passed with {passage:?}", stats.token_checks_waived));
-            }
+fn checks_are_inconclusive_while_the_database_is_away() {
+    for passage in [Passage::Refused, Passage::Cut] {
+        let (mut cluster, id) = with_reader(Rules::default(), &["a", "b", "c"], CHECKS);
+        for node in [A, B, C] {
+            cut_off_from_store(&mut cluster, node, passage);
         }
-        Ok(())
-    });
+        cluster.run_for(secs(1));
+        let confirmed = cluster.stats(A).token_checks_confirmed;
+        cluster.run_for(secs(60));
+        assert_eq!(cluster.stats(A).token_checks_confirmed, confirmed);
+        assert!(cluster.stats(A).token_checks_inconclusive > 0);
+
+        for node in [A, B, C] {
+            cluster.set_store_path(node, StorePath::default());
+        }
+        cluster.run_for(secs(10));
+        assert!(cluster.stats(A).token_checks_confirmed > confirmed);
+        assert_eq!(runs(&cluster, &id).len(), 1);
+    }
 }
 
 /// Goal: an outdated run passes no check. Method: the cable of its node is pulled.
 #[test]
 fn a_node_that_is_cut_off_from_everything_passes_no_check() {
-    needs(Rule::DoubtForbidsWaivers, |rules| {
+    needs(Rule::OutagesPassNoCheck, |rules| {
         let (mut cluster, _) = with_reader(rules, &["a", "b"], CHECKS);
         cluster.cut(A, B);
         cut_off_from_store(&mut cluster, A, Passage::Cut);
@@ -149,59 +153,17 @@ fn a_node_that_is_cut_off_from_everything_passes_no_check() {
     });
 }
 
-/// Goal: the same. Method: a node that hears nothing from two members declares them down later than they declare it down.
+/// Goal: the same for a node that has had no sign of another. Method: the only node is cut off, and a replacement begins a cluster.
 #[test]
-fn silent_members_are_a_reason_for_doubt() {
-    needs(Rule::SilenceRaisesDoubt, |rules| {
-        let (mut cluster, _) = with_reader(rules, &["a", "b", "c"], CHECKS);
-        cluster.split(&[A]);
+fn a_replaced_node_that_never_had_a_member_passes_no_check() {
+    needs(Rule::OutagesPassNoCheck, |rules| {
+        let (mut cluster, id) = with_reader(rules, &["a"], CHECKS);
         cut_off_from_store(&mut cluster, A, Passage::Cut);
-        cluster.run_for(secs(60));
-        holds(&cluster, "outdated-runs-pass-no-check")
-    });
-}
-
-/// Goal: the same. Method: the run is replaced during a pause. Its node then reads datagrams from before that, and reaches nothing.
-#[test]
-fn a_pause_is_a_reason_for_doubt() {
-    needs(Rule::PausesRaiseDoubt, |rules| {
-        let (mut cluster, _) = with_reader(rules, &["a", "b"], CHECKS);
-        cut_off_from_store(&mut cluster, A, Passage::Refused);
-        cluster.run_for(secs(1));
-        cluster.pause(A);
-        cluster.run_for(secs(1) / 4);
+        cluster.run_for(secs(30));
+        cluster.add_node("b");
         cluster.cut(A, B);
-        cluster.run_for(secs(8));
-        cluster.resume(A);
+        cluster.expect(secs(30), "b runs the child too", |cluster| runs(cluster, &id).len() == 2);
         cluster.run_for(secs(30));
         holds(&cluster, "outdated-runs-pass-no-check")
-    });
-}
-
-/// Goal: a deleted run passes no check. Method: its node loses its store, and later its members. The child is deleted at once, at several
-/// times between two heartbeats.
-#[test]
-fn no_check_passes_after_a_delete_at_the_start_of_a_partition() {
-    needs(Rule::DeletesOutlastYoungSilence, |rules| {
-        let names = ["a", "b", "c"];
-        let id = id_owned(&names, &[(3, "a")]);
-        for offset in 0..10 {
-            let mut cluster = cluster_with_profile(rules, Profile::Lan, &names);
-            run_child(&mut cluster, A, spec(&id, format!("{SAVES} {ONLY_LOADS} {CHECKS}").leak()));
-            cluster.run_for(secs(15));
-            cut_off_from_store(&mut cluster, A, Passage::Cut);
-            cluster.run_for(secs(4) + secs(offset) / 10);
-            cluster.split(&[A]);
-
-            let delete =
-                Command::Delete { scope: cluster.scope(), id: ChildId::new(id.clone()).unwrap(), with_keys: false };
-            assert!(matches!(cluster.call(B, delete), Reply::Terminated(Ok(()))));
-            let waived = cluster.stats(A).token_checks_waived;
-            cluster.run_for(secs(30));
-            if cluster.stats(A).token_checks_waived > waived {
-                return Err("a check has passed after the delete".into());
-            }
-        }
-        Ok(())
     });
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Spawned, TaskTable};
-use crate::actor::execution::effects::Effects;
+use crate::actor::execution::effects::{Act, Effects, Release};
 use crate::actor::tasks::live_task::{LiveTask, Progress};
 use crate::actor::tasks::{Asker, TaskError, worker};
 use crate::for_actors::task_rows::{Part, REPORTED_CRASHES_MIN};
@@ -31,7 +31,11 @@ pub(in crate::actor) struct CheckedReply<R> {
 impl<R: Request> CheckedReply<R> {
     /// Sends the reply when these effects are committed, or else when the run's token is checked.
     pub(super) fn send_after(self, effects: &mut Effects, reply: R::Reply) {
-        effects.reply(self.acknowledges_until, Box::new(move |_, _| self.to.send(reply)));
+        let send: Act = Box::new(move |_, release| match release {
+            Release::Unconfirmed => self.to.withhold(),
+            Release::Confirmed | Release::Undone(_) => self.to.send(reply),
+        });
+        effects.reply(self.acknowledges_until, send);
     }
 }
 

@@ -88,8 +88,6 @@ pub(super) struct Deletion {
     pub(super) is_erased: bool,
     /// The sessions whose nodes may have missed one of its terminates.
     pub(super) unreached: Vec<u64>,
-    /// When the silent ones among those nodes will have noticed that they are cut off.
-    pub(super) noticed_at: Time,
 }
 
 impl Commands {
@@ -230,7 +228,6 @@ impl Durability<'_> {
                     began: cx.now(),
                     is_erased: false,
                     unreached: Vec::new(),
-                    noticed_at: Time::ZERO,
                 };
                 commands.deleting.insert(request, deletion);
             }

@@ -1,4 +1,4 @@
-//! Holds back the reply to a delete while a run that has not heard of the delete may still rely on the child's lock or token.
+//! Holds back the reply to a delete while a run that has not heard of the delete may still rely on the child's lock.
 //!
 //! Users rely on an exclusive child to answer nothing from an outdated state. But a node that is cut off from the others keeps its locks
 //! for as long as it renews its lease, and learns of a delete only when it next compares its children with the store. So the reply waits
@@ -6,9 +6,6 @@
 //!
 //! A node that has acknowledged the terminate has told its run to stop, so its lock is not awaited. That run may take long to end, or may
 //! itself be the one that waits for the reply.
-//!
-//! An ordinary child has no lock. But a node that is cut off from its members and its store waives the checks of its tokens until it
-//! notices the silence, and a delete can be quicker than that. So the reply also waits while the silence of a member is that young (S10).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -29,13 +26,6 @@ const WAIT_MAX: Duration = Duration::from_secs(15);
 const LEASE_MAX: Duration = Duration::from_secs(12);
 /// The pause before a lock that was held is read again.
 const READ_PAUSE: Duration = Duration::from_millis(250);
-
-/// Returns how long a node that is cut off takes to suspect one of its members. That is about the time of failure detection, which is also
-/// how long a takeover waits.
-fn noticed_after(cx: &Context) -> Duration {
-    let profile = cx.config().profile;
-    profile.suspicion_min() + profile.pulse_period() * 2
-}
 
 /// A delete that has nothing left to do but wait.
 #[derive(Debug)]
@@ -86,11 +76,6 @@ impl Durability<'_> {
         let silence = &*self.delivery.silence();
         for session in self.store.lease.sessions() {
             let is_silent = cx.is_silent(silence, session.instance);
-            if is_silent && cx.obeys(Rule::DeletesOutlastYoungSilence) {
-                let silent_for = silence.of(cx.now(), session.instance).unwrap_or_default();
-                let noticed_at = cx.now() + noticed_after(cx).saturating_sub(silent_for);
-                deletion.noticed_at = deletion.noticed_at.max(noticed_at);
-            }
             let is_reached = !is_silent && cx.has_been_active_since(session.instance, deletion.began);
             if !is_reached && session.lease <= LEASE_MAX && cx.obeys(Rule::DeletesAwaitUnreachedHolders) {
                 deletion.unreached.push(session.id);
@@ -100,7 +85,7 @@ impl Durability<'_> {
 
     /// Answers a delete that has taken all its steps, or lets it wait for the child's lock.
     pub(super) fn end_delete(&mut self, cx: &mut Context, request: RequestId, deletion: Deletion) {
-        if deletion.unreached.is_empty() && deletion.noticed_at <= cx.now() {
+        if deletion.unreached.is_empty() {
             self.state.commands.answer(cx, request, Reply::Terminated(Ok(())));
         } else {
             let wait = LockWait { request, deletion, since: cx.now(), next_read: cx.now() };
@@ -131,7 +116,6 @@ impl Durability<'_> {
                     let error = StoreError::LockHeld(session.name.clone());
                     self.wait_longer(cx, wait, error);
                 }
-                None if cx.now() < wait.deletion.noticed_at => self.wait_longer(cx, wait, StoreError::Timeout),
                 None => self.state.commands.answer(cx, wait.request, Reply::Terminated(Ok(()))),
             }
         }

@@ -357,11 +357,6 @@ impl Saves {
         Some((user.token?, user.confirmed))
     }
 
-    /// Whether a run has ended, or is known to have lost its token.
-    pub(super) fn is_outdated(&self, run: RunId) -> bool {
-        self.users.get(&run).is_none_or(|user| user.is_outdated)
-    }
-
     pub(crate) fn is_saving(&self, run: RunId) -> bool {
         self.users.get(&run).is_some_and(|user| user.is_saving)
     }

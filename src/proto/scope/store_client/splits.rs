@@ -27,10 +27,6 @@ pub(crate) struct Splits {
     has_stranger: bool,
     /// Whether a renewal has been answered since this node has settled.
     has_seen_sessions: bool,
-    /// Whether a pass that was begun here may still be under way.
-    is_passing: bool,
-    /// After a pause, this node may not know until this time that it was declared down.
-    unsure_until: Time,
 }
 
 impl Splits {
@@ -62,25 +58,6 @@ impl Splits {
         self.over_at = Some(now + self.lease);
     }
 
-    /// Notes that this process was paused. That calls for no pass, because the node rejoins if the pause has had it declared down.
-    pub(crate) fn note_pause(&mut self, now: Time) {
-        self.unsure_until = now + self.lease;
-    }
-
-    /// Whether this node has a reason to doubt that its runs still have their tokens (V6).
-    pub(crate) fn has_doubt(&self, cx: &Context, saves: &Saves) -> bool {
-        let is_pass_pending = self.over_at.is_some() || (self.is_passing && saves.is_verifying());
-        let was_paused = cx.now() < self.unsure_until && cx.obeys(Rule::PausesRaiseDoubt);
-        // The other members may declare this node down before it declares any of them down.
-        let may_be_cut_off = || cx.membership().has_silent_member(cx.now()) && cx.obeys(Rule::SilenceRaisesDoubt);
-        is_pass_pending || was_paused || may_be_cut_off()
-    }
-
-    /// Returns when the doubt about the last pause ends, if that is still to come.
-    pub(crate) fn end_of_pause_doubt(&self, now: Time) -> Option<Time> {
-        (now < self.unsure_until).then_some(self.unsure_until)
-    }
-
     /// Returns when the next pass begins. It waits for the end of the last one, which it would otherwise restart at the first run.
     pub(crate) fn deadline(&self, saves: &Saves) -> Option<Time> {
         if saves.has_pass() {
@@ -94,9 +71,6 @@ impl Splits {
 
     /// Begins a pass if one is due.
     pub(crate) fn advance(&mut self, cx: &Context, table: &Table, saves: &mut Saves) {
-        if self.is_passing && !saves.is_verifying() {
-            self.is_passing = false;
-        }
         if self.deadline(saves).is_none_or(|due| due > cx.now()) {
             return;
         }
@@ -108,7 +82,6 @@ impl Splits {
         }
         if cx.obeys(Rule::SplitsAreVerified) {
             saves.verify_tokens(cx, table);
-            self.is_passing = saves.is_verifying();
         }
     }
 }

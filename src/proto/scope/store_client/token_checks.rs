@@ -4,8 +4,7 @@
 //! makes no commit, although it might have changed the current state. So the actor has its token checked before it replies (V5). A check
 //! reads only the slot, so it writes nothing and needs no rights on the tables of actors.
 //!
-//! Such calls have to work while the database is down. So a check is *waived* if the store is away and this node has no reason to doubt its
-//! tokens. If the node has a reason, the check is *inconclusive*, and the run may ask again (V6).
+//! Only the store can confirm a token. While the store fails, a check ends as *inconclusive*, and the run may ask again (V6).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,7 +18,7 @@ use crate::proto::{Output, Rule, RunId, ScopeId, Time, TokenVerdict};
 
 /// The most runs in one request.
 const BATCH_MAX: usize = 1_024;
-/// How long the store may be silent before it counts as away, and how long a check waits before it is inconclusive.
+/// How long a check waits for a store that fails before it is inconclusive.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// How long requests must keep failing before the store counts as away. After a single broken connection, the store is asked again.
 const FAILING_MIN: Duration = Duration::from_millis(100);
@@ -65,7 +64,7 @@ pub(crate) struct TokenChecks {
     waiting: VecDeque<Pending>,
     /// How many of the first waiting checks the request in flight is for.
     sent: usize,
-    /// The checks that this request names before those. They have got their results without the store.
+    /// The checks that this request names before those. They have ended without the store's answer.
     answered_early: Vec<Pending>,
 }
 
@@ -85,17 +84,11 @@ impl TokenChecks {
         }
     }
 
-    pub(crate) fn is_idle(&self) -> bool {
-        self.waiting.is_empty()
-    }
-
-    /// Returns when a request is due or times out, or when a check may get its result without the store.
+    /// Returns when a request is due or times out, or when a check may become inconclusive.
     pub(crate) fn deadline(&self, now: Time) -> Option<Time> {
         let Some(first) = self.waiting.front() else { return self.channel.deadline(None) };
-        let silent_at = self.channel.in_flight().map(|request| request.progressed + PATIENCE);
-        let inconclusive_at = Some(first.asked + PATIENCE);
-        let still_to_come = [silent_at, inconclusive_at].into_iter().flatten().filter(|at| *at > now);
-        still_to_come.chain(self.channel.deadline(Some(Time::ZERO))).min()
+        let inconclusive_at = Some(first.asked + PATIENCE).filter(|at| *at > now);
+        inconclusive_at.into_iter().chain(self.channel.deadline(Some(Time::ZERO))).min()
     }
 
     /// Sends the oldest checks, unless a request is in flight. With a single request, checks leave the other connections to commits.
@@ -129,7 +122,7 @@ impl TokenChecks {
         };
 
         let (early_slots, slots) = slots.split_at(answered_early.len());
-        // With a slow store every check may be waived. An outdated run would go on for ever if those answers were ignored.
+        // The runs of inconclusive checks may not ask again, so this answer may be the only sign that one of them is outdated.
         for (pending, slot) in answered_early.iter().zip(early_slots) {
             if !pending.is_upheld_by(*slot) {
                 pending.supersede(saves, &mut findings);
@@ -147,44 +140,17 @@ impl TokenChecks {
         findings
     }
 
-    /// Whether checks are waiting, and the store fails or has been silent for too long. `renewals` is the channel of the session.
-    pub(crate) fn is_store_away(&self, now: Time, renewals: &Channel) -> bool {
-        if self.waiting.is_empty() {
-            return false;
-        }
-        let is_silent = self.channel.in_flight().is_some_and(|request| now.since(request.progressed) >= PATIENCE);
-        // Without this, each of a few scattered calls would wait anew for a store that is known to be silent.
-        let is_lasting = |since: Time| since >= self.channel.succeeded() && now.since(since) >= PATIENCE;
-        let do_renewals_fail = renewals.failing(now).is_some_and(|(since, _)| is_lasting(since));
-        is_silent || do_renewals_fail || self.error(now).is_some()
-    }
-
-    /// Returns the error with which the requests keep failing.
-    fn error(&self, now: Time) -> Option<&StoreError> {
-        self.channel.failing_for(now, FAILING_MIN)
-    }
-
-    /// Lets all waiting checks pass without the store, except those of runs that are already known to be outdated.
-    pub(crate) fn waive_all(&mut self, cx: &mut Context, saves: &Saves) {
-        while let Some(pending) = self.pop_unanswered() {
-            if saves.is_outdated(pending.run) {
-                pending.answer(cx, SUPERSEDED);
-            } else {
-                cx.count().token_checks_waived += 1;
-                pending.answer(cx, Ok(TokenVerdict::Waived));
-            }
-        }
-    }
-
     /// Ends the checks that have waited too long for a store that fails. Their runs would otherwise pile up replies, and then take no more
     /// requests. A store that is only slow ends no check, because none would ever see its answer.
     pub(crate) fn expire(&mut self, cx: &mut Context) {
-        let Some(error) = self.error(cx.now()).cloned() else { return };
+        let Some(error) = self.channel.failing_for(cx.now(), FAILING_MIN).cloned() else { return };
         while self.waiting.front().is_some_and(|first| cx.now().since(first.asked) >= PATIENCE)
             && let Some(pending) = self.pop_unanswered()
         {
             cx.count().token_checks_inconclusive += 1;
-            if pending.may_fail {
+            if cx.lacks(Rule::OutagesPassNoCheck) {
+                pending.answer(cx, Ok(TokenVerdict::Confirmed));
+            } else if pending.may_fail {
                 pending.answer(cx, Err(SaveError::Store { error: error.clone(), may_be_saved: false }));
             } else {
                 pending.answer(cx, Ok(TokenVerdict::Inconclusive));

@@ -394,17 +394,6 @@ subject! {
     /// - Part of: S9 in `docs/internals/store.md`
     DeletesAwaitUnreachedHolders,
 
-    /// A delete that a member has not acknowledged is answered only when that member has had the time to notice that it is cut off.
-    ///
-    /// Without it: A node that has just lost its members and its store acknowledges a write to the deleted state.
-    ///
-    /// - Protects: safety
-    /// - Code: `src/proto/scope/durability/lock_waits.rs` `note_unreached`
-    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `no_check_passes_after_a_delete_at_the_start_of_a_partition`
-    /// - Profile: `on-demand`
-    /// - Part of: S10 in `docs/internals/store.md`
-    DeletesOutlastYoungSilence,
-
     /// When the database has restarted, failed over or been restored, a node compares the last commit of each run with the store.
     ///
     /// Without it: After the store has lost commits, a run that only reads answers for ever from a state that the store lacks.
@@ -458,7 +447,7 @@ subject! {
 
     /// A split lasts while a settled node that is not a member has a session, and a renewal of that session is a sign of a split.
     ///
-    /// Without it: In a long partition, a node verifies its runs too early, and then trusts tokens that the other side has taken.
+    /// Without it: In a long partition, a node verifies its runs too early, and keeps a run whose token the other side takes later.
     ///
     /// - Protects: safety
     /// - Code: `src/proto/scope/durability/session.rs` `extend_lease`
@@ -479,49 +468,16 @@ subject! {
     /// - Part of: V5 in `docs/internals/store.md`
     TokensAreChecked,
 
-    /// A check passes without the store if that is away, and the node has no reason for doubt.
-    ///
-    /// Without it: Calls that change nothing fail while the database is down.
-    ///
-    /// - Protects: progress
-    /// - Code: `src/proto/scope/store_client.rs` `settle_token_checks`
-    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `checks_pass_while_the_database_is_away`
-    /// - Profile: `store`
-    /// - Part of: V6 in `docs/internals/store.md`
-    OutagesWaiveChecks,
-
-    /// No check passes without the store while a pass of the verification is pending, or another reason for doubt holds.
+    /// A check passes only with the store's answer, even while the store is away.
     ///
     /// Without it: A node that is cut off from the store and from its members acknowledges writes that are lost.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/store_client.rs` `settle_token_checks`
+    /// - Code: `src/proto/scope/store_client/token_checks.rs` `expire`
     /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_node_that_is_cut_off_from_everything_passes_no_check`
     /// - Profile: `store`
     /// - Part of: V6 in `docs/internals/store.md`
-    DoubtForbidsWaivers,
-
-    /// A suspected member is a reason for doubt, and so is the silence of all members.
-    ///
-    /// Without it: A node that is cut off waives checks until it declares a member down, which may be long after it was replaced.
-    ///
-    /// - Protects: safety
-    /// - Code: `src/proto/scope/store_client/splits.rs` `has_doubt`
-    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `silent_members_are_a_reason_for_doubt`
-    /// - Profile: `store`
-    /// - Part of: V6 in `docs/internals/store.md`
-    SilenceRaisesDoubt,
-
-    /// A pause in which the node may have been declared down is a reason for doubt for one lease.
-    ///
-    /// Without it: A node that was replaced during a pause waives checks until it learns that it was declared down.
-    ///
-    /// - Protects: safety
-    /// - Code: `src/proto/scope/store_client/splits.rs` `has_doubt`
-    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_pause_is_a_reason_for_doubt`
-    /// - Profile: `store`
-    /// - Part of: V6 in `docs/internals/store.md`
-    PausesRaiseDoubt,
+    OutagesPassNoCheck,
 
     // The store: timeouts
     // Explained in: store.md#timeouts

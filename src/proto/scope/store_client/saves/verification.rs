@@ -197,11 +197,6 @@ impl Saves {
         self.verification.pass.is_some()
     }
 
-    /// Whether any run waits for its verification.
-    pub(crate) fn is_verifying(&self) -> bool {
-        self.has_pass() || !self.verification.unverified.is_empty()
-    }
-
     /// Queues the next runs of the pass.
     fn continue_pass(&mut self, table: &Table) {
         let Some(Pass { after, .. }) = self.verification.pass else { return };
