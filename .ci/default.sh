@@ -64,7 +64,7 @@ step_test() {
   # Build first, so that the timeout covers only the run.
   cargo test --features sqlite,testing --no-run
   from_readme cargo test --features sqlite,testing
-  # Where this fails, `a_file_that_is_mounted_alone_is_logged_or_refused_if_it_is_in_use` returns early and counts as passed.
+  # Where this fails, `a_file_that_is_mounted_alone_is_refused` returns early and counts as passed.
   unshare -rm mount --bind Cargo.toml Cargo.toml 2>/dev/null ||
     skip part "the test of an SQLite file that is mounted alone needs Linux and permission to create mount namespaces"
 }

@@ -31,9 +31,11 @@ pub use periodic::PeriodicStatus;
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
 pub use rates::RateStatus;
-pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 #[cfg(feature = "runtime")]
-pub(crate) use status::{HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost, SingletonProblem};
+pub(crate) use status::{
+    BlockingField, HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost, SingletonProblem,
+};
+pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 pub use tasks::{TaskInfo, TaskState, TaskWait};
 
 #[cfg(feature = "runtime")]

@@ -371,10 +371,26 @@ pub enum Unavailable {
          upgrade them together. The log names the member. {LABELS_ADVICE}"
     )]
     OutdatedMember,
+    /// The store has this scope for another cluster, and nothing for this node's cluster. See [`StoreError::OtherCluster`].
+    ///
+    /// The node reports this with the store's first answer. It keeps trying, and settles when the store has data of its cluster.
+    #[error("this node runs no children, because {}", store::other_cluster(own, other))]
+    OtherCluster {
+        /// The name of this node's cluster.
+        #[serde(skip)]
+        own: &'static str,
+        /// The name of the other cluster.
+        #[serde(skip)]
+        other: &'static str,
+    },
+    /// For 10 s, this node's database server has not shown that the members renew their leases. See [`StoreError::OtherServer`].
+    #[error("this node runs no children, because {}", StoreError::OtherServer)]
+    OtherServer,
 }
 
 debug_with_message!(
-    Unavailable: NodeGone, Leaving, Busy, Refused, Unheard, OtherIpVersion, Store, Loopback, OutdatedMember
+    Unavailable: NodeGone, Leaving, Busy, Refused, Unheard, OtherIpVersion, Store, Loopback, OutdatedMember, OtherCluster,
+    OtherServer
 );
 
 /// The error returned by `Supervisor::start_child`.

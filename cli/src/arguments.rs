@@ -341,7 +341,7 @@ pub(crate) enum State {
         #[command(flatten)]
         database: Database,
     },
-    /// Deletes it with its rows, alarms and tasks. A run that has loaded it restarts when it next saves
+    /// Deletes it with its rows, alarms and tasks. A run that has loaded it restarts within about 10 s
     Delete {
         id: String,
         /// Also deletes the idempotency keys of that actor, except for those of pending messages

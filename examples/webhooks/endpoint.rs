@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use haulout::BoxError;
 use haulout::actor::{Actor, ActorContext, ActorOptions, Background, Finish, Handle, HandleRead, ReadContext};
 use haulout::actor::{ReadOnly, Retry, Table, Task, TaskContext, TaskError, TaskOptions};
-use haulout::tasks::TaskLimits;
+use haulout::tasks::{PreparedCopy, TaskLimits};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -47,7 +47,7 @@ pub(crate) struct Publish {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Status {}
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Deliver {
     body: String,
     deadline: SystemTime,
@@ -91,6 +91,7 @@ impl HandleRead<Status> for Endpoint {
 
 impl Task<Endpoint> for Deliver {
     const NAME: &'static str = "deliver";
+    const PREPARED_COPY: PreparedCopy<Self> = PreparedCopy::With(Self::clone);
     type Output = ();
 
     fn limits_for(Endpoint { settings, .. }: &Endpoint) -> TaskLimits {

@@ -2,10 +2,11 @@
 //!
 //! The state is loaded and saved as a whole, so it is no place for data that keeps growing. Rows stay in the store, are read on demand, and
 //! are written in the same commit as the state (W1 to W8). The types here encode keys and values. `uncommitted` holds the writes until they
-//! are committed, and merges them into reads.
+//! are committed, and merges them into reads. `read_rows` keeps the fields of a row that its type does not know.
 
 mod keys;
 mod range_read;
+mod read_rows;
 mod reader;
 mod uncommitted;
 
@@ -15,14 +16,13 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
 
-use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use crate::StoreError;
 use crate::for_actors::json;
-use crate::for_actors::rows::{KEY_BYTES_MAX, Range, VALUE_BYTES_MAX};
+use crate::for_actors::rows::{KEY_BYTES_MAX, Range};
 pub use keys::TableKey;
 use keys::{Prefixed, encode};
 pub use range_read::Rows;
@@ -173,6 +173,7 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
         async move {
             let mut rows = tables.read(table, range, 1).await?;
             let Some((key, value)) = rows.pop() else { return Ok(None) };
+            tables.note_read(table, &key, &value, json::reread::<V>);
             read_value(table, &key, &value).map(Some)
         }
     }
@@ -205,6 +206,9 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
             let encoded = tables.read_each(table, &keys).await?;
             let mut values = Vec::with_capacity(keys.len());
             for (key, value) in keys.iter().zip(encoded) {
+                if let Some(value) = &value {
+                    tables.note_read(table, key, value, json::reread::<V>);
+                }
                 values.push(value.map(|value| read_value(table, key, &value)).transpose()?);
             }
             Ok(values)
@@ -213,6 +217,9 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
 
     /// Inserts or replaces a row.
     ///
+    /// If this handler has read the row, the new value [keeps the stored fields](crate::manual::tables#changing-the-types) that `V` does
+    /// not know. The handler fails if it has changed a nested value with such a field.
+    ///
     /// The handler fails if a limit is exceeded, or if the value would not come back equal from JSON: if it contains a NaN, an infinity,
     /// `Some(None)` or a NUL character, or a map whose keys are neither text nor numbers.
     #[doc(alias = "insert")]
@@ -220,7 +227,7 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
     where
         K: Borrow<Q>,
     {
-        self.tables.write(self.table.name, checked(encode(key), json::write_exact(value)));
+        self.tables.put(self.table.name, encode(key), json::write_exact(value), json::reread::<V>);
     }
 
     /// Removes the row with a key, if there is one.
@@ -232,7 +239,7 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
         let key = encode(key);
         // No row can have a longer key, so there would be nothing to delete.
         if key.len() <= KEY_BYTES_MAX {
-            self.tables.write(self.table.name, Ok((key, None)));
+            self.tables.delete(self.table.name, key);
         }
     }
 
@@ -270,7 +277,7 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
     #[doc(alias = "scan", alias = "list")]
     pub fn range(&self, keys: impl RangeBounds<K>) -> Rows<'a, K, V> {
         let range = keys::range(keys.start_bound().map(encode), keys.end_bound().map(encode));
-        Rows::new(self.tables, self.table, range)
+        Rows::new(self.tables, self.table, range, json::reread::<V>)
     }
 
     /// Returns the rows of a table with tuples as keys whose first part is this one.
@@ -278,20 +285,8 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
     where
         K: Prefixed<First: Borrow<Q>>,
     {
-        Rows::new(self.tables, self.table, keys::prefixed(encode(first)))
+        Rows::new(self.tables, self.table, keys::prefixed(encode(first)), json::reread::<V>)
     }
-}
-
-/// Returns a row to write, or the end of a sentence that says why it is refused.
-fn checked(key: Bytes, value: Result<Vec<u8>, String>) -> Result<(Bytes, Option<Bytes>), String> {
-    let value = value?;
-    if key.len() > KEY_BYTES_MAX {
-        return Err(format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len()));
-    }
-    if value.len() > VALUE_BYTES_MAX {
-        return Err(format!("its value has {} bytes, and the limit is {VALUE_BYTES_MAX}", value.len()));
-    }
-    Ok((key, Some(value.into())))
 }
 
 fn read_value<V: DeserializeOwned>(table: &'static str, key: &[u8], value: &[u8]) -> Result<V, TableError> {

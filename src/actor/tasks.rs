@@ -128,9 +128,9 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// The name of this type in the store: 1 to 255 bytes, the same in every version of the service, and not that of a request of `A`.
     const NAME: &'static str;
 
-    /// How the prepared input is copied for [`attempt_failed`](Self::attempt_failed). Default: by a second call of
-    /// [`prepare_attempt`](Self::prepare_attempt). [`PreparedCopy`] has the choices and an example.
-    const PREPARED_COPY: PreparedCopy<Self> = PreparedCopy::PrepareAgain;
+    /// How the prepared input is copied for [`attempt_failed`](Self::attempt_failed). By default no copy is made. Set it if
+    /// that handler calls [`take_prepared_input`](ActorContext::take_prepared_input). [`PreparedCopy`] has an example.
+    const PREPARED_COPY: PreparedCopy<Self> = PreparedCopy::None;
 
     /// What it returns. Make it a `Result` for an answer that is no failure of the task, such as a declined card.
     type Output: Serialize + DeserializeOwned + Send + 'static;
@@ -194,12 +194,9 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// Copies what an attempt needs of the actor's state into its input, usually into fields that have `#[serde(skip)]`. Nothing of it is
     /// stored. The default does nothing, and [`limits_for`](Self::limits_for) has an example.
     ///
-    /// It is called before each attempt, between the actor's handlers. The attempt begins when the state that it has seen is committed,
+    /// It is called once for each attempt, between the actor's handlers. The attempt begins when the state that it has seen is committed,
     /// and that wait does not count towards the timeout. It may also be called for an attempt that then does not begin. If the type
     /// has a limit for the node, it is not held up by a handler that awaits, and gets a deserialized copy of the state before that.
-    ///
-    /// If the type implements [`attempt_failed`](Self::attempt_failed) too, this is called **twice** for each attempt. Set
-    /// [`PREPARED_COPY`](Self::PREPARED_COPY) if that matters, as it does for a function that takes turns between servers.
     ///
     /// A panic holds the tasks of this type back until the next handler, costs no attempt, and is in the log and the status.
     fn prepare_attempt(actor: &A, input: &mut Self) {

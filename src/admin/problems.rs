@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::status::{HaltedRollout, ListFailure, RefusedHost, SingletonProblem};
+use super::status::{BlockingField, HaltedRollout, ListFailure, RefusedHost, SingletonProblem};
 use super::{
     ChildLoad, ChildSummary, Condition, LostMember, NodeReport, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict,
 };
@@ -46,6 +46,7 @@ pub struct Problem {
 #[non_exhaustive]
 pub enum ProblemKind {
     /// The store fails on some members, they do not all use the same one, or one has found several database servers that accept writes.
+    /// Or an anonymous role can read the store's tables.
     Store,
     /// A member is [lost](ScopeStatus::lost_members).
     MemberLost,
@@ -53,8 +54,8 @@ pub enum ProblemKind {
     Member,
     /// A node or a client keeps being refused, for example because its key differs.
     Refused,
-    /// Children are doubled, unplaced, failing or waiting, an actor can't load its saved state, or a list of rows, a periodic job or a
-    /// singleton does not work as it is declared.
+    /// Children are doubled, unplaced, failing or waiting, an actor can't load or change its saved state, or a list of rows, a periodic
+    /// job or a singleton does not work as it is declared.
     Child,
     /// At least 10 requests wait for a child, the first for a second or longer. Or the child is overloaded, and requests are refused.
     Inbox,
@@ -121,6 +122,7 @@ impl ScopeStatus {
         // The effects of an outage are shown under the problem of the store, so there must be only one.
         if !is_outage {
             problems.extend(self.server_choice_problems());
+            problems.extend(self.exposure_problem());
         }
         if let Some(problem) = self.lost_commits_problem() {
             problems.push(problem);
@@ -140,6 +142,7 @@ impl ScopeStatus {
             problems.extend(self.child_problems(condition));
         }
         problems.extend(self.state_problems());
+        problems.extend(self.field_problems());
         problems.extend(self.handler_problems());
         problems.extend(self.task_problems());
         problems.extend(self.unknown_task_problems());
@@ -323,6 +326,12 @@ impl ScopeStatus {
         problems
     }
 
+    fn exposure_problem(&self) -> Option<Problem> {
+        let exposure = self.observations().find_map(|seen| seen.exposure.as_ref())?;
+        let text = format!("the store is open to anonymous users, because {exposure}: revoke those rights");
+        Some(Problem::new(ProblemKind::Store, text))
+    }
+
     fn lost_commits_problem(&self) -> Option<Problem> {
         let losses = Vec::from_iter(self.observations().filter_map(|observed| observed.lost_commits.as_ref()));
         let since = losses.iter().map(|loss| loss.since).min()?;
@@ -455,6 +464,22 @@ impl ScopeStatus {
             });
         }
         problems
+    }
+
+    /// Names every field, because the remedy needs them all. Each member reports only a few.
+    fn field_problems(&self) -> Vec<Problem> {
+        let mut fields = Vec::from_iter(self.observations().flat_map(|seen| &seen.blocking_fields));
+        sort_by(&mut fields, |a, b| (&a.kind, &a.table, &a.name, a.since).cmp(&(&b.kind, &b.table, &b.name, b.since)));
+        fields.dedup_by_key(|field| (&field.kind, &field.table, &field.name));
+        let problem = |BlockingField { kind, table, name, child, since }: &BlockingField| {
+            let owner = table.as_ref().map_or("the saved state".into(), |table| format!("a row of the table {table}"));
+            let text = format!(
+                "handlers of the kind {kind} are undone, because {owner} has the unknown field {name:?}, for example in {child}: \
+                 deploy a version that has the field, or one that drops it"
+            );
+            Problem { child: Some(child.clone()), since: Some(*since), ..Problem::new(ProblemKind::Child, text) }
+        };
+        fields.into_iter().map(problem).collect()
     }
 
     fn handler_problems(&self) -> Vec<Problem> {

@@ -127,10 +127,25 @@ pub(crate) struct Observations {
     pub(crate) shortage: Option<Arc<str>>,
     /// Which of several writable database servers its store has lately chosen, in words.
     pub(crate) server_choice: Option<Arc<str>>,
+    /// Which of its store's tables an anonymous role can read, in words.
+    pub(crate) exposure: Option<Arc<str>>,
     /// The moved children for whose first permits its readiness check waits.
     pub(crate) rollout_waiters: u32,
     pub(crate) list_failures: Vec<ListFailure>,
     pub(crate) singleton_problems: Vec<SingletonProblem>,
+    pub(crate) blocking_fields: Vec<BlockingField>,
+}
+
+/// A saved field that a member does not know, and for which that member has lately undone a handler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BlockingField {
+    pub(crate) kind: Arc<str>,
+    /// The table whose rows have the field. `None` for a field of the state.
+    pub(crate) table: Option<Arc<str>>,
+    pub(crate) name: Arc<str>,
+    /// The actor of the last such handler.
+    pub(crate) child: ChildId,
+    pub(crate) since: SystemTime,
 }
 
 /// What is wrong with a singleton, a periodic job or a lister, although its run has not failed.

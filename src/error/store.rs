@@ -93,12 +93,36 @@ pub enum StoreError {
         "the node {0} can't be reached and still holds the lock of the deleted child: check the network, and repeat the delete"
     )]
     LockHeld(Arc<str>),
+    /// The members of the scope write to another database server than this node reaches, so one of the two is a copy. This node commits
+    /// nothing. See [`manual::failovers`](crate::manual::failovers#when-nodes-use-different-servers).
+    #[error(
+        "the other members write to another database server, such as the original of a copy: make the store's URL lead all nodes to one \
+         server, and restart those that used the other"
+    )]
+    OtherServer,
+    /// The store has this scope for another cluster, and nothing for this node's cluster. The node would begin with empty data, so it reads
+    /// and writes nothing. If the clusters are meant to share the store, call `Store::shared_with_other_clusters`.
+    #[error("{}", other_cluster(own, other))]
+    OtherCluster {
+        /// The name of this node's cluster.
+        own: Arc<str>,
+        /// The name of the other cluster.
+        other: Arc<str>,
+    },
+}
+
+pub(super) fn other_cluster(own: &str, other: &str) -> String {
+    format!(
+        "the store has this scope for the cluster {other:?}, and nothing for the cluster {own:?}: correct the name in HAULOUT_CLUSTER, or \
+         move the data with `haulout store export` and `haulout store import --from-cluster`; for a second cluster with data of its own, \
+         use another schema or file, or call Store::shared_with_other_clusters"
+    )
 }
 
 debug_with_message!(
     StoreError: Config, Unreachable, Timeout, Tls, Authentication, NoDatabase, Permission, DiskFull, ReadOnly,
     NewerSchema, Replaced, OtherStore, Corrupt, Database, TooManyConnections, Password, NotReplicated, NoStore,
-    NoStandby, Incomplete, LockHeld
+    NoStandby, Incomplete, LockHeld, OtherServer, OtherCluster
 );
 
 /// The error of a start, update, terminate or apply whose store has failed. The variant tells whether the command took effect.

@@ -55,6 +55,16 @@ pub(crate) fn protocol_of_capabilities(capabilities: u32) -> Protocol {
     if capabilities & LAST_CAPABILITY == 0 { Protocol::OUTDATED } else { Protocol::PREVIOUS }
 }
 
+/// Whether a member understands `FindSession`. 0.1.9 does not, so a new node waits until it sees that member renew its session.
+pub(crate) fn looks_for_sessions(protocol: Protocol) -> bool {
+    !protocol.is_previous() && !protocol.is_outdated()
+}
+
+/// Whether a member goes on committing when it finds others on another database server. 0.1.9 does, so its server has to win.
+pub(crate) fn commits_on_any_server(protocol: Protocol) -> bool {
+    protocol.is_previous()
+}
+
 /// Returns the arguments that a client of 0.1.9 has sent in two parts: as many bytes of `reduced` as `shared` says, and then `rest`.
 #[cfg(feature = "runtime")]
 pub(crate) fn join_arguments(reduced: &[u8], shared: usize, rest: &[u8]) -> Vec<u8> {

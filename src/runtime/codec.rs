@@ -15,4 +15,5 @@ pub(crate) mod shapes;
 mod stack;
 #[cfg(all(test, feature = "json"))]
 mod tests;
+pub(crate) mod unknown_fields;
 pub(crate) mod values;

@@ -36,8 +36,9 @@ pub enum StoreStatus {
         /// The name of that member.
         node: Arc<str>,
     },
-    /// A member has been writing to another server than this node for at least 10 s, such as a copy of the database. Both go on, so
-    /// each server gets a part of the changes. See [`manual::failovers`](crate::manual::failovers).
+    /// A member has been writing to another server than this node for at least 10 s, such as a copy of the database. Only the nodes on
+    /// the server of the oldest member go on committing, and a new node does not settle on another server. See
+    /// [`manual::failovers`](crate::manual::failovers#when-nodes-use-different-servers).
     OtherServer {
         /// The name of one such member.
         node: Arc<str>,
@@ -61,7 +62,7 @@ impl fmt::Display for StoreStatus {
             }
             StoreStatus::OtherServer { node } => write!(
                 f,
-                "{node} writes to another database server, so each has only a part of the changes: stop one server, and restart its nodes"
+                "{node} writes to another database server, so the nodes on one of the two commit nothing: stop one server, and restart its nodes"
             ),
         }
     }

@@ -2,6 +2,7 @@
 
 mod alarms;
 mod backlogs;
+mod creation;
 mod delivery;
 mod handlers;
 pub(crate) mod monitoring;
@@ -12,6 +13,7 @@ mod registration;
 mod state;
 mod stored;
 mod streams;
+mod unknown_fields;
 
 use haulout::Stats;
 use haulout::testing::Cluster;

@@ -5,6 +5,7 @@ mod assistant_example;
 mod backlogs_with_alarms;
 mod bank;
 mod bank_example;
+mod cluster_names;
 mod deep_values;
 mod dormant_actors;
 mod dormant_limits;

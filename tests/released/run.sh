@@ -18,6 +18,8 @@ work=$CARGO_TARGET_DIR/released
 services=tests/released/previous/cluster
 read -r version commit < <(tail -n 1 tests/released/revisions)
 tree=$work/$commit
+# shellcheck source=tests/released/previous/upgrade.sh
+source tests/released/previous/upgrade.sh
 
 main() {
   case ${1-all} in
@@ -62,10 +64,12 @@ refusal() {
 }
 
 manual() {
+  upgrade_programs "$tree"
   tests/released/previous/manual/compare "$version" "$tree"
 }
 
 kit() {
+  upgrade_programs "$tree"
   tests/released/previous/kit/compare "$version" "$tree" "$@"
 }
 

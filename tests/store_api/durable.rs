@@ -131,27 +131,26 @@ async fn a_lease_out_of_range_is_refused() {
     assert!(matches!(joined, Err(JoinScopeError::Store(StoreError::Config(_)))), "{joined:?}");
 }
 
-/// Goal: M5. Method: the second node gets a copy of the file, from before the first one had a session.
+/// Goal: M6. Method: the second node gets a copy of the file, from before the first one had a session.
 #[tokio::test]
 #[ignore = "slow"]
-async fn members_that_write_to_a_database_and_to_its_copy_report_that() {
+async fn a_node_on_a_copy_of_the_database_does_not_settle_and_says_why() {
     let database = Database::new().await;
     let copy = database.path().with_file_name("copy.db");
     rusqlite::Connection::open(database.path()).unwrap().execute("VACUUM INTO ?", [copy.to_str()]).unwrap();
     let first = database.member().await;
     let of_copy = haulout::Store::connect(format!("sqlite:{}", copy.display())).await.unwrap();
     let seeds = vec![first.supervisor.node().addr().to_string()];
-    let second = Member::start(haulout::Config { seeds, ..config() }, |scope| scope.store(of_copy)).await.ready().await;
+    let second = Member::start(haulout::Config { seeds, ..config() }, |scope| scope.store(of_copy)).await;
 
-    for (member, other) in [(&first, &second), (&second, &first)] {
-        let expected = Some(StoreStatus::OtherServer { node: other.supervisor.node().name().into() });
-        until("it is reported", async || member.supervisor.store_status().await.unwrap() == expected).await;
-        assert_eq!(member.supervisor.stats().await.unwrap().store_split, 1);
-    }
+    assert_eq!(soon(second.supervisor.ready()).await, Err(haulout::Unavailable::OtherServer));
+    let expected = Some(StoreStatus::OtherServer { node: first.supervisor.node().name().into() });
+    until("it is reported", async || second.supervisor.store_status().await.unwrap() == expected).await;
+    assert_eq!(second.supervisor.stats().await.unwrap().store_split, 1);
     let problems = first.supervisor.status().await.unwrap().problems();
     assert!(problems[0].text.contains("another database server"), "{problems:?}");
+    assert_eq!(first.supervisor.store_status().await.unwrap(), Some(StoreStatus::Durable));
 
     second.leave().await;
-    until("it is over", async || first.supervisor.store_status().await.unwrap() == Some(StoreStatus::Durable)).await;
     first.leave().await;
 }

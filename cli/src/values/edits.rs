@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use haulout::proto::wire::json_forms::{NUMBER_HEAD, PlainNumber, RAW_VALUE_HEAD};
-use haulout::proto::wire::values::Mark;
+use haulout::proto::wire::values::{Mark, Token, put_header};
 use serde_json::{Map, Value};
 
 use super::stored::{Shape, is_untouched, show, show_key, split_prefix};
@@ -68,15 +68,6 @@ struct Encoder {
 impl Encoder {
     fn put(&mut self, bytes: &[u8]) {
         self.out.bytes.extend_from_slice(bytes);
-    }
-
-    /// Writes the shortest header of a list or a map: `fixed` with the length in it, or `wide` or its successor before the length.
-    fn header(&mut self, fixed: u8, wide: u8, len: usize) {
-        match u16::try_from(len) {
-            Ok(len @ 0..16) => self.put(&[fixed | len as u8]),
-            Ok(len) => self.put(&[&[wide][..], &len.to_be_bytes()].concat()),
-            Err(_) => self.put(&[&[wide + 1][..], &(len as u32).to_be_bytes()].concat()),
-        }
     }
 
     fn doubt(&mut self, why: &str) {
@@ -168,7 +159,7 @@ impl Encoder {
         let (origins, mut unused) = find_untouched(&stored, edited);
         // Nothing was added or removed, so a changed element has the type of the one that it replaces.
         let is_same_len = stored.len() == edited.len();
-        self.header(0x90, 0xdc, edited.len());
+        put_header(&mut self.out.bytes, Token::Array(edited.len()));
         for (at, (edited, origin)) in edited.iter().zip(origins).enumerate() {
             let model = if let Some(origin) = origin {
                 model.part(elements[origin])
@@ -196,7 +187,7 @@ impl Encoder {
         let (kept, removed): (Vec<_>, Vec<_>) = positions.partition(|at| edited.contains_key(&keys[*at]));
         let added = Vec::from_iter(edited.iter().filter(|(key, _)| !shown.contains_key(key)));
 
-        self.header(0x80, 0xde, kept.len() + added.len());
+        put_header(&mut self.out.bytes, Token::Map(kept.len() + added.len()));
         for &at in &kept {
             let (key, value) = entries[at];
             let text = &keys[at];

@@ -69,6 +69,7 @@ mod store {
     pub(crate) mod locks;
     pub(crate) mod membership;
     pub(crate) mod messages;
+    pub(crate) mod other_servers;
     pub(crate) mod outdated_runs;
     pub(crate) mod saved_state;
     mod support;

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 
 use crate::actor::execution::effects::Release;
 use crate::actor::execution::run_context::RunContext;
+use crate::actor::tasks::PreparedCopy;
 use crate::actor::tasks::TaskFailure;
 use crate::actor::{Actor, Background, HandleStream, Lists, Recipient, Table, TableRef, Task};
 use crate::for_actors::request_keys::KeyDeletion;
@@ -177,11 +178,13 @@ impl<A: Actor> ActorContext<A> {
         self.run.task.as_ref()?.failure()
     }
 
-    /// In [`attempt_failed`](Task::attempt_failed), takes a copy of the input that [`prepare_attempt`](Task::prepare_attempt) has filled from
-    /// the same state as that of the failed attempt. Use it to tell whether the failure is about settings that have been replaced since.
+    /// In [`attempt_failed`](Task::attempt_failed), takes a copy of the input that [`prepare_attempt`](Task::prepare_attempt) has filled for
+    /// the failed attempt. Use it to tell whether the failure is about settings that have been replaced since.
+    ///
+    /// The type must say how its input is copied, with [`Task::PREPARED_COPY`]. Otherwise `cargo build` fails, and names the line to add.
     ///
     /// The copy is only in memory. So it is `None` if the attempt has failed in an earlier run of the actor. It is also `None` in any other
-    /// handler, if the task is not a `T`, when it has been taken, and if [`Task::PREPARED_COPY`] asks for no copy.
+    /// handler, if the task is not a `T`, and when it has been taken.
     ///
     /// # Example
     /// ```
@@ -191,6 +194,13 @@ impl<A: Actor> ActorContext<A> {
     /// # is_current }
     /// ```
     pub fn take_prepared_input<T: Task<A>>(&self) -> Option<T> {
+        const {
+            assert!(
+                matches!(T::PREPARED_COPY, PreparedCopy::With(_)),
+                "take_prepared_input needs a copy of the input: derive Clone for the task, and add this line to its `impl Task`: \
+                 const PREPARED_COPY: haulout::tasks::PreparedCopy<Self> = haulout::tasks::PreparedCopy::With(Self::clone);"
+            );
+        }
         let task = self.run.task.as_ref().filter(|task| task.task_type.name == T::NAME && task.failure().is_some())?;
         task.take_prepared_copy()?.downcast().ok().map(|input| *input)
     }

@@ -2,7 +2,7 @@
 //!
 //! Generic code is compiled again in the user's crate, for each actor and request. So only these few lines are generic.
 
-use std::any::Any;
+use std::any::{Any, type_name};
 use std::pin::Pin;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::confirmation::Confirmation;
+use super::panics::guarded;
 use super::run_context::RunContext;
 use crate::actor::api::streams::{AnySubscriber, Subscriber};
 use crate::actor::tasks::Outcome;
@@ -43,11 +44,29 @@ impl<A: Actor> AnyContext for ReadContext<A> {
 /// What a handler has returned.
 pub(in crate::actor) trait AnyReply: Send {
     fn encode(&self) -> Result<Bytes, String>;
+
+    fn type_name(&self) -> &'static str;
 }
+
+impl dyn AnyReply {
+    /// Whether the reply says nothing but that its handler has succeeded: `()`, another type without data, or `Ok(())`.
+    pub(in crate::actor) fn is_bare_success(&self) -> bool {
+        // The type is needed too, because the `Ok(None)` of a lookup has the same encoding.
+        let is_ok = || guarded(|| self.encode()).is_ok_and(|encoded| encoded.is_ok_and(|bytes| bytes == ENCODED_OK));
+        size_of_val(self) == 0 || (self.type_name().starts_with("core::result::Result<(), ") && is_ok())
+    }
+}
+
+/// The encoding of `Ok(())`.
+const ENCODED_OK: &[u8] = b"\x81\xa2Ok\xc0";
 
 impl<T: Serialize + DeserializeOwned + Send> AnyReply for T {
     fn encode(&self) -> Result<Bytes, String> {
         write_reply(self)
+    }
+
+    fn type_name(&self) -> &'static str {
+        type_name::<T>()
     }
 }
 

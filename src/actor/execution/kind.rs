@@ -11,13 +11,14 @@ use std::time::Duration;
 use tracing::warn;
 
 use super::actor_type::ActorType;
-use crate::ChildId;
 use crate::actor::tasks::{Listings, TaskType};
+use crate::for_actors::unknown_fields::{Merged, Names};
 use crate::for_actors::{Tickets, Timetable};
+use crate::{ChildContext, ChildId};
 
-/// The most fields that are reported for a kind, and the most characters of each. They may be the keys of a map.
+/// The most fields that are reported for a kind, and that an error names. They may be the keys of a map.
 const FIELDS_MAX: usize = 64;
-const NAME_CHARS_MAX: usize = 64;
+const NAMED_MAX: usize = 8;
 
 /// The type of one kind of actor, the shared parts of its tasks, and flags for what its runs have met so far.
 pub(in crate::actor) struct KindState {
@@ -67,11 +68,40 @@ impl KindState {
         }
     }
 
-    /// Logs that a save drops a field of the loaded state, the first time that this happens to the field.
-    pub(super) fn report_dropped(&self, field: &str) {
-        let field: String = field.chars().take(NAME_CHARS_MAX).collect();
+    /// Reports the unknown fields that a new state, or a new row of this table, drops or would lose. The error is for its handler.
+    pub(in crate::actor) fn report_merge(
+        &self,
+        child: &ChildContext,
+        table: Option<&'static str>,
+        merged: Result<Merged, Names>,
+    ) -> Result<Merged, String> {
+        let blocking = match merged {
+            Ok(merged) => {
+                for field in merged.dropped.iter() {
+                    self.report_dropped(field);
+                }
+                return Ok(merged);
+            }
+            Err(blocking) => blocking,
+        };
+        for field in blocking.iter().take(FIELDS_MAX) {
+            child.note_blocking_field(self.actor.kind, table, field);
+        }
+        let names = Vec::from_iter(blocking.iter().take(NAMED_MAX).map(|field| format!("{field:?}"))).join(", ");
+        let (what, other_remedy) = match table {
+            Some(_) => ("it", "delete the row before the put"),
+            None => ("the request was undone, because it", "raise the actor's VERSION"),
+        };
+        Err(format!(
+            "{what} changes a value whose saved form has a field that this version does not know ({names}): deploy a version that has \
+             the field; to drop the field instead, declare it with #[serde(default, skip_serializing)], or {other_remedy}"
+        ))
+    }
+
+    /// Logs that a save drops a field that 0.1.9 or earlier has saved, the first time that this happens to the field.
+    fn report_dropped(&self, field: &str) {
         let mut known = self.dropped_fields.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.len() < FIELDS_MAX && known.insert(field.clone()) {
+        if known.len() < FIELDS_MAX && known.insert(field.to_owned()) {
             drop(known);
             warn!(
                 target: "haulout::scope", kind = self.actor.kind, ?field,

@@ -6,14 +6,19 @@
 //! Two things could still go wrong in the next run. It might not be able to deserialize the state, so a changed state is read back before
 //! its commit (H8). And it might load another value than this run has shown to callers, if a default or a migration uses the clock or a
 //! random number. So a load reads twice, and a state that is *unstable* in that way is saved before the first handler (H9).
+//!
+//! The saved state may have fields that the type does not know, for example after a rollback. Each save keeps them, or is refused (H11).
 
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::effects::Effects;
 use super::erased::AnyState;
 use super::kind::KindState;
 use super::panics::guarded;
 use crate::for_actors::store_only;
+use crate::for_actors::unknown_fields::{Format, Merged, Saved, UnknownFields};
 use crate::messages::EncodedState;
 use crate::{BoxError, ChildContext};
 
@@ -34,8 +39,10 @@ pub(super) enum Write {
 /// The state between two handlers.
 pub(super) struct Snapshot {
     encoded: EncodedState,
-    /// Whether the store has a state, or is about to. An actor that keeps its `Default` and sets no alarm takes no row.
+    /// Whether the store has a state, or is about to. An actor that is only read takes no row.
     is_stored: bool,
+    /// The saved fields that the actor's type does not know.
+    unknown: Option<Box<UnknownFields>>,
 }
 
 /// The value that handlers get, and what is needed to compare and restore it.
@@ -46,9 +53,6 @@ pub(super) struct State {
     last: Snapshot,
     /// What has to be saved before the next handler, because the next run would load another value (H9).
     unstable: Option<Box<EncodedState>>,
-    /// The saved fields that the actor's type does not have. They are logged when a save drops them, because a newer version may need them.
-    #[allow(clippy::box_collection, reason = "every idle actor has this field, and nearly none a value")]
-    unknown_fields: Option<Box<Vec<String>>>,
 }
 
 impl State {
@@ -62,8 +66,8 @@ impl State {
         let value = child.load_as((actor.state_type)(), read).await?;
         let value = value.unwrap_or_else(actor.default);
 
-        let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some() };
-        let mut state = State { value, child: child.clone(), kind, last, unstable: None, unknown_fields: None };
+        let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some(), unknown: None };
+        let mut state = State { value, child: child.clone(), kind, last, unstable: None };
         match saved {
             Some(saved) => state.compare_with(&saved)?,
             None => state.compare_defaults()?,
@@ -74,56 +78,58 @@ impl State {
     /// Finds out whether the `Default` that the actor now has would differ in the next run (H9).
     fn compare_defaults(&mut self) -> Result<(), BoxError> {
         let second = (self.kind.actor.default)().encode(&self.child)?;
-        let is_stable = second.is_read_like(&self.last.encoded, None);
-        self.unstable =
-            if is_stable { None } else { Some(Box::new(self.last.encoded.with_version(self.kind.actor.version)?)) };
+        self.unstable = None;
+        if !second.is_read_like(&self.last.encoded, None) {
+            self.note_unstable()?;
+        }
         Ok(())
     }
 
-    /// Finds out what reading the saved state has dropped, and whether it has added something that would differ in the next run (H9).
-    fn compare_with(&mut self, saved: &EncodedState) -> Result<(), BoxError> {
+    /// Finds out what reading the saved state has ignored, and whether it has added something that would differ in the next run (H9).
+    fn compare_with(&mut self, stored: &EncodedState) -> Result<(), BoxError> {
         store_only!();
-        let first = &self.last.encoded;
-        let is_migrated = saved.version() != self.kind.actor.version;
-        // The usual case: reading has neither added nor dropped anything, so no second reading is needed.
-        if !is_migrated && saved.is_like(first) {
-            return Ok(());
+        let first = self.last.encoded.clone();
+        if stored.version() != self.kind.actor.version {
+            let second = self.kind.actor.read(stored)?.encode(&self.child)?;
+            return if first.is_like(&second) { Ok(()) } else { self.note_unstable() };
         }
 
-        let second = self.kind.actor.read(saved)?.encode(&self.child)?;
-        if is_migrated {
-            self.unstable = if first.is_like(&second) {
-                None
-            } else {
-                Some(Box::new(first.with_version(self.kind.actor.version)?))
-            };
+        let saved = Saved::new(Format::MessagePack, stored.value());
+        // The usual case: reading has neither added nor ignored anything, so no second reading is needed.
+        if EncodedState(saved.bytes.clone()).is_like(&first) {
             return Ok(());
         }
+        let unknown = UnknownFields::find(Format::MessagePack, &saved, &first.value(), &|bytes| self.reread(bytes));
+        self.last.unknown = unknown.map(Box::new);
+        let second = self.kind.actor.read(stored)?.encode(&self.child)?;
+        if first.is_read_like(&second, Some(stored)) { Ok(()) } else { self.note_unstable() }
+    }
 
-        let unknown_fields = saved.fields_dropped_by(first);
-        self.unknown_fields = (!unknown_fields.is_empty()).then(|| Box::new(unknown_fields));
-        if !first.is_read_like(&second, Some(saved)) {
-            // The new fields are added to the saved state, so that this save keeps the unknown ones too. Such a merge can go wrong, for
-            // example with the old and the new name of one field, so it is only used if it reads back as the same value.
-            let reads_the_same = |merged: &EncodedState| {
-                let Ok(value) = (self.kind.actor.decode)(merged) else { return false };
-                value.encode(&self.child).is_ok_and(|again| again.is_like(first))
-            };
-            let merged = saved.with_fields_added_by(first).filter(reads_the_same);
-            let to_save = merged.as_ref().unwrap_or(first);
-            self.unstable = Some(Box::new(to_save.with_version(self.kind.actor.version)?));
-            if merged.is_none() {
-                self.report_dropped_fields();
-            }
-        }
+    /// Has the state saved before the next handler.
+    fn note_unstable(&mut self) -> Result<(), BoxError> {
+        let (to_save, unknown) = self.to_save(&self.last.encoded)?;
+        self.unstable = Some(Box::new(to_save));
+        self.last.unknown = unknown;
         Ok(())
     }
 
-    fn report_dropped_fields(&mut self) {
-        let Some(fields) = self.unknown_fields.take() else { return };
-        for field in *fields {
-            self.kind.report_dropped(&field);
-        }
+    /// Deserializes a value as the actor's type, and serializes it again.
+    fn reread(&self, value: &[u8]) -> Option<Bytes> {
+        let state = EncodedState(Bytes::copy_from_slice(value));
+        let reread = guarded(|| (self.kind.actor.decode)(&state).ok()?.encode(&self.child).ok());
+        Some(reread.ok()??.value())
+    }
+
+    /// Returns the form in which a new state is saved, with its version and the unknown fields. Also returns those fields for the next save.
+    fn to_save(&self, new: &EncodedState) -> Result<(EncodedState, Option<Box<UnknownFields>>), String> {
+        store_only!();
+        let merged = match &self.last.unknown {
+            Some(unknown) => unknown.carry_over(&new.value(), &|bytes| self.reread(bytes)),
+            None => Ok(Merged::without_unknown(Format::MessagePack, new.value())),
+        };
+        let Merged { bytes, unknown, .. } = self.kind.report_merge(&self.child, None, merged)?;
+        let versioned = EncodedState(bytes).with_version(self.kind.actor.version).map_err(|error| error.to_string())?;
+        Ok((versioned, unknown.map(Box::new)))
     }
 
     /// Returns the state as the last handler has left it.
@@ -158,7 +164,7 @@ impl State {
             return Ok(Write::Keep);
         }
 
-        let versioned = encoded.with_version(self.kind.actor.version).map_err(|error| error.to_string())?;
+        let (versioned, unknown) = self.to_save(&encoded)?;
         // Reading a large state back is slow, so that is left until the commit, and done once for all handlers that share it.
         let is_checked = is_final || encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
         if is_checked && let Err(why) = self.kind.actor.check(&encoded) {
@@ -166,8 +172,7 @@ impl State {
             return Err(why);
         }
 
-        let before = std::mem::replace(&mut self.last, Snapshot { encoded, is_stored: true });
-        self.report_dropped_fields();
+        let before = std::mem::replace(&mut self.last, Snapshot { encoded, is_stored: true, unknown });
         Ok(if is_checked { Write::Save(versioned) } else { Write::Unchecked(versioned, Box::new(before)) })
     }
 
@@ -178,13 +183,12 @@ impl State {
     /// Resets the state to its default, as the next run would find it.
     fn delete(&mut self) -> Result<Write, String> {
         self.value = (self.kind.actor.default)();
-        let after = Snapshot { encoded: self.encode()?, is_stored: false };
+        let after = Snapshot { encoded: self.encode()?, is_stored: false, unknown: None };
         let before = std::mem::replace(&mut self.last, after);
         if let Err(error) = self.compare_defaults() {
             self.last = before;
             return Err(error.to_string());
         }
-        self.unknown_fields = None;
         Ok(Write::Delete)
     }
 

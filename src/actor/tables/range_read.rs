@@ -9,6 +9,7 @@ use std::pin::Pin;
 
 use serde::de::DeserializeOwned;
 
+use super::read_rows::Reread;
 use super::{Table, TableError, TableKey, Tables};
 use crate::for_actors::rows::Range;
 
@@ -22,11 +23,12 @@ pub struct Rows<'a, K, V> {
     table: Table<K, V>,
     range: Range,
     limit: usize,
+    reread: Reread,
 }
 
 impl<'a, K, V> Rows<'a, K, V> {
-    pub(super) fn new(tables: &'a Tables, table: Table<K, V>, range: Range) -> Self {
-        Rows { tables, table, range, limit: usize::MAX }
+    pub(super) fn new(tables: &'a Tables, table: Table<K, V>, range: Range, reread: Reread) -> Self {
+        Rows { tables, table, range, limit: usize::MAX, reread }
     }
 
     /// Reverses the order, so that the highest key comes first. Default: the lowest.
@@ -48,9 +50,12 @@ impl<'a, K: TableKey + 'a, V: DeserializeOwned + 'a> IntoFuture for Rows<'a, K, 
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send + 'a>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let Rows { tables, table, range, limit } = self;
+        let Rows { tables, table, range, limit, reread } = self;
         Box::pin(async move {
             let rows = tables.read(table.name, range, limit).await?;
+            for (key, value) in &rows {
+                tables.note_read(table.name, key, value, reread);
+            }
             rows.iter().map(|(key, value)| table.decode(key, value)).collect()
         })
     }

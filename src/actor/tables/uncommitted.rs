@@ -12,11 +12,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
+use super::read_rows::{self, ReadRows, Reread};
 use super::{DeletedRows, TableError};
 use crate::actor::execution::kind::KindState;
 use crate::for_actors::request_keys::{KeyDeletion, RecordedCall, RequestKey};
 use crate::for_actors::rows::{
-    COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, Found, PAGE_ROWS_MAX, Query, Range, RowChanges, TableChanges,
+    COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, Found, KEY_BYTES_MAX, PAGE_ROWS_MAX, Query, Range, RowChanges,
+    TableChanges, VALUE_BYTES_MAX,
 };
 use crate::for_actors::{from_system_time, store_only};
 use crate::{ChildContext, LoadError, StoreError};
@@ -67,6 +69,7 @@ impl Draft {
 #[derive(Default)]
 struct Inner {
     draft: Option<Box<Draft>>,
+    read_rows: ReadRows,
     /// The changes of earlier handlers that are not committed yet, the oldest first.
     layers: VecDeque<Arc<RowChanges>>,
     /// Whether the store may still have rows of a deleted actor with this key. A store that 0.1.2 has written to can have rows
@@ -101,8 +104,50 @@ impl Tables {
         self.kind.note_tables();
     }
 
+    /// Remembers a row that the handler has read.
+    pub(super) fn note_read(&self, table: &'static str, key: &Bytes, value: &Bytes, reread: Reread) {
+        store_only!();
+        let is_full = self.lock().read_rows.is_full();
+        if !is_full || read_rows::unknown_fields(value, reread).is_some() {
+            self.lock().read_rows.insert(table, key.clone(), value.clone());
+        }
+    }
+
+    /// Adds a put to the draft, or makes the handler fail.
+    pub(super) fn put(&self, table: &'static str, key: Bytes, value: Result<Vec<u8>, String>, reread: Reread) {
+        store_only!();
+        let value = value.and_then(|value| self.value_to_store(table, &key, value.into(), reread));
+        self.write(table, value.map(|value| (key, Some(value))));
+    }
+
+    /// Returns a new value with the unknown fields of the row that the handler has read, or why the value is refused.
+    fn value_to_store(&self, table: &'static str, key: &Bytes, new: Bytes, reread: Reread) -> Result<Bytes, String> {
+        if key.len() > KEY_BYTES_MAX {
+            return Err(format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len()));
+        }
+        let stored = self.lock().read_rows.remove(table, key);
+        let merged = read_rows::merge(stored.as_ref(), new, reread);
+        let merged = self.kind.report_merge(&self.child, Some(table), merged)?;
+        let length = merged.bytes.trim_ascii_end().len();
+        if length > VALUE_BYTES_MAX {
+            return Err(format!("its value has {length} bytes, and the limit is {VALUE_BYTES_MAX}"));
+        }
+        // A value of exactly the limit has no room for the space that marks it.
+        let value = merged.bytes.slice(..merged.bytes.len().min(VALUE_BYTES_MAX));
+        // The handler may put the row again.
+        if merged.unknown.is_some() {
+            self.lock().read_rows.insert(table, key.clone(), value.clone());
+        }
+        Ok(value)
+    }
+
+    pub(super) fn delete(&self, table: &str, key: Bytes) {
+        self.lock().read_rows.remove(table, &key);
+        self.write(table, Ok((key, None)));
+    }
+
     /// Adds a put or a delete to the draft, or makes the handler fail for this reason.
-    pub(super) fn write(&self, table: &str, row: Result<(Bytes, Option<Bytes>), String>) {
+    fn write(&self, table: &str, row: Result<(Bytes, Option<Bytes>), String>) {
         store_only!();
         let mut inner = self.lock();
         let draft = inner.draft.get_or_insert_default();
@@ -120,6 +165,7 @@ impl Tables {
     }
 
     pub(super) fn clear(&self, table: &str) {
+        self.lock().read_rows.clear(table);
         if let Some(changes) = self.lock().draft.get_or_insert_default().admit(table, 0) {
             *changes = TableChanges { clears: true, ..TableChanges::default() };
         }
@@ -144,6 +190,7 @@ impl Tables {
     /// rows.
     pub(in crate::actor) fn take_draft(&self, deletes: bool) -> Option<Box<Draft>> {
         let mut inner = self.lock();
+        inner.read_rows = ReadRows::default();
         let may_drop = (deletes || inner.owes_drop) && self.kind.has_tables();
         match inner.draft.take() {
             None if may_drop => Some(Box::default()),
@@ -358,6 +405,7 @@ impl Tables {
             if let Some(changes) = draft.admit(table, key.len()) {
                 changes.rows.insert(key.clone(), None);
             }
+            inner.read_rows.remove(table, key);
             count += 1;
         }
         Ok(DeletedRows { count, has_more: count < rows.len() || bytes > RANGE_BYTES_MAX })

@@ -60,13 +60,8 @@ fn prepare_attempt<A: Actor, T: Task<A>>(actor: &dyn Any, input: &mut dyn Any) -
     LAST_DEFAULT.get() != Some(TypeId::of::<(A, T)>())
 }
 
-fn copy_prepared<A: Actor, T: Task<A>>(actor: &dyn Any, prepared: &dyn Any, task: &LiveTask) -> Option<Input> {
+fn copy_prepared<A: Actor, T: Task<A>>(prepared: &dyn Any) -> Option<Input> {
     match T::PREPARED_COPY {
-        PreparedCopy::PrepareAgain => {
-            let mut copy = task.decode_input()?;
-            prepare_attempt::<A, T>(actor, &mut *copy);
-            Some(copy)
-        }
         PreparedCopy::With(copy) => Some(Box::new(copy(prepared.downcast_ref().expect(OWN_TYPES)))),
         PreparedCopy::None => None,
     }

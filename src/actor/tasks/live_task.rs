@@ -54,8 +54,8 @@ pub(in crate::actor) struct TaskCode {
     pub(super) limits_for: fn(&dyn Any) -> TaskLimits,
     /// Takes the actor's state and the input. Returns whether the type has a function of its own.
     pub(super) prepare_attempt: fn(&dyn Any, &mut dyn Any) -> bool,
-    /// Takes the actor's state and a prepared input. Returns the copy for `attempt_failed`.
-    pub(super) copy_prepared: fn(&dyn Any, &dyn Any, &LiveTask) -> Option<Input>,
+    /// Takes a prepared input. Returns the copy for `attempt_failed`.
+    pub(super) copy_prepared: fn(&dyn Any) -> Option<Input>,
     /// Whether the type implements `attempt_failed`.
     pub(super) has_attempt_failed: fn() -> bool,
 }

@@ -3,8 +3,8 @@
 /// How the copy is made that [`take_prepared_input`](crate::actor::ActorContext::take_prepared_input) returns: the value of
 /// [`Task::PREPARED_COPY`](super::Task::PREPARED_COPY).
 ///
-/// An attempt consumes its input, so the copy is made before each attempt, and kept in memory meanwhile. This matters only for a type that
-/// implements both `prepare_attempt` and `attempt_failed`.
+/// An attempt consumes its input, so the copy is made before each attempt, and kept in memory meanwhile. A type needs a copy only if its
+/// `attempt_failed` calls `take_prepared_input`.
 ///
 /// # Example
 /// ```
@@ -28,10 +28,8 @@
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum PreparedCopy<T> {
-    /// `prepare_attempt` is called a second time, with the same state. This is the default, and suits a function that only reads the state.
-    PrepareAgain,
     /// This function makes the copy, usually `Self::clone`. A panic in it counts as one of `prepare_attempt`.
     With(fn(&T) -> T),
-    /// No copy is made, and `take_prepared_input` returns `None`.
+    /// No copy is made. This is the default. A call of `take_prepared_input` for such a type does not compile.
     None,
 }

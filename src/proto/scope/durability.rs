@@ -11,8 +11,8 @@
 //! - `merge` takes rows from the store into the table, and `compare` does that for all children.
 //! - `backfill` stores what members without a store have changed.
 //! - `session` renews the lease and changes locks, and `closing` ends the session of a leaving node.
-//! - `status` decides whether this node may use its store, and reports on it. `other_server` detects a copy of the database, and
-//!   `loopback` a replica that other hosts can't reach.
+//! - `status` decides whether this node may use its store, and reports on it. `other_server` keeps it from committing to a copy of
+//!   the database, and `loopback` detects a replica that other hosts can't reach.
 //! - `waking` wakes the receivers of durable messages, and moves those from outside.
 //!
 //! Codes such as (D2) name the rules in `docs/internals/store.md`.
@@ -68,6 +68,8 @@ pub(crate) struct DurabilityState {
     comparisons: Comparisons,
     backfill: Backfill,
     status: Status,
+    /// Whether the last flush has held the requests back for the proof of this node's server.
+    awaits_proof: bool,
     /// `None` until this node leaves and its last run has ended.
     closing: Option<Closing>,
     /// The position in the table at which the search goes on for locks that a restore has brought back.
@@ -87,10 +89,18 @@ impl DurabilityState {
             comparisons: Comparisons::default(),
             backfill: Backfill::default(),
             status: Status::new(setup.id),
+            awaits_proof: false,
             closing: None,
             locks_checked: 0,
             timer: None,
         }
+    }
+
+    /// Returns why a message from outside must not be written to this node's store now.
+    #[cfg(feature = "runtime")]
+    pub(super) fn objection(&self, store: &StoreState, now: Time) -> Option<StoreError> {
+        let for_proof = || self.awaits_proof.then(|| store.lease.channel.error(now));
+        self.status.refusal().cloned().or_else(for_proof)
     }
 }
 
@@ -166,6 +176,7 @@ impl Durability<'_> {
     /// Acts on what the last input has changed. The caller reconciles afterwards.
     pub(crate) fn advance(&mut self, cx: &mut Context) {
         store_only!();
+        self.seek_proof(cx, self.sync.is_settled());
         self.check_lease(cx);
         self.note_changes(cx);
         self.take_commands(cx);
@@ -177,7 +188,7 @@ impl Durability<'_> {
         self.publish_loading_kinds(cx);
         self.check_ready(cx);
 
-        // This node has the wrong store and sends it nothing, so its runs would otherwise wait for ever (M3).
+        // This node has the wrong store or server and sends it nothing, so its runs would otherwise wait for ever (M3, M5).
         if let Some(refusal) = self.state.status.refusal() {
             self.store.reads.refuse_all(cx, refusal);
             self.store.token_checks.refuse_all(cx, refusal);
@@ -219,6 +230,8 @@ impl Durability<'_> {
         } else if self.store.token_checks.channel.awaits(ticket) {
             let findings = self.store.token_checks.handle(cx, &mut self.store.saves, result);
             self.runner().handle_findings(cx, findings);
+        } else if self.store.notices.channel.awaits(ticket) {
+            self.store.notices.handle(cx, self.table, &mut self.store.saves, result);
         } else if self.store.reads.channels().any(|channel| channel.awaits(ticket)) {
             let findings = self.store.reads.handle(cx, &mut self.store.saves, ticket, result);
             self.runner().handle_findings(cx, findings);
@@ -260,15 +273,16 @@ impl Durability<'_> {
         self.release_replies(cx);
         self.advance_deletions(cx);
 
-        let may_use_store = self.state.status.refusal().is_none();
         let mut session = None;
-        if may_use_store {
+        if self.state.status.may_renew() {
             self.send_session(cx);
             session = self.session_deadline();
         }
 
         // Records must not reach a database that may turn out to be another than the cluster's.
-        let may_send = may_use_store && self.state.status.knows_id();
+        self.state.awaits_proof = self.awaits_proof(cx);
+        let may_send =
+            self.state.status.refusal().is_none() && self.state.status.knows_id() && !self.state.awaits_proof;
         let may_poll = self.may_poll(cx);
         // A run that has loaded must know the store's time, so loads wait for the first poll (A9).
         let may_load = !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock);
@@ -290,6 +304,7 @@ impl Durability<'_> {
             self.store.reads.send(cx, self.table.scope(), &self.store.saves);
             self.store.token_checks.send(cx, self.table.scope());
             self.store.token_checks.expire(cx);
+            self.store.notices.send(cx, self.table, &self.store.saves);
         }
         if may_send && may_load {
             self.store.splits.advance(cx, self.table, &mut self.store.saves);
@@ -312,6 +327,7 @@ impl Durability<'_> {
             store.sweeps.as_ref().and_then(Sweeps::deadline),
             store.reads.deadline(),
             store.token_checks.deadline(cx.now()),
+            store.notices.channel.deadline(None),
             if may_load { store.splits.deadline(&store.saves) } else { None },
         ];
         let others = [

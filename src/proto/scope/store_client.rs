@@ -9,7 +9,8 @@
 //! - `lease` and `locks`: the session, and the locks of exclusive children.
 //! - `journal`: the changes of children that the store has not confirmed.
 //! - `saves` and `reads`: the states and tables of runs. `health` tracks whether loads and saves work.
-//! - `token_checks`: whether a run that commits nothing still has its token. `splits` decides when to verify the tokens of all runs.
+//! - `token_checks`: whether a run that commits nothing still has its token. `splits` and `notices` decide when to verify the
+//!   tokens of all runs.
 //! - `wakes` and `message_mover`: the delivery of durable messages.
 //! - `sweeps`: the removal of data that is no longer needed.
 //!
@@ -26,6 +27,7 @@ mod journal;
 mod lease;
 mod locks;
 mod message_mover;
+mod notices;
 mod reads;
 mod saves;
 mod splits;
@@ -39,6 +41,7 @@ pub(super) use journal::Journal;
 pub(super) use lease::{Lease, Strangers};
 pub(super) use locks::Locks;
 pub(super) use message_mover::Outside;
+pub(super) use notices::Notices;
 pub(super) use reads::Reads;
 pub(super) use saves::{Action, DoneCommit, Findings, Saves};
 pub(super) use splits::Splits;
@@ -58,6 +61,7 @@ pub(crate) struct StoreState {
     pub(super) reads: Reads,
     pub(super) token_checks: TokenChecks,
     pub(super) splits: Splits,
+    pub(super) notices: Notices,
     /// `None` unless this node has actors or accepts messages from outside.
     pub(super) sweeps: Option<Sweeps>,
     /// `None` unless this node accepts messages from outside.
@@ -78,6 +82,7 @@ impl StoreState {
             reads: Reads::new(setup.lease),
             token_checks: TokenChecks::default(),
             splits: Splits::new(setup.lease),
+            notices: Notices::default(),
             sweeps: None,
             outside: None,
             loading_kinds: OrdSet::new(),
@@ -91,7 +96,8 @@ impl StoreState {
             self.sweeps.as_ref().map(|sweeps| &sweeps.channel),
             self.outside.as_ref().map(|outside| &outside.channel),
         ];
-        let single = [&self.lease.channel, &self.journal.channel, &self.token_checks.channel].into_iter();
+        let single =
+            [&self.lease.channel, &self.journal.channel, &self.token_checks.channel, &self.notices.channel].into_iter();
         single.chain(self.saves.channels()).chain(self.reads.channels()).chain(optional.into_iter().flatten())
     }
 
@@ -101,7 +107,13 @@ impl StoreState {
             self.sweeps.as_mut().map(|sweeps| &mut sweeps.channel),
             self.outside.as_mut().map(|outside| &mut outside.channel),
         ];
-        let single = [&mut self.lease.channel, &mut self.journal.channel, &mut self.token_checks.channel].into_iter();
+        let single = [
+            &mut self.lease.channel,
+            &mut self.journal.channel,
+            &mut self.token_checks.channel,
+            &mut self.notices.channel,
+        ]
+        .into_iter();
         single.chain(self.saves.channels_mut()).chain(self.reads.channels_mut()).chain(optional.into_iter().flatten())
     }
 }

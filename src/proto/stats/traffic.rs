@@ -85,6 +85,8 @@ impl ScopeMessage {
             | ScopeMessage::Ack(..)
             | ScopeMessage::PutOwned(..)
             | ScopeMessage::DelOwned(..)
+            | ScopeMessage::FindSession
+            | ScopeMessage::SessionFound
             | ScopeMessage::StatusRequest
             | ScopeMessage::Status(_)
             | ScopeMessage::Find(..)

@@ -94,6 +94,26 @@ pub fn take_token<'a>(from: &mut &'a [u8]) -> Option<(Token, &'a [u8])> {
     Some((token, bytes))
 }
 
+/// Appends the shortest header of an array or a map. Other tokens have no header.
+pub fn put_header(to: &mut Vec<u8>, token: Token) {
+    let (fixed, wide, count) = match token {
+        Token::Array(count) => (0x90, 0xdc, count),
+        Token::Map(count) => (0x80, 0xde, count),
+        Token::Scalar | Token::Mark(_) => return,
+    };
+    match u16::try_from(count) {
+        Ok(count @ ..16) => to.push(fixed | count as u8),
+        Ok(count) => {
+            to.push(wide);
+            to.extend(count.to_be_bytes());
+        }
+        Err(_) => {
+            to.push(wide + 1);
+            to.extend((count as u32).to_be_bytes());
+        }
+    }
+}
+
 /// Takes one whole value from the front, without recursion. Returns `None` if it is malformed.
 pub fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     let all = *from;

@@ -150,7 +150,7 @@ pub(in crate::runtime) enum Attempt {
     NotOptedIn,
     /// The attempt has failed, but the message may be stored.
     Failed(Arc<str>),
-    /// The attempt has reached no node.
+    /// The attempt has reached no node that may write to its store.
     Unreached(Arc<str>),
 }
 

@@ -84,7 +84,10 @@ impl Answers<'_> {
     }
 
     async fn store_outside(&self, scope: ScopeId, row: OutsideRow, within: Duration) -> Answer<Attempt> {
-        let queue = self.in_loop(move |access| access.send_queue(scope)).await?.ok_or(NO_STORE)?;
+        let queue = match self.in_loop(move |access| access.send_queue(scope)).await?.ok_or(NO_STORE)? {
+            Ok(queue) => queue,
+            Err(objection) => return Ok(Attempt::Unreached(objection.to_string().into())),
+        };
         let Ok(outcome) = self.0.timers.timeout(within, queue.send(row)).await else {
             let cause = self.cause_of_timeout(scope).await;
             return Ok(Attempt::Failed(cause.to_string().into()));

@@ -343,6 +343,8 @@ impl Supervisor {
     ///   [`Standing`](crate::Standing) for 30 s. The node keeps trying to join, so you can call this method again.
     /// - [`Unavailable::Store`] or [`Unavailable::Loopback`] if the store keeps the node from settling. The node keeps trying in this case
     ///   too.
+    /// - [`Unavailable::OtherCluster`] if the store has this scope only for a cluster with another name
+    /// - [`Unavailable::OtherServer`] if this node reaches another database server than the members
     /// - [`Unavailable::OutdatedMember`] while a member runs a release of haulout before the previous one.
     /// - [`Unavailable::NodeGone`] or [`Unavailable::Leaving`] if the node has left or is leaving.
     ///

@@ -12,7 +12,7 @@ use super::{depth, shapes, values};
 mod parser {
     use serde_json::Value;
 
-    use super::{DeserializeOwned, Serialize};
+    use super::{DeserializeOwned, IgnoredAny, Serialize};
     use crate::proto::wire::json_forms::PlainNumber;
     use crate::runtime::codec::guard::guard;
     use crate::runtime::codec::{budget, depth};
@@ -71,6 +71,18 @@ mod parser {
     pub(crate) fn write<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
         serde_json::to_vec(value).map_err(|error| error.to_string())
     }
+
+    /// Takes the next key or value from the content of a valid object or array. Returns `None` at its end.
+    pub(crate) fn take_value<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
+        let start = from.iter().position(|byte| !b" \t\r\n,:".contains(byte))?;
+        *from = &from[start..];
+        if let [b'}' | b']', ..] = from {
+            return None;
+        }
+        let mut values = serde_json::Deserializer::from_slice(from).into_iter::<IgnoredAny>();
+        values.next()?.ok()?;
+        from.split_off(..values.byte_offset())
+    }
 }
 
 #[cfg(not(feature = "json"))]
@@ -86,9 +98,13 @@ mod parser {
     pub(crate) fn write<T: ?Sized>(_: &T) -> Result<Vec<u8>, String> {
         Err(OFF.into())
     }
+
+    pub(crate) fn take_value<'a>(_: &mut &'a [u8]) -> Option<&'a [u8]> {
+        None
+    }
 }
 
-pub(crate) use parser::{HAS_ARBITRARY_PRECISION, read, write};
+pub(crate) use parser::{HAS_ARBITRARY_PRECISION, read, take_value, write};
 
 /// Encodes a value, unless it would not come back equal or PostgreSQL would refuse it (W7).
 pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
@@ -108,6 +124,13 @@ pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<
     } else {
         Err(format!("it would come back changed; {EXAMPLES}"))
     }
+}
+
+/// Decodes a value as a `T`, and encodes it again. Returns `None` if either fails.
+pub(crate) fn reread<T: Serialize + DeserializeOwned>(json: &[u8]) -> Option<Bytes> {
+    let value: T = read(json).ok()?;
+    let written = values::with_room_for(&value, |_| write(&value)).ok()?;
+    written.ok().map(Bytes::from)
 }
 
 /// Whether text is JSON that both databases take.

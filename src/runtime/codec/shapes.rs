@@ -1,4 +1,4 @@
-//! Compares and merges encoded values without their type, to find out what reading a saved state has dropped or made up.
+//! Compares encoded values without their type, for example to find out what reading a saved state has made up.
 //!
 //! MessagePack does not tell a struct from a map, or a list from a set. So the order of entries never counts, and that of items only
 //! where the caller says so. A *path* is the hash of the keys that lead to a value. All items of an array have the path of the array.
@@ -6,9 +6,8 @@
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::wire::json_forms::with_plain_numbers;
-use crate::proto::wire::values::{EXTENDED, Mark, NIL, Token, take_token, take_value, to_plain};
+use crate::proto::base::ordered::OrdSet;
+use crate::proto::wire::values::{Token, take_token, take_value, to_plain};
 
 /// Deeper values are compared as bytes.
 const DEPTH_MAX: usize = 128;
@@ -46,16 +45,8 @@ fn fingerprint(from: &mut &[u8], path: u64, depth: usize, is_ordered: &dyn Fn(u6
     Some(sum)
 }
 
-/// An entry of a map.
-struct Field<'a> {
-    parent: u64,
-    path: u64,
-    key: &'a [u8],
-    value: &'a [u8],
-}
-
-/// Takes a value from the front, and visits the entries of its maps, the inner ones first.
-fn visit_fields<'a>(from: &mut &'a [u8], parent: u64, depth: usize, visit: &mut dyn FnMut(Field<'a>)) -> Option<()> {
+/// Takes a value from the front, and adds the paths of the entries of its maps.
+fn add_paths(from: &mut &[u8], parent: u64, depth: usize, paths: &mut OrdSet<u64>) -> Option<()> {
     if depth >= DEPTH_MAX {
         return take_value(from).map(drop);
     }
@@ -64,16 +55,14 @@ fn visit_fields<'a>(from: &mut &'a [u8], parent: u64, depth: usize, visit: &mut 
     match token {
         Token::Map(count) => {
             for _ in 0..count {
-                let key = take_value(from)?;
-                let rest = *from;
-                let path = hash(parent, key);
-                visit_fields(from, path, depth + 1, visit)?;
-                visit(Field { parent, path, key, value: &rest[..rest.len() - from.len()] });
+                let path = hash(parent, take_value(from)?);
+                add_paths(from, path, depth + 1, paths)?;
+                paths.insert(path);
             }
         }
         Token::Array(count) => {
             for _ in 0..count {
-                visit_fields(from, parent, depth + 1, visit)?;
+                add_paths(from, parent, depth + 1, paths)?;
             }
         }
         Token::Scalar | Token::Mark(_) => {}
@@ -83,9 +72,7 @@ fn visit_fields<'a>(from: &mut &'a [u8], parent: u64, depth: usize, visit: &mut 
 
 fn paths(mut value: &[u8]) -> OrdSet<u64> {
     let mut paths = OrdSet::from_iter([ROOT]);
-    visit_fields(&mut value, ROOT, 0, &mut |field| {
-        paths.insert(field.path);
-    });
+    add_paths(&mut value, ROOT, 0, &mut paths);
     paths
 }
 
@@ -122,82 +109,6 @@ pub(crate) fn are_read_alike(one: &Bytes, other: &Bytes, saved: Option<&Bytes>) 
     are_equal(one, other, &|path| !known.contains(&path))
 }
 
-/// Returns the names of the fields that a saved value has and its reading lacks. Empty and renamed ones are left out.
-pub(crate) fn dropped_fields(saved: &Bytes, read: &Bytes) -> OrdSet<String> {
-    // The digits of a private number are not a field.
-    let plain = |value: &Bytes| to_plain(with_plain_numbers(value).map_or(value.clone(), |plain| plain.bytes.into()));
-    let saved = plain(saved);
-    let read = plain(read);
-    let before = paths(&saved);
-    let after = paths(&read);
-    let content = |mut field: Field<'_>| (field.parent, fingerprint(&mut field.value, ROOT, 0, &|_| false));
-
-    let mut added = OrdSet::new();
-    visit_fields(&mut &read[..], ROOT, 0, &mut |field| {
-        if !before.contains(&field.path) && before.contains(&field.parent) {
-            added.insert(content(field));
-        }
-    });
-
-    let mut names = OrdSet::new();
-    visit_fields(&mut &saved[..], ROOT, 0, &mut |field| {
-        let is_empty = matches!(field.value, [NIL | 0x80 | 0x90 | 0xa0]);
-        let is_dropped = !after.contains(&field.path) && after.contains(&field.parent);
-        if is_dropped
-            && !is_empty
-            && let Ok(name) = rmp_serde::from_slice::<&str>(field.key)
-            && !added.contains(&content(field))
-        {
-            names.insert(name.to_owned());
-        }
-    });
-    names
-}
-
-/// Returns a saved value, with the fields that only its reading has.
-pub(crate) fn with_added_fields(saved: &[u8], read: &[u8]) -> Option<Bytes> {
-    let old = saved.strip_prefix(&EXTENDED);
-    let new = read.strip_prefix(&EXTENDED);
-    let mut to = if old.or(new).is_some() { EXTENDED.to_vec() } else { Vec::new() };
-    merge(old.unwrap_or(saved), new.unwrap_or(read), 0, &mut to)?;
-    Some(to.into())
-}
-
-fn merge(old: &[u8], new: &[u8], depth: usize, to: &mut Vec<u8>) -> Option<()> {
-    let mut old_rest = old;
-    let mut new_rest = new;
-    let (old_token, head) = take_token(&mut old_rest)?;
-    let (new_token, _) = take_token(&mut new_rest)?;
-    match (old_token, new_token) {
-        _ if depth >= DEPTH_MAX || old == new => to.extend_from_slice(old),
-        (Token::Map(old_count), Token::Map(new_count)) => {
-            let entry = |from: &mut _| Some((take_value(from)?, take_value(from)?));
-            let mut added: OrdMap<_, _> = (0..new_count).map(|_| entry(&mut new_rest)).collect::<Option<_>>()?;
-            let mut kept = Vec::new();
-            for _ in 0..old_count {
-                let (key, old) = entry(&mut old_rest)?;
-                let new = added.remove(&key);
-                kept.push((key, old, new));
-            }
-
-            to.push(0xdf);
-            to.extend(u32::try_from(kept.len() + added.len()).ok()?.to_be_bytes());
-            for (key, old, new) in kept.into_iter().chain(added.iter().map(|(key, new)| (*key, *new, None))) {
-                to.extend_from_slice(key);
-                merge(old, new.unwrap_or(old), depth + 1, to)?;
-            }
-        }
-        (Token::Array(_) | Token::Mark(Mark::Some | Mark::SomeOption), _) if old_token == new_token => {
-            to.extend_from_slice(head);
-            for _ in 0..old_token.values()? {
-                merge(take_value(&mut old_rest)?, take_value(&mut new_rest)?, depth + 1, to)?;
-            }
-        }
-        _ => to.extend_from_slice(old),
-    }
-    Some(())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -209,26 +120,10 @@ mod tests {
     }
 
     #[test]
-    fn only_fields_with_data_that_has_no_new_name_are_dropped() {
-        let saved = json!({"a": 1, "old": [7], "none": null, "lines": [{"b": 1, "tax": 2}], "gone": {"inner": 3}});
-        let read = json!({"a": 1, "new": [7], "lines": [{"b": 1}]});
-        assert_eq!(Vec::from_iter(dropped_fields(&encoded(saved), &encoded(read))), ["gone", "tax"]);
-    }
-
-    #[test]
     fn order_counts_only_in_arrays_that_were_not_saved() {
         let [one, other] = [[1, 2], [2, 1]].map(|items| encoded(json!({"a": items})));
         assert!(are_alike(&one, &other) && are_read_alike(&one, &other, Some(&one)));
         assert!(!are_read_alike(&one, &other, Some(&encoded(json!({})))) && !are_read_alike(&one, &other, None));
         assert!(!are_alike(&encoded(json!({"a": 1, "b": 2})), &encoded(json!({"a": 2, "b": 1}))));
-    }
-
-    #[test]
-    fn added_fields_join_the_unknown_ones() {
-        let saved = encoded(json!({"unknown": 1, "lines": [{"a": 1, "tax": 2}, {"a": 2}]}));
-        let read = encoded(json!({"code": 9, "lines": [{"a": 1, "id": 5}, {"a": 2, "id": 6}]}));
-        let merged: Value = rmp_serde::from_slice(&with_added_fields(&saved, &read).unwrap()).unwrap();
-        assert_eq!(merged, json!({"unknown": 1, "code": 9, "lines": [{"a": 1, "tax": 2, "id": 5}, {"a": 2, "id": 6}]}));
-        assert_eq!(with_added_fields(&saved[..9], &read), None);
     }
 }

@@ -167,8 +167,10 @@ impl<'a> LoopAccess<'a> {
         self.0.stores.messages(scope)
     }
 
-    pub(crate) fn send_queue(self, scope: ScopeId) -> Option<Arc<SendQueue>> {
-        self.0.stores.send_queue(scope)
+    /// Returns `None` if the scope has no store, and an error while this node must not write to its store.
+    pub(crate) fn send_queue(self, scope: ScopeId) -> Option<Result<Arc<SendQueue>, crate::StoreError>> {
+        let queue = self.0.stores.send_queue(scope)?;
+        Some(self.0.node.read().store_objection(scope).map_or(Ok(queue), Err))
     }
 
     pub(crate) fn awaited_rate(self, scope: ScopeId, id: &ChildId) -> Option<Arc<str>> {

@@ -12,7 +12,7 @@ use crate::runtime::net::connections::{Ending, Inbound};
 use crate::runtime::net::shortage::is_shortage;
 use crate::runtime::observe::history::Note;
 use crate::runtime::rpc::LoopRequest;
-use crate::runtime::store::{ScopeName, Store};
+use crate::runtime::store::Store;
 use crate::runtime::system::clock::DueTimer;
 
 /// How many inputs of each kind are handled before the outputs are drained: enough that one datagram carries many messages of a burst, and
@@ -172,8 +172,8 @@ impl Driver {
         let store_setup = store.as_ref().map(Store::setup);
 
         if new {
-            let name = ScopeName { cluster: self.config.cluster.as_str().into(), scope: setup.name.as_str().into() };
             if let Some(store) = store {
+                let name = store.scope_of_node(&self.config.cluster, &setup.name);
                 self.stores.add(name, store, has_messages, accepted.is_some(), retention);
             }
             self.histories.add_scope(parts.name.clone());

@@ -7,6 +7,7 @@ use crate::proto::rpc::InboxLoad;
 use crate::proto::store::messages::to_system_time;
 use crate::proto::{RunId, ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::child::kinds::CheckState;
+use crate::runtime::observe::handlers::Reading;
 use crate::runtime::observe::series::{self, HEAVIEST_MAX, QUARANTINED_MAX, Series};
 use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::tasks::{Clocks, STORED_MAX};
@@ -184,14 +185,17 @@ impl Driver {
         }
 
         let unready = lock(&self.dispatcher.unready_rollouts).get(&scope).cloned();
+        let reading = Reading { node: self.name.clone(), now: self.clock.now(), wall: now };
         let observations = Observations {
+            blocking_fields: lock(&self.dispatcher.handlers.blocking_fields).current(&reading, scope),
             lost: lost.collect(),
             refused: refused.collect(),
             behind_count: behind.len(),
             behind: behind.into_iter().take(NAMED_MAX).map(|load| load.on(&self.name)).collect(),
             store_failing_since: health.store_failing_since,
             lost_commits: health.lost_commits.current(now).cloned(),
-            server_choice: self.stores.server_choice(scope),
+            server_choice: self.stores.findings(scope).and_then(|findings| findings.server_choice()),
+            exposure: self.stores.findings(scope).and_then(|findings| findings.exposure()),
             hung: hung.into_iter().map(with_start).collect(),
             children_max: Some(stats.children_max),
             rollout_waiters: if unready.is_some() { node.permit_waiters(scope) } else { 0 },

@@ -13,7 +13,7 @@ use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::state::store_use::SharedStore;
 use crate::runtime::observe::histogram::{Durations, Histogram};
 use crate::runtime::store::send_queue::SendQueue;
-use crate::runtime::store::{PendingMessages, Request, SavedStates, ScopeName, Store};
+use crate::runtime::store::{Findings, PendingMessages, Request, SavedStates, ScopeName, Store};
 use crate::runtime::system::clock::Clock;
 
 /// What a store reports about the request with a ticket.
@@ -93,8 +93,8 @@ impl Stores {
         self.scopes.get(&scope).map(|scope| scope.sends.clone())
     }
 
-    pub(super) fn server_choice(&self, scope: ScopeId) -> Option<Arc<str>> {
-        self.scopes.get(&scope)?.store.server_choice()
+    pub(super) fn findings(&self, scope: ScopeId) -> Option<&Findings> {
+        self.scopes.get(&scope).map(|scope| scope.store.findings())
     }
 
     pub(super) fn durations(&self) -> Durations {

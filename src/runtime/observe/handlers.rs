@@ -2,12 +2,14 @@
 //!
 //! Children write all of it, and the protocol loop and operators read it. No lock here is held while user code runs.
 
+pub(crate) mod blocking_fields;
 pub(crate) mod counters;
 pub(crate) mod running;
 
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
+use self::blocking_fields::BlockingFields;
 use self::counters::{Failure, KindCounters, Totals};
 use self::running::Running;
 use crate::admin::{HandlerError, HandlerStats};
@@ -33,6 +35,7 @@ pub(crate) struct HandlerLog {
     /// The last failure of each child, in a newer and an older generation. It outlives the run, because actors stop when they are idle.
     failures: Mutex<[OrdMap<(ScopeId, ChildId), Failure>; 2]>,
     pub(crate) running: Running,
+    pub(crate) blocking_fields: Mutex<BlockingFields>,
 }
 
 /// A node's name, and one moment on both of its clocks.
@@ -43,8 +46,12 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
+    fn wall_time(&self, at: Time) -> SystemTime {
+        self.wall.checked_sub(self.now.since(at)).unwrap_or(self.wall)
+    }
+
     fn error(&self, Failure { child, request, at, text }: Failure) -> HandlerError {
-        let at = self.wall.checked_sub(self.now.since(at)).unwrap_or(self.wall);
+        let at = self.wall_time(at);
         HandlerError { child, node: self.node.clone(), request: request.into(), at, text }
     }
 }

@@ -168,5 +168,5 @@ impl Store {
 }
 
 pub(super) fn name(cluster: &str, scope: &str) -> Arc<ScopeName> {
-    Arc::new(ScopeName { cluster: cluster.into(), scope: scope.into() })
+    Arc::new(ScopeName { cluster: cluster.into(), scope: scope.into(), check: Default::default() })
 }

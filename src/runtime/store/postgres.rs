@@ -12,6 +12,7 @@ mod acknowledged;
 mod certificate;
 mod connect;
 mod errors;
+mod exposure;
 mod install;
 mod move_cursors;
 mod operations;
@@ -32,7 +33,6 @@ use super::opening::Opening;
 use super::password::Password;
 use super::worker::{self, Opened, Requests};
 use super::{Store, variable};
-use crate::logging::line;
 use crate::proto::store::ID_UNKNOWN;
 use crate::proto::store::transactions::Result;
 use connect::Connector;
@@ -41,17 +41,17 @@ use settings::Settings;
 
 /// Connects to the database of a URL or a `key=value` string.
 pub(super) async fn start(url: &str, password: Option<Password>, opening: Opening) -> Result<Store> {
-    let connector = Connector::new(read_settings(url)?, password, opening);
-    let server_choice = connector.server_choice();
+    let connector = Connector::new(Settings::read(url, variable)?, password, opening);
+    let findings = connector.findings().clone();
     let started = worker::spawn(|opened, requests| {
         let _ = worker::block_on(open_and_serve(connector, opened, requests));
     });
-    Ok(Store { server_choice, ..Store::new(started.await?) })
+    Ok(Store { findings, ..Store::new(started.await?) })
 }
 
 /// Connects, and begins the transaction that serves all requests.
 pub(super) async fn start_snapshot(url: &str, password: Option<Password>, opening: Opening) -> Result<Store> {
-    let connector = Connector::new(read_settings(url)?, password, opening);
+    let connector = Connector::new(Settings::read(url, variable)?, password, opening);
     let started = worker::spawn(|opened, requests| {
         let _ = worker::block_on(snapshot::open_and_serve(connector, opened, requests));
     });
@@ -60,28 +60,14 @@ pub(super) async fn start_snapshot(url: &str, password: Option<Password>, openin
 
 /// Checks the settings, and leaves connecting to the first request.
 pub(super) fn start_lazy(url: &str, password: Option<Password>, opening: Opening) -> Result<Store> {
-    let settings = read_settings(url)?;
+    let settings = Settings::read(url, variable)?;
     tls::configure(&settings)?;
     let connector = Connector::new(settings, password, opening);
-    let server_choice = connector.server_choice();
+    let findings = connector.findings().clone();
     let sender = worker::spawn_lazy(|requests| {
         let _ = worker::block_on(Pool::new(connector).serve(requests));
     })?;
-    Ok(Store { server_choice, ..Store::new((ID_UNKNOWN, sender)) })
-}
-
-fn read_settings(url: &str) -> Result<Settings> {
-    let settings = Settings::read(url, variable)?;
-    if settings.schema == "public" {
-        line!(
-            NODE,
-            [],
-            warn!(
-                "the store's tables are in the schema public, where an API may expose them; check who can access them"
-            )
-        );
-    }
-    Ok(settings)
+    Ok(Store { findings, ..Store::new((ID_UNKNOWN, sender)) })
 }
 
 async fn open_and_serve(connector: Connector, mut opened: Opened, requests: Requests) {

@@ -13,7 +13,9 @@ use crate::error::{LoadError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::Erased;
 use crate::proto::store::request_keys::ERASE_WITH_KEYS_MAX;
-use crate::proto::store::{Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved, state_header};
+use crate::proto::store::{
+    Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved, notice_key, state_header,
+};
 use crate::proto::{InstanceId, RunId};
 use crate::runtime::codec::values;
 use crate::runtime::system::random::random;
@@ -100,7 +102,7 @@ impl SavedStates {
 
     /// Deletes the saved state of a child with its alarms and tables, and returns whether it had one.
     ///
-    /// A run that has loaded the state is superseded: its next save fails, and it restarts without state.
+    /// A run that has loaded the state is superseded: it can't save any more, and restarts without state within about 10 s.
     ///
     /// # Errors
     /// [`DeleteStateError::Locked`] while a node holds the lock of an exclusive child. [`DeleteStateError::Store`] if the database fails.
@@ -123,7 +125,7 @@ impl SavedStates {
     /// Like [`delete`](Self::delete), and also deletes the idempotency keys of that actor, as
     /// [`Supervisor::delete_child_with_keys`](crate::Supervisor::delete_child_with_keys) does. Returns whether it had a state or any key.
     ///
-    /// **It does not stop a running actor**, which answers from its memory until it next commits or becomes idle.
+    /// A running actor stops within about 10 s. Until then, it may answer `ReadOnly` requests with the erased data.
     ///
     /// # Errors
     /// As for `delete`.
@@ -154,7 +156,8 @@ impl SavedStates {
 
     /// Sets the saved state of a child to [bytes that were read](SavedState::bytes) from a store. It is for imports.
     ///
-    /// A run that has loaded the state is superseded: its next save fails, and it restarts with this state. An actor keeps its tables.
+    /// A run that has loaded the state is superseded: it can't save any more, and restarts with this state within about 10 s. An actor keeps
+    /// its tables.
     ///
     /// # Errors
     /// As for [`delete`](Self::delete), and [`StoreError::Config`] if there are more than 16 MiB.
@@ -233,15 +236,17 @@ impl SavedStates {
         let random =
             random().map(u64::from_be_bytes).map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
         let instance = InstanceId::new(random);
+        let notice = notice_key();
         for run in (1..=DELETE_ATTEMPTS).map(RunId) {
-            // Taking a token supersedes the child's run.
-            let load = Load {
+            // Taking a token supersedes the child's run. The new token of the notice tells the nodes to look for such runs (V7).
+            let load = |key: &ChildKey| Load {
                 key: key.clone(),
                 basis: Basis::First { run, version: None },
                 other_kinds: [].into(),
                 takes_large: true,
             };
-            let answer = self.run(Operation::Load { instance, floor: 0, loads: vec![load] }).await?;
+            let answer =
+                self.run(Operation::Load { instance, floor: 0, loads: vec![load(key), load(&notice)] }).await?;
             let Answer::Loaded(loaded) = answer else { return Err(unexpected_answer().into()) };
             let token = match loaded.first() {
                 Some(Loaded::State(token, _)) => *token,
@@ -249,6 +254,10 @@ impl SavedStates {
                 // The row is busy.
                 _ => continue,
             };
+            // If the notice is busy a second time, another operator is changing it after this token was taken, which does as well.
+            if !matches!(loaded.get(1), Some(Loaded::State(..))) {
+                self.run(Operation::Load { instance, floor: 0, loads: vec![load(&notice)] }).await?;
+            }
             if save(token).await? {
                 return Ok(token);
             }

@@ -50,7 +50,7 @@ pub(super) async fn start(path: &str, opening: Opening) -> Result<Started, Store
         Opening::Any => Database::open,
         Opening::Existing => Database::open_existing,
     };
-    worker::spawn(move |opened, requests| match open(&location, attempt) {
+    worker::spawn(move |opened, requests| match open(&location, false, attempt) {
         Ok(database) => {
             let _ = opened.send(Ok(database.id()));
             serve(database, requests);
@@ -66,7 +66,7 @@ pub(super) async fn start(path: &str, opening: Opening) -> Result<Started, Store
 pub(super) async fn start_snapshot(path: &str, opening: Opening) -> Result<Started, StoreError> {
     let location = Location::parse(path)?;
     hazards::check_spelling(path);
-    worker::spawn(move |opened, requests| match open(&location, Database::open_snapshot) {
+    worker::spawn(move |opened, requests| match open(&location, true, Database::open_snapshot) {
         Ok(database) => {
             let _ = opened.send(Ok(database.id()));
             let _ = worker::block_on(snapshot::serve(requests, async move |scope, operation| {
@@ -92,9 +92,13 @@ pub(super) fn start_blocking(path: &str, opening: Opening) -> Result<Started, St
 }
 
 /// Retries as a whole, because switching to WAL does not wait for a lock.
-fn open(location: &Location, attempt: fn(&Location) -> Result<Database, StoreError>) -> Result<Database, StoreError> {
+fn open(
+    location: &Location,
+    is_snapshot: bool,
+    attempt: fn(&Location) -> Result<Database, StoreError>,
+) -> Result<Database, StoreError> {
     if let Location::File(path) = location {
-        hazards::check_file(path)?;
+        hazards::check_file(path, is_snapshot)?;
     }
     let deadline = now() + OPEN_TIMEOUT;
     loop {

@@ -5,6 +5,8 @@ mod additions;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod cases;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod cluster_names;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod dumps;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod generator;

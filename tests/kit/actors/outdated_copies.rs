@@ -9,7 +9,7 @@ use haulout::actor::{
     ReadOnly, Streamed, Subscriber, Table, Task, TaskContext, TaskError,
 };
 use haulout::testing::{Cluster, Host, TestNode};
-use haulout::{BoxError, CallError, DurabilityError, InDoubt, Stats, StoreError, Supervisor, TerminateError};
+use haulout::{BoxError, CallError, ChildId, DurabilityError, InDoubt, Stats, StoreError, Supervisor, TerminateError};
 use serde::{Deserialize, Serialize};
 
 use super::begin;
@@ -134,8 +134,14 @@ struct Nodes {
     third: TestNode,
 }
 
-/// Starts three nodes and the document, which has no saved state yet.
+/// Starts three nodes and the document, which is saved without readers.
 async fn start<const EXCLUSIVE: bool>(cluster: &Cluster) -> Result<Nodes, BoxError> {
+    let nodes = start_unsaved::<EXCLUSIVE>(cluster).await?;
+    nodes.host.supervisor().actor::<Document<EXCLUSIVE>>("plan").call(Change::Revoke(0)).await?;
+    Ok(nodes)
+}
+
+async fn start_unsaved<const EXCLUSIVE: bool>(cluster: &Cluster) -> Result<Nodes, BoxError> {
     let mut nodes = cluster.start(3, service::<Document<EXCLUSIVE>>).await?;
     nodes[0].supervisor().actor::<Document<EXCLUSIVE>>("plan").call(Readers {}).await?;
     let host = cluster.node_of("s", ID);
@@ -145,7 +151,10 @@ async fn start<const EXCLUSIVE: bool>(cluster: &Cluster) -> Result<Nodes, BoxErr
 
 /// Cuts the host off, and lets the other side grant access to user 7 and add comment 7. The host's copy knows of neither.
 async fn outdate(cluster: &Cluster) -> Result<Nodes, BoxError> {
-    let nodes = start::<false>(cluster).await?;
+    outdate_copy(cluster, start::<false>(cluster).await?).await
+}
+
+async fn outdate_copy(cluster: &Cluster, nodes: Nodes) -> Result<Nodes, BoxError> {
     cluster.partition([&nodes.host]);
     cluster.advance(secs(25)).await;
     plan(&nodes.other).call(Change::Grant(7)).await?;
@@ -179,7 +188,7 @@ fn an_outdated_copy_neither_acknowledges_nor_refuses() {
 #[test]
 fn an_outdated_copy_does_not_say_that_its_actor_does_not_exist() {
     seeds(3, async |cluster| {
-        let nodes = outdate(&cluster).await?;
+        let nodes = outdate_copy(&cluster, start_unsaved::<false>(&cluster).await?).await?;
         assert_eq!(plan(&nodes.host).if_exists().call(Change::Revoke(7)).await, Err(DROPPED));
         Ok(())
     });
@@ -312,7 +321,7 @@ fn checks_are_shared_and_only_for_replies_that_need_one() {
         }
         let after = stats(&host).await;
         assert!((1..=3).contains(&after.token_checks_confirmed), "{}", after.token_checks_confirmed);
-        assert_eq!(after.states_saved, 1);
+        assert_eq!(after.states_saved, 2);
         Ok(())
     });
 }
@@ -581,6 +590,38 @@ fn a_moving_actor_answers_the_calls_that_wait_for_a_check() {
         for call in calls {
             call.await??;
         }
+        Ok(())
+    });
+}
+
+/// Goal: an erasure that bypasses the nodes ends the running copy within a lease, and stops no other actor. It also works without nodes.
+#[test]
+fn an_actor_that_is_erased_in_the_store_stops_showing_its_data() {
+    seeds(3, async |cluster| {
+        let nodes = start::<false>(&cluster).await?;
+        let bystander = nodes.other.supervisor().actor::<Document>("other");
+        for document in [&plan(&nodes.other), &bystander] {
+            document.call(Change::Grant(7)).await?;
+        }
+        let states = cluster.store().handle().saved_states(&cluster.config().cluster, "s");
+        assert!(states.delete_with_keys(&ChildId::new(ID)?).await?);
+        cluster.advance(secs(7)).await;
+        assert!(plan(&nodes.other).call(Readers {}).await?.is_empty());
+        cluster.advance(secs(30)).await;
+        let mut superseded = 0;
+        for node in cluster.nodes() {
+            let stats = stats(&node).await;
+            assert_eq!(stats.children_with_lost_commits, 0);
+            superseded += stats.runs_superseded;
+        }
+        assert_eq!(superseded, 1);
+
+        for node in cluster.nodes() {
+            node.crash();
+        }
+        assert!(states.delete_with_keys(&ChildId::new("document/other")?).await?);
+        cluster.restart_stopped().await?;
+        assert!(cluster.nodes()[0].supervisor().actor::<Document>("other").call(Readers {}).await?.is_empty());
         Ok(())
     });
 }

@@ -169,26 +169,6 @@ fn reads_and_alarms_write_nothing_unless_they_are_forced_to() {
     });
 }
 
-#[test]
-fn a_rollback_keeps_a_new_field_until_a_handler_changes_the_state_and_then_warns_once() {
-    seeds(1, async |cluster| {
-        let (_, client) = (warnings(""), start::<WithPhone>(&cluster).await?);
-        for key in ["a", "b"] {
-            call(&client, key, set("phone", "555")).await?;
-            call(&client, key, Op::Tick).await?;
-        }
-        cluster.deploy(service::<Plain>).await?;
-        cluster.advance(secs(5)).await;
-        assert_eq!((&saved(&cluster, "a").unwrap()["phone"], warnings("without a field")), (&json!("555"), vec![]));
-        for key in ["a", "b"] {
-            call(&client, key, set("name", "Ann")).await?;
-        }
-        let lines = warnings("without a field");
-        assert_eq!(lines.iter().filter(|it| it.contains("user") && it.contains("phone")).count(), 1, "{lines:?}");
-        Ok(())
-    });
-}
-
 /// An attribute with the name of a field serializes, and does not deserialize.
 #[derive(Default, Serialize, Deserialize)]
 struct Profile {

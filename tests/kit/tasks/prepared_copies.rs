@@ -10,10 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{secs, seeds};
 
-const AGAIN: u8 = 0;
-const CLONE: u8 = 1;
-const NO_COPY: u8 = 2;
-
 #[derive(Default, Serialize, Deserialize)]
 struct Sender {
     preparations: AtomicU32,
@@ -23,39 +19,31 @@ struct Sender {
 
 /// Always fails.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Mail<const COPY: u8> {
+struct Mail {
     #[serde(skip)]
     preparation: u32,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Post(u8);
+struct Post;
 
 haulout::impl_request!(Post as "post" => ());
 
 impl Actor for Sender {
     const KIND: &'static str = "sender";
-    type Requests = (Post, Background<Mail<AGAIN>>, Background<Mail<CLONE>>, Background<Mail<NO_COPY>>);
+    type Requests = (Post, Background<Mail>);
 }
 
 impl Handle<Post> for Sender {
-    async fn handle(&mut self, Post(copy): Post, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        match copy {
-            AGAIN => ctx.start_task("mail", Mail::<AGAIN>::default()),
-            CLONE => ctx.start_task("mail", Mail::<CLONE>::default()),
-            _ => ctx.start_task("mail", Mail::<NO_COPY>::default()),
-        }
+    async fn handle(&mut self, _: Post, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        ctx.start_task("mail", Mail::default());
         Ok(())
     }
 }
 
-impl<const COPY: u8> Task<Sender> for Mail<COPY> {
-    const NAME: &'static str = ["again", "clone", "no-copy"][COPY as usize];
-    const PREPARED_COPY: PreparedCopy<Self> = match COPY {
-        AGAIN => PreparedCopy::PrepareAgain,
-        CLONE => PreparedCopy::With(Self::clone),
-        _ => PreparedCopy::None,
-    };
+impl Task<Sender> for Mail {
+    const NAME: &'static str = "mail";
+    const PREPARED_COPY: PreparedCopy<Self> = PreparedCopy::With(Self::clone);
     type Output = ();
 
     fn prepare_attempt(sender: &Sender, mail: &mut Self) {
@@ -76,27 +64,23 @@ impl<const COPY: u8> Task<Sender> for Mail<COPY> {
     }
 }
 
-impl<const COPY: u8> Finish<Mail<COPY>> for Sender {
+impl Finish<Mail> for Sender {
     async fn finish(&mut self, _: Result<(), TaskError>, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
         Ok(())
     }
 }
 
-/// Goal: a type that chooses a clone or no copy is prepared once for each attempt. Method: five attempts fail, and preparations are numbered.
+/// Goal: the handler gets the input of its attempt. Method: five attempts fail, and preparations are numbered.
 #[test]
-fn a_type_chooses_how_its_prepared_input_is_copied() {
+fn a_task_is_prepared_once_for_each_attempt() {
     seeds(1, async |cluster| {
         cluster.start(1, async |host: Host| Ok(host.scope("s").await?.actor::<Sender>().join().await?)).await?;
         let client = cluster.client("s").await?;
-        let rows =
-            [(AGAIN, 10, [1, 3, 5, 7, 9].map(Some)), (CLONE, 5, [0, 1, 2, 3, 4].map(Some)), (NO_COPY, 5, [None; 5])];
-        for (copy, preparations, copies) in rows {
-            client.actor::<Sender>(copy).call(Post(copy)).await?;
-            cluster.advance(secs(30)).await;
-            let sender = cluster.store().saved::<Sender>(&format!("sender/{copy}"))?.ok_or("no state")?;
-            assert_eq!(sender.preparations.into_inner(), preparations);
-            assert_eq!(sender.copies, copies);
-        }
+        client.actor::<Sender>("a").call(Post).await?;
+        cluster.advance(secs(30)).await;
+        let sender = cluster.store().saved::<Sender>("sender/a")?.ok_or("no state")?;
+        assert_eq!(sender.preparations.into_inner(), 5);
+        assert_eq!(sender.copies, [0, 1, 2, 3, 4].map(Some));
         Ok(())
     });
 }

@@ -9,7 +9,7 @@ use haulout::actor::{Actor, ActorContext, ActorOptions, ActorRef, Background, Fi
 use haulout::actor::{Retry, Task, TaskContext, TaskError, TaskOptions};
 use haulout::admin::TaskWait;
 use haulout::messages::MessageId;
-use haulout::tasks::{TaskFailure, TaskLimits};
+use haulout::tasks::{PreparedCopy, TaskFailure, TaskLimits};
 use haulout::testing::{Cluster, Host};
 use haulout::{BoxError, Supervisor};
 use serde::{Deserialize, Serialize};
@@ -191,6 +191,7 @@ impl Handle<Sleep> for Tenant {
 
 impl Task<Tenant> for Work {
     const NAME: &'static str = "work";
+    const PREPARED_COPY: PreparedCopy<Self> = PreparedCopy::With(Self::clone);
     type Output = ();
 
     fn limits_for(Tenant { settings, .. }: &Tenant) -> TaskLimits {

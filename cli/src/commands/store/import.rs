@@ -362,7 +362,7 @@ pub(super) async fn import(
         messages.finish().await?;
     }
     if overwrites && tally.states > 0 {
-        out.note("A running child keeps its old state until its next save, which fails. Use haulout restart on those that run.");
+        out.note("A running child whose state was replaced is restarted within about 10 s.");
     }
     report(out, tally)
 }

@@ -2,7 +2,7 @@
 
 use base64ct::{Base64, Encoding};
 use haulout::SavedState;
-use haulout::proto::store::state_header;
+use haulout::proto::store::{state_header, state_mark};
 use serde_json::Value;
 
 use crate::values::edits::encode;
@@ -76,7 +76,12 @@ impl ImportedState {
 
     fn encoded(value: &Value, version: u32, original: &[u8]) -> Self {
         let encoded = encode(value, original);
-        let bytes = state_header::join(version, encoded.bytes.into()).into();
+        let mut bytes = encoded.bytes.into();
+        // Without its mark, the state's nested fields would lose their protection in a rollback.
+        if state_mark::remove(original).is_some() {
+            bytes = state_mark::add(bytes);
+        }
+        let bytes = state_header::join(version, bytes).into();
         ImportedState { bytes, doubt: encoded.doubt, bare: None }
     }
 

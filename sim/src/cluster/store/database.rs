@@ -1,17 +1,17 @@
 //! The simulated databases. They carry out requests in memory, and record every commit in the log from which the checker learns what was
 //! stored when. They also have faults of their own: rows can be locked, the clock can be stepped, and a backup can be restored.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use haulout::ChildId;
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::store::memory::{MemoryScope, MemoryStore};
-use haulout::proto::store::{Answer, Grant, Operation, TOKEN_EPOCH};
-use haulout::proto::{InstanceId, Rules, ScopeId, Time};
+use haulout::proto::store::{Answer, Basis, Grant, Load, Operation, TOKEN_EPOCH, notice_key};
+use haulout::proto::{InstanceId, Rules, RunId, ScopeId, Time};
 
 use super::Stores;
 use crate::checker::store_log::{Effect, Issue, NEVER, Restore, RowChange, SessionLog, StoreFault, StoreLog};
-use crate::cluster::{Cluster, Options};
+use crate::cluster::{Cluster, NodeIdx, Options};
 
 /// The clock of a database at the beginning of every simulation: 2025-01-01, in microseconds since 2020.
 const CLOCK_AT_ZERO: u64 = 157_852_800_000_000;
@@ -28,6 +28,9 @@ pub(super) struct Databases {
     clock_offset_us_max: i64,
     /// The index of the fault that keeps the rows locked.
     locked: Option<usize>,
+    /// A second server with a copy of the cluster's store, and the instances that reach it. What it commits is not in the log.
+    copy: MemoryStore,
+    on_copy: BTreeSet<InstanceId>,
 }
 
 /// A copy of the store.
@@ -66,6 +69,22 @@ impl Cluster {
         self.lead_recorder().note_restore();
     }
 
+    /// Starts a second database server with a copy of the store. The original keeps running.
+    pub fn copy_store(&mut self) {
+        self.stores.databases.copy = self.back_up_store().store;
+    }
+
+    /// Sets whether the running process of a node reaches the [copy](Self::copy_store) in place of the original.
+    pub fn use_copy_of_store(&mut self, node: NodeIdx, uses_copy: bool) {
+        let instance = self.instance(node).expect("the node is running");
+        let on_copy = &mut self.stores.databases.on_copy;
+        if uses_copy {
+            on_copy.insert(instance);
+        } else {
+            on_copy.remove(&instance);
+        }
+    }
+
     /// Steps the clock of the database, from which it takes its tokens.
     pub fn step_store_clock(&mut self, by_ms: i64) {
         self.database().step_clock(by_ms);
@@ -74,6 +93,15 @@ impl Cluster {
     /// Sets whether transactions of users have locked the rows with the locks and states of all children.
     pub fn lock_store_rows(&mut self, are_locked: bool) {
         self.database().lock_rows(are_locked);
+    }
+
+    /// Takes the token of a child as an operator does who changes its state without the nodes.
+    pub fn take_token_as_operator(&mut self, id: &ChildId) {
+        let basis = Basis::First { run: RunId(1), version: None };
+        let load = |key| Load { key, basis, other_kinds: [].into(), takes_large: true };
+        let loads = vec![load(ChildKey::new(id.clone())), load(notice_key())];
+        let instance = InstanceId::new(self.now.as_nanos());
+        self.database().execute_for_operator(&Operation::Load { instance, floor: 0, loads });
     }
 
     pub(crate) fn database(&mut self) -> DatabaseView<'_> {
@@ -188,6 +216,12 @@ impl DatabaseView<'_> {
         scope: ScopeId,
         operation: &Operation,
     ) -> Answer {
+        if self.databases.on_copy.contains(&instance) {
+            let clock = self.clock() - TOKEN_EPOCH;
+            self.databases.copy.generation = u64::MAX;
+            return self.databases.copy.execute(scope, clock, self.rules, operation);
+        }
+
         let id = self.log.setups[&instance].id;
         let is_locked = self.databases.locked.is_some();
         let tables = self.databases.tables(id, scope);

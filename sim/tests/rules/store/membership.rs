@@ -3,7 +3,7 @@
 use haulout::proto::Rule;
 use haulout::proto::store::StoreSetup;
 use haulout::{Event, Profile, StoreStatus};
-use haulout_sim::STORE;
+use haulout_sim::{Passage, STORE, StorePath};
 
 use super::support::{cluster, cluster_with_profile, holds};
 use crate::support::{A, B, id_owned, needs, run_child, runs_on, secs, spec};
@@ -21,15 +21,20 @@ fn a_node_waits_for_a_cluster_that_it_cannot_reach() {
     });
 }
 
-/// Goal: an exclusive child has one lock. Method: a node with another store joins, and would own the child.
+/// Goal: an exclusive child has one lock. Method: a node with another store joins, and would own the child. The member's store
+/// fails meanwhile, or the node would also wait for a proof of its server.
 #[test]
 fn a_node_with_another_store_runs_nothing() {
     needs(Rule::OneStorePerScope, |rules| {
         let mut cluster = cluster(rules, &["a"]);
         let id = id_owned(&["a", "b"], &[(2, "b")]);
         run_child(&mut cluster, A, spec(&id, "").exclusive().expect("a spec"));
+        cluster.set_store_path(A, StorePath::with(Passage::Refused, Passage::Refused));
+        cluster.run_for(secs(10));
         cluster.use_store_on("b", Some(StoreSetup { id: 2, ..STORE }));
         cluster.add_node("b");
+        cluster.run_for(secs(5));
+        cluster.set_store_path(A, StorePath::default());
         cluster.run_for(secs(30));
         (runs_on(&cluster, &id, A) && !runs_on(&cluster, &id, B)).then_some(()).ok_or("it moved to b".into())
     });

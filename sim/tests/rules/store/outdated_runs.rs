@@ -1,9 +1,10 @@
-//! V4 to V6: a run whose token another node has taken passes no check, and does not outlast the split.
+//! V4 to V7: a run whose token another node has taken passes no check, and does not outlast the split.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
-use haulout::proto::store::Operation;
+use haulout::ChildId;
+use haulout::proto::store::{Operation, notice_key};
 use haulout::proto::{Rule, Rules};
 use haulout_sim::{CHECKS, Cluster, NodeIdx, ONLY_LOADS, Passage, SAVES, StorePath, Treatment};
 
@@ -24,12 +25,13 @@ fn cut_off_from_store(cluster: &mut Cluster, node: NodeIdx, passage: Passage) {
     cluster.set_store_path(node, StorePath::with(passage, passage));
 }
 
-/// Counts the requests in which a reads slots from now on.
+/// Counts the requests in which a reads the slots of its runs from now on.
 fn count_slot_reads(cluster: &mut Cluster) -> Rc<Cell<usize>> {
     let count = Rc::new(Cell::new(0));
     let counted = count.clone();
     cluster.on_store_message(move |message| {
-        if message.node == A && message.answer.is_none() && matches!(message.operation, Operation::ReadSlots(_)) {
+        let is_read = matches!(message.operation, Operation::ReadSlots(keys) if *keys != [notice_key()]);
+        if message.node == A && message.answer.is_none() && is_read {
             counted.set(counted.get() + 1);
         }
         Treatment::Pass
@@ -165,5 +167,23 @@ fn a_replaced_node_that_never_had_a_member_passes_no_check() {
         cluster.expect(secs(30), "b runs the child too", |cluster| runs(cluster, &id).len() == 2);
         cluster.run_for(secs(30));
         holds(&cluster, "outdated-runs-pass-no-check")
+    });
+}
+
+/// Goal: a run that only reads stops within a lease after its state was changed in the store, and then the passes end.
+#[test]
+fn a_run_stops_after_an_operator_has_taken_its_token() {
+    needs(Rule::OutsideChangesAreNoticed, |rules| {
+        let (mut cluster, id) = with_reader(rules, &["a", "b"], "");
+        let reads = count_slot_reads(&mut cluster);
+        cluster.take_token_as_operator(&ChildId::new(id).unwrap());
+        cluster.run_for(secs(7));
+        if cluster.stats(A).runs_superseded != 1 {
+            return Err("the run goes on".into());
+        }
+        cluster.run_for(secs(60));
+        assert!(reads.get() <= 3, "{}", reads.get());
+        assert_eq!(cluster.stats(A).children_with_lost_commits, 0);
+        Ok(())
     });
 }

@@ -262,6 +262,8 @@ fn of_scopes() -> Vec<(&'static str, ScopeMessage)> {
         ("ScopeMessage::Load", node_load()),
         ("ScopeMessage::LoadDetails", load_details()),
         ("ScopeMessage::OldLoads", ScopeMessage::OldLoads(vec![(key(), Load::new(3.0))])),
+        ("ScopeMessage::FindSession", ScopeMessage::FindSession),
+        ("ScopeMessage::SessionFound", ScopeMessage::SessionFound),
     ]
 }
 

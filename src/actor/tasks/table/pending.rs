@@ -99,7 +99,7 @@ impl TaskTable {
             if !(code.has_attempt_failed)() || task.task_type.has_preparation() != Some(true) {
                 return None;
             }
-            (code.copy_prepared)(state, &*input, &task)
+            (code.copy_prepared)(&*input)
         };
         match catch(prepare) {
             Ok(copy) => {

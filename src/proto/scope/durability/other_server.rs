@@ -1,8 +1,13 @@
-//! Notices members that write to another server than this node does, although their store has the same id (M5).
+//! Keeps the members of a scope from committing to two servers whose stores have the same id, such as a database and its copy (M5, M6).
 //!
-//! A copy of a database has the id of its original, so nodes could write to both unnoticed. But each member renews its session only on the
-//! server that it uses, and every renewal returns all sessions there. So a member that says it has a lease, and whose session this node
-//! does not get, is on another server.
+//! Each member renews its session only on the server that it uses, and every renewal returns all sessions there. A *witness* is a member
+//! that says that it has a lease and that its store works.
+//!
+//! A new node commits nothing until it has a proof that it shares its server with a witness. It asks a witness to look for its new session,
+//! which no earlier copy can have. It is also enough to see a witness renew its session, but that takes about a second.
+//!
+//! Running members may come apart later. A witness whose session stays missing is then on another server. The server of the witness that
+//! has settled first is the scope's, and the nodes on other servers stop committing.
 //!
 //! A node that is cut off or was paused may still count nodes as members that have left meanwhile, and whose sessions are rightly gone. So
 //! the time in which members are silent does not count.
@@ -10,16 +15,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdSet;
+use super::Durability;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::scope::roster::{Member, Roster};
-use crate::proto::store::Session;
-use crate::proto::{InstanceId, Rule, Time};
+use crate::proto::wire::ScopeMessage;
+use crate::proto::{InstanceId, Rule, Time, previous};
 
 /// How long a session must be missing. A member needs some seconds to follow a failover, or to tell the others that it has lost its lease.
 const MISSING_MIN: Duration = Duration::from_secs(10);
+/// For how long a pulled state is recent enough to settle with when the proof comes. After that, the next pull settles the node.
+const PULL_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// A member whose session was missing in each of the last renewals.
+/// A witness whose session was missing in each of the last renewals.
 #[derive(Debug)]
 struct Missing {
     instance: InstanceId,
@@ -39,43 +48,206 @@ impl Missing {
     }
 }
 
-/// The one member that is watched because its session is missing. One is enough for the report.
+/// What a new node has done to get its proof.
 #[derive(Debug, Default)]
+struct Search {
+    /// Whether it has asked a witness since the last answer of its store.
+    has_asked: bool,
+    /// Since when its store has answered and there has been a witness.
+    since: Option<Time>,
+    /// When it would last have settled if it had had the proof.
+    held_at: Option<Time>,
+}
+
+/// What this node knows of the servers that it and its members use.
+#[derive(Debug)]
 pub(super) struct OtherServer {
+    /// `None` once this node has its proof, or has found that there is no witness.
+    search: Option<Search>,
+    /// The first of the witnesses whose sessions are missing. One is enough for the report.
     missing: Option<Missing>,
+    /// A witness on the scope's server, if this node uses another server.
+    yields_to: Option<Arc<str>>,
+    /// The members whose sessions this node is to look for, and when they have asked.
+    seekers: OrdMap<InstanceId, Time>,
 }
 
 impl OtherServer {
-    /// Compares the members with the sessions that a renewal has returned.
-    pub(super) fn check(&mut self, cx: &Context, roster: &Roster, sessions: &[Session]) {
-        let now = cx.now();
-        let with_session = OrdSet::from_iter(sessions.iter().map(|session| session.instance));
-        let is_missing =
-            |(instance, member): &(InstanceId, &Member)| claims_session(member) && !with_session.contains(instance);
-        // After a gap in this node's renewals, nothing is known of the time in between.
-        let earlier = self.missing.take().filter(|earlier| now.since(earlier.last_checked) < MISSING_MIN);
-        for (instance, member) in roster.others().filter(is_missing) {
-            let watched = earlier.as_ref().filter(|earlier| earlier.instance == instance);
-            // The member that was watched before is preferred, or its time would begin again whenever another is missing too.
-            if watched.is_some() || self.missing.is_none() {
-                let name = member.record.name.clone();
-                let lasted = watched.map_or(Duration::ZERO, |watched| watched.lasted_by_now(cx));
-                self.missing = Some(Missing { instance, name, lasted, last_checked: now });
-            }
-        }
+    pub(super) fn new() -> Self {
+        OtherServer { search: Some(Search::default()), missing: None, yields_to: None, seekers: OrdMap::new() }
     }
 
-    /// Returns the name of a member that uses another server, if there is one.
-    pub(super) fn member(&self, cx: &Context) -> Option<&Arc<str>> {
-        // The session of a member that has crashed can expire before that member is declared down.
-        let missing_min = MISSING_MIN.max(2 * cx.membership().suspicion_max());
+    /// Returns a member on the scope's server, if this node must not commit because it uses another server.
+    pub(super) fn yields_to(&self) -> Option<&Arc<str>> {
+        self.yields_to.as_ref()
+    }
+
+    /// Returns a member whose session has long been missing on this node's server.
+    pub(super) fn missing_member(&self, cx: &Context) -> Option<&Arc<str>> {
         let missing = self.missing.as_ref()?;
-        (missing.lasted >= missing_min).then_some(&missing.name)
+        (missing.lasted >= missing_min(cx)).then_some(&missing.name)
+    }
+
+    /// Whether this node may say that it has a lease, which makes it a witness for others.
+    pub(super) fn is_on_server_of_scope(&self, cx: &Context) -> bool {
+        (self.search.is_none() || cx.lacks(Rule::NewNodesProveTheirServer)) && self.yields_to.is_none()
     }
 }
 
+fn missing_min(cx: &Context) -> Duration {
+    // The session of a member that has crashed can expire before that member is declared down.
+    MISSING_MIN.max(2 * cx.membership().suspicion_max())
+}
+
 /// Whether a member must have a session in its store, by what it says of itself.
-fn claims_session(member: &Member) -> bool {
+fn is_witness(member: &Member) -> bool {
     let has_lease = member.store.is_some_and(|store| store.has_lease && !store.is_failing);
     has_lease && member.record.settled && !member.record.left && !member.is_leaving()
+}
+
+fn other_witnesses(roster: &Roster) -> impl Iterator<Item = (InstanceId, &Member)> {
+    roster.others().filter(|(_, member)| is_witness(member))
+}
+
+/// Returns the witness whose server counts before those of the others.
+fn first_of<'a>(witnesses: impl Iterator<Item = (InstanceId, &'a Member)>) -> Option<(InstanceId, &'a Member)> {
+    witnesses.min_by_key(|(instance, member)| {
+        (!previous::commits_on_any_server(member.protocol), member.record.joined, *instance)
+    })
+}
+
+// The proof of a new node (M6).
+impl Durability<'_> {
+    /// Whether this node has to wait for its proof before it sends anything but the requests of its session.
+    pub(super) fn awaits_proof(&self, cx: &Context) -> bool {
+        self.state.status.other_server.search.is_some()
+            && other_witnesses(self.roster).next().is_some()
+            && cx.obeys(Rule::NewNodesProveTheirServer)
+    }
+
+    /// Whether the lack of a proof keeps this node from settling. A node whose store fails settles anyway, as it would run the children that
+    /// need no store.
+    pub(super) fn is_held_for_proof(&mut self, cx: &mut Context) -> bool {
+        self.seek_proof(cx, true);
+        let is_held = self.awaits_proof(cx) && self.store.lease.channel.failing(cx.now()).is_none();
+        if let Some(search) = &mut self.state.status.other_server.search {
+            search.held_at = is_held.then_some(cx.now());
+        }
+        is_held
+    }
+
+    /// Takes the next step towards the proof. `knows_members` says whether this node has the state of the scope.
+    pub(super) fn seek_proof(&mut self, cx: &mut Context, knows_members: bool) {
+        let state = &mut self.state.status.other_server;
+        let Some(search) = &mut state.search else { return };
+        let lease = &self.store.lease;
+        let witnesses = Vec::from_iter(other_witnesses(self.roster));
+        let is_fresh = lease.is_fresh(cx.now());
+        let is_first = witnesses.is_empty() && knows_members && is_fresh;
+        if is_first || witnesses.iter().any(|(instance, _)| lease.last_renewal_of(*instance).is_some()) {
+            self.end_search(cx);
+            return;
+        }
+
+        state.yields_to = None;
+        let Some((_, witness)) = witnesses.first().filter(|_| is_fresh && cx.obeys(Rule::NewNodesProveTheirServer))
+        else {
+            search.since = None;
+            return;
+        };
+        if cx.now().since(*search.since.get_or_insert(cx.now())) >= missing_min(cx) {
+            state.yields_to = Some(witness.record.name.clone());
+        }
+
+        let able = witnesses.iter().filter(|(_, member)| previous::looks_for_sessions(member.protocol));
+        let able = Vec::from_iter(able.filter_map(|(instance, _)| cx.membership().identity_of(*instance)));
+        if !search.has_asked && !able.is_empty() {
+            search.has_asked = true;
+            let chosen = (cx.fraction() * able.len() as f64) as usize;
+            cx.send_scoped(able[chosen], self.table.scope(), ScopeMessage::FindSession);
+        }
+    }
+
+    fn end_search(&mut self, cx: &mut Context) {
+        let state = &mut self.state.status.other_server;
+        state.search = None;
+        state.yields_to = None;
+        self.check_lease(cx);
+    }
+
+    /// Takes the proof that a witness has sent. Returns whether this node has only waited for that to settle.
+    pub(crate) fn handle_session_found(&mut self, cx: &mut Context) -> bool {
+        store_only!();
+        let Some(search) = &self.state.status.other_server.search else { return false };
+        let is_waiting = search.held_at.is_some_and(|held_at| cx.now().since(held_at) < PULL_AGE_MAX);
+        self.end_search(cx);
+        is_waiting
+    }
+
+    /// Looks for the session of a new member, with a renewal if the last one has not shown that session.
+    pub(crate) fn handle_find_session(&mut self, cx: &mut Context, seeker: InstanceId) {
+        store_only!();
+        self.state.status.other_server.seekers.insert(seeker, cx.now());
+        self.answer_seekers(cx, Time::ZERO);
+    }
+
+    /// Answers the members whose sessions this node has seen. `sent` is when the last renewal was sent. A member whose session that
+    /// renewal had to show gets no answer, and asks again.
+    fn answer_seekers(&mut self, cx: &mut Context, sent: Time) {
+        let lease = &mut self.store.lease;
+        let seekers = &mut self.state.status.other_server.seekers;
+        for (seeker, asked) in std::mem::take(seekers) {
+            let Some(member) = cx.membership().identity_of(seeker) else { continue };
+            if lease.sessions().any(|session| session.instance == seeker) {
+                cx.send_scoped(member, self.table.scope(), ScopeMessage::SessionFound);
+            } else if asked > sent {
+                seekers.insert(seeker, asked);
+                lease.renew_soon();
+            }
+        }
+    }
+}
+
+// Running members (M5).
+impl Durability<'_> {
+    /// Compares the members with the sessions that have just come in the answer to a request, which was sent at this time.
+    pub(super) fn check_sessions(&mut self, cx: &mut Context, sent: Time) {
+        self.answer_seekers(cx, sent);
+        if let Some(search) = &mut self.state.status.other_server.search {
+            search.has_asked = false;
+            self.seek_proof(cx, self.sync.is_settled());
+        } else if self.sync.is_settled() {
+            self.watch_missing(cx);
+            self.review_yielding(cx);
+        }
+    }
+
+    fn watch_missing(&mut self, cx: &Context) {
+        let now = cx.now();
+        let state = &mut self.state.status.other_server;
+        let with_session = OrdSet::from_iter(self.store.lease.sessions().map(|session| session.instance));
+        let first = first_of(other_witnesses(self.roster).filter(|(instance, _)| !with_session.contains(instance)));
+        // After a gap in this node's renewals, nothing is known of the time in between.
+        let earlier = state.missing.take().filter(|earlier| now.since(earlier.last_checked) < MISSING_MIN);
+        let Some((instance, member)) = first else { return };
+        let watched = earlier.filter(|earlier| earlier.instance == instance);
+        let lasted = watched.map_or(Duration::ZERO, |watched| watched.lasted_by_now(cx));
+        state.missing = Some(Missing { instance, name: member.record.name.clone(), lasted, last_checked: now });
+    }
+
+    /// Stops committing if the first witness is on another server. That ends only when this node sees the first witness renew. If it also
+    /// ended when the other side fails or goes, this node would go on from a state that lacks the other side's commits.
+    fn review_yielding(&mut self, cx: &Context) {
+        let state = &mut self.state.status.other_server;
+        let Some((first, _)) = first_of(self.roster.iter().filter(|(_, member)| is_witness(member))) else { return };
+        let is_first_missing = state.missing.as_ref().is_some_and(|missing| missing.instance == first);
+        if self.store.lease.last_renewal_of(first) == Some(cx.now()) {
+            state.yields_to = None;
+        } else if is_first_missing
+            && cx.obeys(Rule::OtherServersYield)
+            && let Some(name) = state.missing_member(cx)
+        {
+            state.yields_to = Some(name.clone());
+        }
+    }
 }

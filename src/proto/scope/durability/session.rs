@@ -36,7 +36,8 @@ impl Durability<'_> {
     pub(super) fn check_lease(&mut self, cx: &mut Context) {
         let is_ending = self.store.lease.begins_to_end(cx.now());
         // Without a lease this node can't get a lock, so exclusive children must be placed on other members.
-        let has_lease = self.store.lease.is_valid(cx.now()) || cx.lacks(Rule::OwnersNeedLease);
+        let is_usable = self.store.lease.is_valid(cx.now()) && self.state.status.other_server.is_on_server_of_scope(cx);
+        let has_lease = is_usable || cx.lacks(Rule::OwnersNeedLease);
         self.roster.change_store(cx, self.table, |store| store.has_lease = has_lease);
 
         let voids = cx.obeys(Rule::LapsedGrantsAreVoid);
@@ -189,6 +190,16 @@ impl Durability<'_> {
             self.store.saves.health.probe_at(cx.now());
         }
 
+        self.state.status.note_cluster_check(&result);
+        if let Err(error) = &result
+            && self.awaits_proof(cx)
+        {
+            // Loads and saves are not sent without the proof, so this failure counts as theirs.
+            let sent = self.store.lease.channel.in_flight().map_or(cx.now(), |request| request.sent);
+            let findings = self.store.saves.note_blocked(cx, sent, error);
+            self.runner().handle_findings(cx, findings);
+        }
+
         match self.store.lease.channel.finish(cx, result) {
             Some((sent, Answer::Opened { id, sessions })) => {
                 self.store.lease.open(id);
@@ -262,10 +273,8 @@ impl Durability<'_> {
     }
 
     fn extend_lease(&mut self, cx: &mut Context, sent: Time, number: u64, sessions: Vec<Session>) {
-        if self.sync.is_settled() {
-            self.state.status.other_server.check(cx, self.roster, &sessions);
-        }
         let has_other_ended = self.store.lease.extend(cx, sent, number, sessions);
+        self.check_sessions(cx, sent);
         // A node that has not settled has no runs, and does not know all members yet.
         if self.sync.is_settled() {
             let ignores_them = cx.lacks(Rule::StrangersProlongSplits);

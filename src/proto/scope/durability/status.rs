@@ -45,6 +45,8 @@ pub(super) struct Status {
     /// store.
     is_final: bool,
     pub(super) other_server: OtherServer,
+    /// The error for commands, while the store has this scope only for another cluster.
+    other_cluster: Option<Unavailable>,
     /// A member without a store.
     without: Option<Arc<str>>,
     /// Whether this is the member that compares its children with the store's.
@@ -71,7 +73,8 @@ impl Status {
             published_kinds: 0,
             other_store: None,
             is_final: false,
-            other_server: OtherServer::default(),
+            other_server: OtherServer::new(),
+            other_cluster: None,
             without: None,
             compares: false,
             has_successor: false,
@@ -87,9 +90,28 @@ impl Status {
         self.id != ID_UNKNOWN
     }
 
-    /// Returns why this node must not use its store.
+    /// Returns why this node must not read or commit anything.
     pub(super) fn refusal(&self) -> Option<&'static StoreError> {
-        self.other_store.as_ref().map(|_| &StoreError::OtherStore)
+        let other_server = self.other_server.yields_to().map(|_| &StoreError::OtherServer);
+        self.other_store.as_ref().map(|_| &StoreError::OtherStore).or(other_server)
+    }
+
+    /// Whether this node may have a session. On another server it keeps its session, because only renewals show when that is over.
+    pub(super) fn may_renew(&self) -> bool {
+        self.other_store.is_none()
+    }
+
+    /// Notes whether the store has refused a request of the session because of the cluster's name (M7).
+    pub(super) fn note_cluster_check(&mut self, result: &Result<Answer, StoreError>) {
+        match result {
+            Ok(_) => self.other_cluster = None,
+            Err(StoreError::OtherCluster { own, other }) if self.other_cluster.is_none() => {
+                // The error is `Copy`, so its names are leaked. That happens once, because a check that has passed is not repeated.
+                let [own, other] = [own, other].map(|name| &*name.to_string().leak());
+                self.other_cluster = Some(Unavailable::OtherCluster { own, other });
+            }
+            Err(_) => {}
+        }
     }
 
     /// Whether all members have a store, so that every change goes into some journal.
@@ -114,6 +136,10 @@ impl DurabilityState {
     /// Returns the error for commands, if they should no longer wait for the store to let this node settle.
     pub(crate) fn unavailable(&self, cx: &Context) -> Option<Unavailable> {
         let status = &self.status;
+        let other_server = status.other_server.yields_to().map(|_| Unavailable::OtherServer);
+        if let Some(error) = status.other_cluster.or(other_server) {
+            return Some(error);
+        }
         let has_waited = status.reported != StoreStatus::Starting && cx.now().since(status.reported_at) >= BLOCKED_MAX;
         if !status.is_loopback_at_fault {
             return has_waited.then_some(Unavailable::Store);
@@ -147,6 +173,7 @@ impl Durability<'_> {
         let channel = &mut self.store.lease.channel;
         let status = &mut self.state.status;
         let sent = channel.in_flight().map_or(cx.now(), |request| request.sent);
+        status.note_cluster_check(&result);
         let id = result.and_then(|answer| match answer {
             Answer::Identity(id) if id != ID_UNKNOWN => Ok(id),
             _ => Err(unexpected()),
@@ -215,6 +242,8 @@ impl Durability<'_> {
     pub(crate) fn may_settle(&mut self, cx: &mut Context) -> bool {
         self.members_changed(cx);
         self.state.status.other_store.is_none()
+            && self.state.status.other_cluster.is_none()
+            && !self.is_held_for_proof(cx)
     }
 
     /// Whether this node may begin a cluster. It first reads the children from the store.
@@ -241,7 +270,9 @@ impl Durability<'_> {
 
     /// Returns the error with which requests of any sort have kept failing, if there is one.
     fn lasting_failure(&self, now: Time) -> Option<&StoreError> {
-        let of_channels = self.channels().filter_map(|channel| channel.failing_for(now, FAILING_MIN));
+        // The notices are read so seldom that their failures would come and go.
+        let channels = self.channels().filter(|channel| !std::ptr::eq(*channel, &self.store.notices.channel));
+        let of_channels = channels.filter_map(|channel| channel.failing_for(now, FAILING_MIN));
         let of_saves = self.store.saves.health.failing().map(|(error, _)| error);
         // Any error but a timeout is preferred. It names a cause, which is probably that of the timeouts too.
         of_channels.chain(of_saves).min_by_key(|error| **error == StoreError::Timeout)
@@ -253,10 +284,13 @@ impl Durability<'_> {
         if let Some(node) = &status.other_store {
             return StoreStatus::OtherStore { node: node.clone() };
         }
+        if let Some(node) = status.other_server.yields_to() {
+            return StoreStatus::OtherServer { node: node.clone() };
+        }
         if let Some(error) = self.lasting_failure(cx.now()) {
             return StoreStatus::Failing(error.clone());
         }
-        if let Some(node) = status.other_server.member(cx) {
+        if let Some(node) = status.other_server.missing_member(cx) {
             return StoreStatus::OtherServer { node: node.clone() };
         }
         if !self.sync.is_settled() {

@@ -368,6 +368,11 @@ impl Lease {
         strangers
     }
 
+    /// Returns when this node last saw the session of an instance being renewed.
+    pub(crate) fn last_renewal_of(&self, instance: InstanceId) -> Option<Time> {
+        self.peers.values().filter(|peer| peer.session.instance == instance).filter_map(|peer| peer.renewed).max()
+    }
+
     pub(crate) fn peer(&self, id: u64) -> Option<&Session> {
         self.peers.get(&id).map(|peer| &peer.session)
     }

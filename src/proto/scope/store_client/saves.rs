@@ -357,6 +357,11 @@ impl Saves {
         Some((user.token?, user.confirmed))
     }
 
+    /// Whether any run has asked to load.
+    pub(super) fn has_users(&self) -> bool {
+        !self.users.is_empty()
+    }
+
     pub(crate) fn is_saving(&self, run: RunId) -> bool {
         self.users.get(&run).is_some_and(|user| user.is_saving)
     }

@@ -479,6 +479,17 @@ subject! {
     /// - Part of: V6 in `docs/internals/store.md`
     OutagesPassNoCheck,
 
+    /// A node verifies the tokens of all its runs after an operator has changed a saved state without the nodes.
+    ///
+    /// Without it: An actor that was erased in the store keeps answering reads with the erased data.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/store_client/notices.rs` `send`
+    /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_run_stops_after_an_operator_has_taken_its_token`
+    /// - Profile: `store`
+    /// - Part of: V7 in `docs/internals/store.md`
+    OutsideChangesAreNoticed,
+
     // The store: timeouts
     // Explained in: store.md#timeouts
 
@@ -592,4 +603,26 @@ subject! {
     /// - Profile: `store`
     /// - Part of: M5 in `docs/internals/store.md`
     SilenceIsNoOtherServer,
+
+    /// A node stops committing if the member that has settled first renews its lease on another database server.
+    ///
+    /// Without it: A database and its copy each get a part of the acknowledged changes, for as long as both run.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/durability/other_server.rs` `review_yielding`
+    /// - Test: `sim/tests/rules/store/other_servers.rs` `running_members_on_a_copy_stop_committing`
+    /// - Profile: `store`
+    /// - Part of: M5 in `docs/internals/store.md`
+    OtherServersYield,
+
+    /// A new node commits nothing until it knows that a member whose store works uses the same database server.
+    ///
+    /// Without it: A node that reaches a copy of the database acknowledges changes that the original lacks.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/durability/other_server.rs` `awaits_proof`
+    /// - Test: `sim/tests/rules/store/other_servers.rs` `a_new_node_on_a_copy_commits_nothing`
+    /// - Profile: `store`
+    /// - Part of: M6 in `docs/internals/store.md`
+    NewNodesProveTheirServer,
 }

@@ -55,7 +55,8 @@ impl EncodedState {
         self.0.len()
     }
 
-    fn value(&self) -> Bytes {
+    /// Returns its bytes without the version.
+    pub(crate) fn value(&self) -> Bytes {
         let (_, value) = state_header::split(&self.0);
         self.0.slice_ref(value)
     }
@@ -69,14 +70,6 @@ impl EncodedState {
 
     pub(crate) fn is_read_like(&self, other: &EncodedState, saved: Option<&EncodedState>) -> bool {
         shapes::are_read_alike(&self.value(), &other.value(), saved.map(EncodedState::value).as_ref())
-    }
-
-    pub(crate) fn fields_dropped_by(&self, read: &EncodedState) -> Vec<String> {
-        shapes::dropped_fields(&self.value(), &read.value()).into_iter().collect()
-    }
-
-    pub(crate) fn with_fields_added_by(&self, read: &EncodedState) -> Option<EncodedState> {
-        shapes::with_added_fields(&self.value(), &read.value()).map(EncodedState)
     }
 }
 

@@ -34,9 +34,9 @@ use super::tls::{self, Handshake};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::store::transactions::Result;
+use crate::runtime::store::findings::Findings;
 use crate::runtime::store::opening::Opening;
 use crate::runtime::store::password::Password;
-use crate::runtime::store::server_choice::ServerChoice;
 use crate::runtime::store::thread_ended;
 use admission::is_refusal;
 pub(super) use connection::{Backend, Connection, micros};
@@ -79,9 +79,8 @@ struct Shared {
     acknowledged: Arc<Mutex<Acknowledged>>,
     /// When the address of the server in use last refused a connection. It outlasts a login, which may try another address first.
     refusal: Mutex<Option<(Target, Instant)>>,
-    server_choice: ServerChoice,
+    findings: Findings,
     /// The weaknesses of the last connection. Each is logged only when it appears, and not for every login.
-    is_falling_back: AtomicBool,
     hides_warnings: AtomicBool,
     hides_timeline: AtomicBool,
 }
@@ -126,8 +125,7 @@ impl Connector {
             primary: AtomicUsize::new(0),
             acknowledged: Arc::default(),
             refusal: Mutex::new(None),
-            server_choice: ServerChoice::default(),
-            is_falling_back: AtomicBool::new(false),
+            findings: Findings::default(),
             hides_warnings: AtomicBool::new(false),
             hides_timeline: AtomicBool::new(false),
         }))
@@ -145,8 +143,8 @@ impl Connector {
         self.0.acknowledged.clone()
     }
 
-    pub(super) fn server_choice(&self) -> ServerChoice {
-        self.0.server_choice.clone()
+    pub(super) fn findings(&self) -> &Findings {
+        &self.0.findings
     }
 
     pub(super) fn has_several_hosts(&self) -> bool {
@@ -185,26 +183,17 @@ impl Connector {
     }
 
     async fn log_weaknesses(&self, connection: &Connection) {
-        let was_falling_back = self.0.is_falling_back.swap(connection.handshake_error.is_some(), Ordering::Relaxed);
         let was_hiding_warnings = self.0.hides_warnings.swap(connection.hides_warnings, Ordering::Relaxed);
-        let error = if was_falling_back { None } else { connection.handshake_error.clone() };
         let hides_warnings = connection.hides_warnings && !was_hiding_warnings;
         let is_timeline_hidden = connection.server.lineage.is_none();
         let was_hiding_timeline = self.0.hides_timeline.swap(is_timeline_hidden, Ordering::Relaxed);
         // An operator's tool opens only existing stores. It would print this warning for each command.
         let hides_timeline = is_timeline_hidden && !was_hiding_timeline && self.0.opening == Opening::Any;
-        if error.is_none() && !hides_warnings && !hides_timeline {
+        if !hides_warnings && !hides_timeline {
             return;
         }
 
         let log = move || {
-            if let Some(error) = error {
-                line!(
-                    NODE,
-                    [],
-                    warn!(%error, "the TLS handshake with the database failed, so the connection is not encrypted; see the error")
-                );
-            }
             if hides_warnings {
                 line!(
                     NODE,
@@ -374,7 +363,8 @@ impl Login {
         Err(unreachable("this system has no Unix sockets"))
     }
 
-    /// As in libpq, `allow` and `prefer` try the other way if the server rejects the first.
+    /// As in libpq, `allow` and `prefer` try the other way if the server rejects the first. Unlike in libpq, a failed handshake is no
+    /// such rejection: the server offers TLS, so data must not cross the network in the clear.
     async fn over_tcp(&self, at: usize, addr: SocketAddr, traffic: Arc<Traffic>) -> Result<Connection> {
         let target = Target { host: at, addr: Some(addr) };
         let attempt = async |encryption| {
@@ -391,15 +381,11 @@ impl Login {
         };
 
         match (attempt(first).await, second) {
-            (Err(error), Some(second)) if depends_on_encryption(&error) => match attempt(second).await {
-                Ok(mut connection) => {
-                    if second == Encryption::Disable && matches!(error, StoreError::Tls(_)) {
-                        connection.handshake_error = Some(error);
-                    }
-                    Ok(connection)
-                }
+            (Err(error), Some(second)) if is_rejected_by_rules(&error) => match attempt(second).await {
+                Ok(connection) => Ok(connection),
                 // If both ways are rejected, the error of the preferred one says what to change.
-                Err(other) => Err(if depends_on_encryption(&other) { error } else { other }),
+                Err(other) if is_rejected_by_rules(&other) || matches!(other, StoreError::Tls(_)) => Err(error),
+                Err(other) => Err(other),
             },
             (result, _) => result,
         }
@@ -450,11 +436,8 @@ fn set_options(socket: &TcpStream) {
 }
 
 /// Whether a login might succeed with TLS turned the other way. `pg_hba.conf` can have different rules for the two.
-fn depends_on_encryption(error: &StoreError) -> bool {
-    match error {
-        StoreError::Authentication(text) => text.contains("pg_hba.conf"),
-        error => matches!(error, StoreError::Tls(_)),
-    }
+fn is_rejected_by_rules(error: &StoreError) -> bool {
+    matches!(error, StoreError::Authentication(text) if text.contains("pg_hba.conf"))
 }
 
 /// The reason need not name the host, because the login's error adds that.

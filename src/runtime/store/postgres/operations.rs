@@ -26,6 +26,12 @@ use crate::runtime::store::splitting::Splitting;
 const DATA_ERRORS: [&str; 5] = ["22", "23", "27", "54", "P0"];
 
 pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> {
+    if caller.scope.needs_cluster_check() {
+        Box::pin(sessions::check_cluster(caller)).await?;
+    }
+    if !operation.is_for_session() && caller.schema.exposure.take_turn() {
+        Box::pin(caller.schema.exposure.check(caller.client, &caller.schema.name)).await;
+    }
     let Some(mut splitting) = Splitting::new(operation) else { return execute_whole(caller, operation).await };
     while let Some(part) = splitting.next_part() {
         let result = execute_whole(caller, &part).await;

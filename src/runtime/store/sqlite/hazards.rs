@@ -29,8 +29,10 @@ pub(super) fn check_spelling(path: &str) {
     }
 }
 
-/// Warns of what can lose commits, and refuses a file that is already in use with another write-ahead log.
-pub(super) fn check_file(path: &Path) -> Result<()> {
+/// Warns of an SQLite that can lose commits, and refuses a file whose write-ahead log would stay in a container.
+///
+/// A snapshot is allowed in that container, because an export is how the commits in its log are saved.
+pub(super) fn check_file(path: &Path, is_snapshot: bool) -> Result<()> {
     if has_wal_reset_bug(rusqlite::version_number()) {
         line!(
             NODE,
@@ -53,15 +55,14 @@ pub(super) fn check_file(path: &Path) -> Result<()> {
             "the SQLite file is mounted without its directory, and is in use outside this container: mount the directory instead",
         ));
     }
-    line!(
-        NODE,
-        [path = path.display().to_string()],
-        warn!(
-            %path,
-            "the SQLite file is mounted without its directory, so its latest commits stay in this container; mount the directory"
-        )
-    );
-    Ok(())
+    if is_snapshot {
+        return Ok(());
+    }
+    Err(invalid(format!(
+        "the SQLite file {} is mounted without its directory, so its latest commits would be lost with this container: mount the \
+         directory instead. If an earlier container was killed, first copy the file that ends in -wal from it into that directory",
+        path.display()
+    )))
 }
 
 fn has_percent_escape(path: &str) -> bool {

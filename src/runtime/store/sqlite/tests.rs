@@ -133,7 +133,7 @@ fn an_escape_in_a_path_keeps_its_meaning_and_is_logged() {
 /// Method: a process in a mount namespace of its own stands for a container. The test is skipped where those are forbidden.
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_file_that_is_mounted_alone_is_logged_or_refused_if_it_is_in_use() {
+async fn a_file_that_is_mounted_alone_is_refused() {
     let host = Place::sqlite();
     let container = Place::sqlite();
     let mounting = |from: &str, to: &str| format!("mount --bind '{from}' '{to}' && exec \"$0\" \"$@\"");
@@ -160,7 +160,7 @@ async fn a_file_that_is_mounted_alone_is_logged_or_refused_if_it_is_in_use() {
     let unused = Place::sqlite();
     std::fs::write(path(&unused), "").unwrap();
     let alone = output(&mounting(&path(&unused), &to));
-    assert!(alone.contains("saved") && alone.contains("latest commits stay in this container"), "{alone}");
+    assert!(alone.contains("refused") && alone.contains("would be lost with this container"), "{alone}");
 }
 
 /// Method: one store has 300 saves queued. Ten renewals of another must get through before they are done.

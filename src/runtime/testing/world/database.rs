@@ -218,6 +218,10 @@ impl Database {
             _ => {}
         }
 
+        if scope.needs_cluster_check() {
+            self.check_cluster(scope)?;
+        }
+
         let journal = &process.world.journal;
         let lost = || StoreError::Unreachable("the connection was lost".into());
         let saves = saves_of(operation);
@@ -288,13 +292,23 @@ impl Database {
         None
     }
 
+    /// Fails if the store has this scope for another cluster, and nothing for this one.
+    fn check_cluster(&self, name: &ScopeName) -> Result<(), StoreError> {
+        let clusters = lock(&self.clusters);
+        let own = clusters.iter().find(|(cluster, (_, scopes))| **cluster == name.cluster && !scopes.is_empty());
+        let found = own.or_else(|| clusters.iter().find(|(_, (_, scopes))| scopes.contains(&name.scope)));
+        name.check_cluster(found.map(|(cluster, _)| cluster.as_bytes()))
+    }
+
     fn execute(&self, now: u64, name: &ScopeName, operation: &Operation) -> Answer {
         let mut clusters = lock(&self.clusters);
         let (store, scopes) = clusters.entry(name.cluster.clone()).or_default();
         if let Operation::Scopes = operation {
             return Answer::Scopes(scopes.iter().map(ToString::to_string).collect());
         }
-        scopes.insert(name.scope.clone());
+        if operation.creates_scope() {
+            scopes.insert(name.scope.clone());
+        }
         store.id = STORE_ID;
         store.execute(ScopeId::of(&name.scope), self.clock(now) - TOKEN_EPOCH, Rules::default(), operation)
     }

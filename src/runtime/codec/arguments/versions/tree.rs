@@ -1,7 +1,7 @@
 //! The named form of arguments as a tree, in which the fields of two values can be compared and changed.
 
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::wire::values::{EXTENDED, Mark, Token, take_token, take_value};
+use crate::proto::wire::values::{EXTENDED, Mark, Token, put_header, take_token, take_value};
 
 /// Deeper values are compared as bytes, which bounds the recursion.
 const DEPTH_MAX: usize = 64;
@@ -161,29 +161,18 @@ impl<'a> Tree<'a> {
         match self {
             Tree::Leaf(bytes) => to.extend_from_slice(bytes),
             Tree::Array(items) => {
-                write_head(to, items.len(), 0x90, 0xdc);
+                put_header(to, Token::Array(items.len()));
                 for item in items {
                     item.write(to);
                 }
             }
             Tree::Map(entries, order) => {
-                write_head(to, order.len(), 0x80, 0xde);
+                put_header(to, Token::Map(order.len()));
                 for key in order {
                     to.extend_from_slice(key);
                     entries[key].write(to);
                 }
             }
         }
-    }
-}
-
-/// Writes the MessagePack head of an array or a map, given its markers for short and long ones. Arguments are too short for a length of
-/// more than 16 bits.
-fn write_head(to: &mut Vec<u8>, len: usize, short: u8, long: u8) {
-    if len < 16 {
-        to.push(short | len as u8);
-    } else {
-        to.push(long);
-        to.extend((len as u16).to_be_bytes());
     }
 }

@@ -43,8 +43,6 @@ pub(crate) struct Connection {
     pub(super) is_unused_restore: bool,
     /// `None` behind a pooler, which may choose another backend for each transaction.
     pub(crate) backend: Option<Backend>,
-    /// Why the connection has fallen back to plain text.
-    pub(super) handshake_error: Option<StoreError>,
     /// Whether the server sends no warnings, and haulout can't change that.
     pub(super) hides_warnings: bool,
     /// Whether its transactions are not READ COMMITTED by default, and haulout can't change that.
@@ -96,7 +94,6 @@ impl Connection {
             comparison: Comparison::default(),
             is_unused_restore: false,
             backend: None,
-            handshake_error: None,
             hides_warnings: false,
             has_other_isolation: false,
             gives_receipts: false,

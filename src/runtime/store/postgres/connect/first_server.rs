@@ -121,7 +121,7 @@ fn host_of(shared: &Shared, connection: &Connection) -> String {
 }
 
 async fn report(shared: &Shared, chosen: String, others: String) {
-    shared.server_choice.note(format!("chose {chosen} over {others}"));
+    shared.findings.note_server_choice(format!("chose {chosen} over {others}"));
     let log = move || {
         line!(
             NODE,

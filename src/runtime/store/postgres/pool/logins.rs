@@ -181,8 +181,8 @@ async fn log_in(
     if let Some(schema) = schema {
         return Ok((connection, schema));
     }
-    let installed =
-        timeout(INSTALL_TIMEOUT, install(&connection.client, connector.schema(), connector.opening())).await;
+    let installing = install(&connection.client, connector.schema(), connector.opening(), connector.findings());
+    let installed = timeout(INSTALL_TIMEOUT, installing).await;
     let schema = connection.confirm(installed.unwrap_or(Err(StoreError::Timeout)))?;
     Ok((connection, Arc::new(schema)))
 }

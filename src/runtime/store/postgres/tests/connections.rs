@@ -63,6 +63,8 @@ async fn each_sslmode_means_what_it_does_in_libpq() {
         ("sslmode=prefer user=never_tls", "plain"),
         ("sslmode=require channel_binding=require", "TLS"),
         ("sslmode=require user=never_tls", "Authentication"),
+        ("sslrootcert=DIR/other.crt", "Tls"),
+        ("sslmode=disable sslrootcert=DIR/other.crt", "plain"),
         ("sslmode=require sslrootcert=DIR/other.crt", "Tls"),
         (&format!("sslmode=require port={pooler}"), "Tls"),
         ("sslmode=verify-ca sslrootcert=DIR/ca.crt", "TLS"),
@@ -99,7 +101,7 @@ async fn old_certificates_and_protocol_versions_mean_what_they_do_in_libpq() {
         ("sslmode=verify-full sslrootcert=DIR/ca.crt host=localhost hostaddr=127.0.0.1", "TLS"),
         ("sslmode=require ssl_min_protocol_version=TLSv1.2", "TLS"),
         ("sslmode=require ssl_min_protocol_version=TLSv1.3", "Tls"),
-        ("ssl_min_protocol_version=TLSv1.3", "plain"),
+        ("ssl_min_protocol_version=TLSv1.3", "Tls"),
         ("ssl_min_protocol_version=TLSv1.3 ssl_max_protocol_version=TLSv1.2", "Config"),
     ] {
         check_at(NO_STANDBY, &format!("port={} {parameters}", port(NO_STANDBY)), expected).await;

@@ -50,7 +50,7 @@ async fn weaknesses_of_a_connection_are_logged_once() {
         let mut command = std::process::Command::new(std::env::current_exe().unwrap());
         command.args(["weaknesses_of_a_connection", "--ignored", "--nocapture"]).env(MARKER, "1");
         let log = String::from_utf8(command.output().unwrap().stdout).unwrap();
-        for text in ["so the connection is not encrypted", "in the schema public", "hides warnings", "1 passed"] {
+        for text in ["hides warnings", "1 passed"] {
             assert_eq!(log.matches(text).count(), 1, "{text} in {log}");
         }
         return;
@@ -60,7 +60,31 @@ async fn weaknesses_of_a_connection_are_logged_once() {
     admin().await.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
     admin().await.batch_execute(&format!("ALTER DATABASE {name} SET client_min_messages = error")).await.unwrap();
     let pooled = format!("dbname={name} port={}", port(PGBOUNCER));
-    for parameters in ["", "sslrootcert=DIR/other.crt", &format!("dbname={name} schema=public"), &pooled] {
+    for parameters in ["", &format!("dbname={name}"), &pooled] {
         Scope::connect(with(parameters)).await.snapshot().await;
     }
+}
+
+/// Goal: no new store lands where a web API serves it, an existing one opens, and the tables that the API's role can read are reported.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn the_schema_public_gets_no_new_store_and_an_open_one_is_reported() {
+    let name = unique_name();
+    admin().await.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
+    let url = with(&format!("dbname={name} schema=public"));
+    let error = Store::connect(&url).await.unwrap_err();
+    assert!(matches!(&error, StoreError::Config(why) if why.contains("remove schema=public")), "{error}");
+
+    let owner = client(&url).await;
+    let tables = owner.query("SELECT FROM pg_tables WHERE schemaname = 'public'", &[]).await.unwrap();
+    assert!(tables.is_empty());
+    owner.batch_execute(&Store::schema_sql("public").unwrap()).await.unwrap();
+    let exposure = async || Store::connect(&url).await.unwrap().findings().exposure();
+    assert_eq!(exposure().await, None);
+
+    let grants = "CREATE ROLE anon; CREATE TABLE products (); GRANT SELECT ON products, slots, actor_rows TO anon";
+    owner.batch_execute(grants).await.unwrap();
+    assert_eq!(exposure().await.as_deref(), Some("the role anon can read actor_rows, slots in the schema public"));
+    owner.batch_execute("DROP OWNED BY anon; DROP ROLE anon").await.unwrap();
+    assert_eq!(exposure().await, None);
 }

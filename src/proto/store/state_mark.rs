@@ -1,0 +1,102 @@
+//! The mark of a state that haulout 0.2 or later has saved for an actor.
+//!
+//! Up to 0.1.9, a field that a service had removed stayed in the states of its idle actors, and was dropped with their next save. Later
+//! releases protect unknown fields, and must not take such a leftover for the field of a newer version. The mark tells the two apart.
+//!
+//! The mark is a longer header than the outermost map or list needs. That is valid MessagePack, so every release reads a marked state.
+
+use bytes::Bytes;
+
+use crate::proto::wire::json_forms::{NUMBER_HEAD, RAW_VALUE_HEAD};
+use crate::proto::wire::values::{EXTENDED, Token, put_header, take_token};
+
+const MAP_16: u8 = 0xde;
+const MAP_32: u8 = 0xdf;
+const ARRAY_32: u8 = 0xdd;
+
+/// An encoded value, split around its first token.
+struct Outermost<'a> {
+    prefix: &'a [u8],
+    token: Token,
+    header: &'a [u8],
+    content: &'a [u8],
+}
+
+impl<'a> Outermost<'a> {
+    fn of(value: &'a [u8]) -> Option<Self> {
+        let mut content = value.strip_prefix(&EXTENDED).unwrap_or(value);
+        let prefix = &value[..value.len() - content.len()];
+        // The private forms of serde_json are recognised by their bytes.
+        if content.starts_with(NUMBER_HEAD) || content.starts_with(RAW_VALUE_HEAD) {
+            return None;
+        }
+        let (token, header) = take_token(&mut content)?;
+        Some(Outermost { prefix, token, header, content })
+    }
+
+    /// Returns the header that is the mark. An empty value has no fields to protect, and some readers accept only its shortest form.
+    fn marked_header(&self) -> Option<Vec<u8>> {
+        let long = |marker: u8, count: usize| Some([&[marker][..], &u32::try_from(count).ok()?.to_be_bytes()].concat());
+        match self.token {
+            // 0.1.9 wrote `MAP_32` for small maps too, when it saved a random default.
+            Token::Map(count @ 1..16) => Some(vec![MAP_16, 0, count as u8]),
+            Token::Map(count @ 16..) => long(MAP_32, count),
+            Token::Array(count @ 1..) => long(ARRAY_32, count),
+            _ => None,
+        }
+    }
+
+    fn with_header(&self, header: &[u8]) -> Bytes {
+        [self.prefix, header, self.content].concat().into()
+    }
+}
+
+/// Returns an encoded value with the mark. A value that is empty, or is neither a map nor a list, is returned as it is.
+pub fn add(value: Bytes) -> Bytes {
+    let marked = Outermost::of(&value).and_then(|outermost| Some(outermost.with_header(&outermost.marked_header()?)));
+    marked.unwrap_or(value)
+}
+
+/// Returns an encoded value without the mark, or `None` if the value has no mark.
+pub fn remove(value: &[u8]) -> Option<Bytes> {
+    let outermost = Outermost::of(value)?;
+    if outermost.marked_header()? != outermost.header {
+        return None;
+    }
+    let mut header = Vec::new();
+    put_header(&mut header, outermost.token);
+    Some(outermost.with_header(&header))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Map, Value, json};
+
+    use super::*;
+
+    /// Goal: the stored form is fixed.
+    #[test]
+    fn the_mark_is_a_long_header() {
+        assert_eq!(add(Bytes::from_static(b"\x81\xa1a\x07")), b"\xde\x00\x01\xa1a\x07"[..]);
+        assert_eq!(add(Bytes::from_static(b"\x91\x07")), b"\xdd\x00\x00\x00\x01\x07"[..]);
+        assert_eq!(remove(b"\xdf\x00\x00\x00\x01\xa1a\x07"), None);
+        for value in [&b"\x80"[..], b"\x90", b"\xc0", b"\x07", b""] {
+            assert_eq!(add(Bytes::from_static(value)), value);
+            assert_eq!(remove(value), None);
+        }
+    }
+
+    #[test]
+    fn a_marked_value_is_the_same_value() {
+        for count in [1, 15, 16, 300] {
+            let map = Value::Object(Map::from_iter((0..count).map(|key| (key.to_string(), json!(key)))));
+            for value in [map, json!(vec![1; count])] {
+                let plain = Bytes::from(rmp_serde::to_vec(&value).unwrap());
+                let marked = add(plain.clone());
+                assert_eq!(rmp_serde::from_slice::<Value>(&marked).unwrap(), value);
+                assert_eq!(remove(&plain), None);
+                assert_eq!(remove(&marked), Some(plain));
+            }
+        }
+    }
+}

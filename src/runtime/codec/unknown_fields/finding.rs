@@ -1,0 +1,209 @@
+//! Finds the fields of a saved value that its type ignores.
+//!
+//! A field that is missing from what the type writes may be unknown. But the type may also read it: as an alias, or with
+//! `skip_serializing`. Such a field must not come back. serde has no way to ask a type for its fields, so the type is *probed*: it gets the
+//! saved value with the field a second time. A struct refuses a known field that comes twice, and ignores an unknown one.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use super::Reread;
+use super::parts::{Additions, Entry, Format, Parts, address, body, by_key, hash, hash_of_keys, whole};
+use crate::proto::base::ordered::OrdMap;
+
+/// The most fields that are probed one by one. Each probe reads the whole value, and the fields may be the keys of a large map.
+const PROBES_MAX: usize = 64;
+
+/// Returns what the type has written for a saved value, with the ignored fields at the end of their maps. `None` if there are none.
+pub(super) fn restore(format: Format, saved: &[u8], read: &[u8], reread: Reread<'_>) -> Option<Bytes> {
+    let mut search = Search { format, is_ignored: OrdMap::new(), open: Vec::new(), places: OrdMap::new() };
+    // An answer may lead to further questions, about the fields inside a field that is read.
+    loop {
+        let restored = search.restore(body(saved), body(read), 0);
+        if search.open.is_empty() {
+            return (restored.len() > body(read).len()).then(|| whole(&restored, &[saved, read]));
+        }
+        search.answer(&|additions| {
+            let probe = whole(&format.with_additions(body(saved), additions, 0), &[saved]);
+            reads_like(format, &probe, saved, read, reread)
+        });
+    }
+}
+
+/// Whether the type reads a candidate as it reads the original, for which it has written `expected`.
+pub(super) fn reads_like(
+    format: Format,
+    candidate: &[u8],
+    original: &[u8],
+    expected: &[u8],
+    reread: Reread<'_>,
+) -> bool {
+    let Some(written) = reread(candidate) else { return false };
+    let is_expected =
+        |value: &[u8]| value == expected || format.fingerprint(body(value)) == format.fingerprint(body(expected));
+    // With a random default no two readings agree. It has to be enough then that the type accepts the candidate.
+    is_expected(&written) || reread(original).is_some_and(|again| !is_expected(&again))
+}
+
+/// Stands for a field of one struct, wherever that struct occurs: a hash of the field's name and of the keys that the struct writes.
+type Field = u64;
+
+/// Where a field occurs in the saved value.
+struct Place<'a> {
+    map: &'a [u8],
+    key: &'a [u8],
+}
+
+struct Search<'a> {
+    format: Format,
+    is_ignored: OrdMap<Field, bool>,
+    /// The fields that have yet to be probed, the outer ones first, and their places.
+    open: Vec<Field>,
+    places: OrdMap<Field, Vec<Place<'a>>>,
+}
+
+impl<'a> Search<'a> {
+    /// Returns whether the type ignores a field, or notes that this has to be found out.
+    fn ask(&mut self, owner: u64, map: &'a [u8], key: &'a [u8]) -> Option<bool> {
+        let field = hash(owner, key);
+        if let Some(is_ignored) = self.is_ignored.get(&field) {
+            return Some(*is_ignored);
+        }
+        let places = self.places.entry(field).or_default();
+        if places.is_empty() {
+            self.open.push(field);
+        }
+        places.push(Place { map, key });
+        None
+    }
+
+    /// Probes the open fields. `accepts` says whether the type reads the same with these additions.
+    fn answer(&mut self, accepts: &dyn Fn(&Additions<'_>) -> bool) {
+        let open = std::mem::take(&mut self.open);
+        let places = std::mem::take(&mut self.places);
+        let value = self.format.odd_value();
+        let are_ignored = |fields: &[Field]| {
+            let mut additions = Additions::new();
+            for Place { map, key } in fields.iter().filter_map(|field| places.get(field)).flatten() {
+                additions.entry(address(map)).or_default().push(Entry { key, value });
+            }
+            accepts(&additions)
+        };
+
+        let are_all_ignored = are_ignored(&open);
+        let (first, rest) = open.split_at(open.len().min(PROBES_MAX));
+        for group in first.chunks(1).chain([rest]).filter(|group| !group.is_empty()) {
+            let is_ignored = are_all_ignored || (group.len() < open.len() && are_ignored(group));
+            self.is_ignored.extend(group.iter().map(|field| (*field, is_ignored)));
+        }
+    }
+
+    /// Returns what was read, with the saved fields that are known to be ignored.
+    fn restore<'r>(&mut self, saved: &'a [u8], read: &'r [u8], depth: usize) -> Cow<'r, [u8]> {
+        if saved == read {
+            return read.into();
+        }
+        match (self.format.split(saved, depth), self.format.split(read, depth)) {
+            (Parts::Map(saved_entries), Parts::Map(read_entries)) => {
+                self.restore_map(saved, &saved_entries, &read_entries, depth + 1).map_or(read.into(), Cow::Owned)
+            }
+            (Parts::List(saved_items), Parts::List(read_items)) => {
+                self.restore_list(&saved_items, &read_items, depth + 1).map_or(read.into(), Cow::Owned)
+            }
+            _ => read.into(),
+        }
+    }
+
+    fn restore_map(&mut self, map: &'a [u8], saved: &[Entry<'a>], read: &[Entry<'_>], depth: usize) -> Option<Vec<u8>> {
+        let owner = hash_of_keys(read);
+        let written = by_key(read);
+        let mut unknown = Vec::new();
+        let mut unwritten = Vec::new();
+        for entry in saved.iter().filter(|entry| !written.contains_key(entry.key)) {
+            match self.ask(owner, map, entry.key) {
+                Some(true) => unknown.push(entry),
+                Some(false) if self.is_skipped_struct(hash(owner, entry.key), entry.value, depth) => {
+                    unknown.push(entry)
+                }
+                Some(false) => unwritten.push(entry.value),
+                None => {}
+            }
+        }
+
+        // A field that is read and not written may be an alias of a field that is written and was not saved.
+        let mut sources = by_key(saved);
+        let added = Vec::from_iter(read.iter().filter(|entry| !sources.contains_key(entry.key)));
+        let added_values = Vec::from_iter(added.iter().map(|entry| entry.value));
+        for (entry, alias) in added.iter().zip(pair_by_content(self.format, &unwritten, &added_values)) {
+            if let Some(alias) = alias {
+                sources.insert(entry.key, unwritten[alias]);
+            }
+        }
+
+        let mut entries = Vec::with_capacity(read.len() + unknown.len());
+        for Entry { key, value } in read {
+            let restored = sources.get(key).map_or(Cow::Borrowed(*value), |source| self.restore(source, value, depth));
+            entries.push((*key, restored));
+        }
+        let has_grown = !unknown.is_empty() || entries.iter().any(|(_, value)| matches!(value, Cow::Owned(_)));
+        entries.extend(unknown.iter().map(|entry| (entry.key, entry.value.into())));
+        has_grown.then(|| self.format.join_map(&entries))
+    }
+
+    /// Whether a struct is probably left out by `skip_serializing_if` only because its type does not see its data: it has a known field,
+    /// all its known fields are zero, and an unknown field is not.
+    fn is_skipped_struct(&mut self, owner: u64, value: &'a [u8], depth: usize) -> bool {
+        let Parts::Map(entries) = self.format.split(value, depth) else { return false };
+        let (zeros, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| self.format.is_zero(entry.value));
+        if zeros.is_empty() || others.is_empty() {
+            return false;
+        }
+        let mut ask_all =
+            |entries: Vec<&Entry<'a>>| Vec::from_iter(entries.iter().map(|entry| self.ask(owner, value, entry.key)));
+        ask_all(zeros).contains(&Some(false)) && ask_all(others).iter().all(|is_ignored| *is_ignored == Some(true))
+    }
+
+    fn restore_list(&mut self, saved: &[&'a [u8]], read: &[&[u8]], depth: usize) -> Option<Vec<u8>> {
+        let mut sources = pair_by_content(self.format, saved, read);
+        // The remaining items have changed when they were read, or have no fields in common. They are taken in their order.
+        if saved.len() == read.len() {
+            let mut is_taken = vec![false; saved.len()];
+            for source in sources.iter().flatten() {
+                is_taken[*source] = true;
+            }
+            let mut remaining = (0..saved.len()).filter(|index| !is_taken[*index]);
+            for source in sources.iter_mut().filter(|source| source.is_none()) {
+                *source = remaining.next();
+            }
+        }
+
+        let mut items = Vec::with_capacity(read.len());
+        for (item, source) in read.iter().zip(sources) {
+            items.push(source.map_or(Cow::Borrowed(*item), |source| self.restore(saved[source], item, depth)));
+        }
+        let has_grown = items.iter().any(|item| matches!(item, Cow::Owned(_)));
+        has_grown.then(|| self.format.join_list(&items))
+    }
+}
+
+/// Returns for each value that was read the index of the saved value that is equal in the fields that both sides have. The position would
+/// not do, because a set changes its order when it is read.
+fn pair_by_content(format: Format, saved: &[&[u8]], read: &[&[u8]]) -> Vec<Option<usize>> {
+    let mut common = format.paths(saved);
+    if !common.is_empty() {
+        let read_paths = format.paths(read);
+        common.retain(|path| read_paths.contains(path));
+    }
+    if common.is_empty() {
+        return vec![None; read.len()];
+    }
+
+    let fingerprint = |value| format.fingerprint_of_paths(value, &|path| common.contains(&path), 0, 0);
+    let mut candidates = OrdMap::<u64, VecDeque<usize>>::new();
+    for (index, value) in saved.iter().enumerate() {
+        candidates.entry(fingerprint(value)).or_default().push_back(index);
+    }
+    read.iter().map(|value| candidates.get_mut(&fingerprint(value))?.pop_front()).collect()
+}
