@@ -34,6 +34,9 @@ fn a_node_with_another_store_runs_nothing() {
         cluster.use_store_on("b", Some(StoreSetup { id: 2, ..STORE }));
         cluster.add_node("b");
         cluster.run_for(secs(5));
+        if runs_on(&cluster, &id, B) {
+            return Err("it moved to b".into());
+        }
         cluster.set_store_path(A, StorePath::default());
         cluster.run_for(secs(30));
         (runs_on(&cluster, &id, A) && !runs_on(&cluster, &id, B)).then_some(()).ok_or("it moved to b".into())
