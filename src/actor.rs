@@ -71,8 +71,8 @@ pub use tasks::{Finish, Retry, Task, TaskContext, TaskError, TaskOptions};
 /// way with a new [`VERSION`](Self::VERSION). Fields that serde skips are reset whenever a handler fails, so keep pools and clients in
 /// [`ActorOptions::resource`].
 ///
-/// A save [keeps the stored fields](crate::manual::actor_state#fields-that-a-version-does-not-know) that the type does not know, so that a
-/// rollback loses nothing. To drop a field, give it `#[serde(default, skip_serializing)]`.
+/// A save [keeps the stored fields](crate::manual::actor_state#fields-that-a-version-does-not-know) that the type does not know, so that
+/// they survive a rollback. To drop a field, give it `#[serde(default, skip_serializing)]`.
 ///
 /// A default that differs each time, such as a random code, is saved before the first handler runs, even one that only reads.
 /// [`ActorRef::if_exists`] avoids that. A default that changes slowly, such as the date, needs [`ActorContext::force_save`].

@@ -1,7 +1,7 @@
 //! A node with a changed or mistyped cluster name does not begin with empty data. Clusters that are meant to share a store still can.
 
 use haulout::testing::{Cluster, Host};
-use haulout::{BoxError, Config, Node, Store, Supervisor};
+use haulout::{BoxError, ChildId, Config, Node, Store, Supervisor};
 
 use crate::{secs, seeds};
 
@@ -38,6 +38,9 @@ fn a_cluster_with_data_of_its_own_may_add_a_scope_that_another_has() {
         start(&cluster, "shop", "s").await?;
         start(&cluster, "mailer", "mail").await?;
         cluster.leave_all().await?;
+        // A release that has both a mistyped name and a new scope looks the same so far.
+        assert!(start(&cluster, "mailer", "s").await.is_err());
+        cluster.store().handle().saved_states("mailer", "mail").put(&ChildId::new("a")?, vec![0]).await?;
         start(&cluster, "mailer", "s").await
     });
 }

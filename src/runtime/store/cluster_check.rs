@@ -1,7 +1,8 @@
 //! Keeps a node with a new or mistyped cluster name from starting with empty data.
 //!
 //! A store keeps everything under the name of the cluster. So before a node's first request, a back end looks whether the node's cluster is
-//! new to the store while another cluster has a scope of the same name.
+//! new to the store while another cluster has a scope of the same name. Another scope without children or states does not make a cluster
+//! known, because the misnamed node itself may just have joined that scope.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -35,7 +36,7 @@ impl ScopeName {
         self.check.0.load(Ordering::Relaxed)
     }
 
-    /// Judges what the store has: this cluster if it has any scope, or else another cluster that has this scope.
+    /// Judges what the store has: this cluster if it has this scope or any data, or else another cluster that has this scope.
     pub(crate) fn check_cluster(&self, found: Option<&[u8]>) -> Result<(), StoreError> {
         if let Some(other) = found.filter(|found| *found != self.cluster.as_bytes()) {
             let other = String::from_utf8_lossy(other).into();

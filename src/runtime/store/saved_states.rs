@@ -50,8 +50,8 @@ pub struct SavedState {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DeleteStateError {
-    /// The child is exclusive, and a node holds its lock. Nothing was changed. The lock of a crashed node remains until another node
-    /// of the scope has seen its lease expire.
+    /// The child is exclusive, and a node holds its lock. Nothing was changed. A delete waits for the lease of a crashed node, and then
+    /// frees that node's locks, unless the lease is longer than a minute. A put does not wait.
     #[error("nothing was changed, because a node holds the lock of this exclusive child: terminate the child first")]
     Locked,
     /// The store has failed. The state may or may not be changed, and it is safe to try again.
@@ -105,7 +105,8 @@ impl SavedStates {
     /// A run that has loaded the state is superseded: it can't save any more, and restarts without state within about 10 s.
     ///
     /// # Errors
-    /// [`DeleteStateError::Locked`] while a node holds the lock of an exclusive child. [`DeleteStateError::Store`] if the database fails.
+    /// [`DeleteStateError::Locked`] while a live node holds the lock of an exclusive child. If that node has crashed, the delete takes as
+    /// long as its lease. [`DeleteStateError::Store`] if the database fails.
     ///
     /// # Example
     /// ```no_run
@@ -118,7 +119,8 @@ impl SavedStates {
     pub async fn delete(&self, id: impl AsRef<[u8]>) -> Result<bool, DeleteStateError> {
         // A mistyped name must not create rows, and a run without state need not be superseded.
         let Some(SavedState { id, .. }) = self.get(id).await? else { return Ok(false) };
-        self.replace(ChildKey::new(id), None).await?;
+        let key = ChildKey::new(id);
+        self.despite_dead_holder(&key, || self.replace(key.clone(), None)).await?;
         Ok(true)
     }
 
@@ -145,12 +147,12 @@ impl SavedStates {
             return Ok(false);
         }
         let key = ChildKey::new(id.clone());
-        let erased = self.with_token(&key, async |token| {
+        let erase = async |token| {
             let erase = Operation::Erase { floor: 0, slots: vec![(key.clone(), token)], with_keys: true };
             let answer = self.store.run(&self.scope, erase, ERASE_WITH_KEYS_MAX).await?;
             Ok(matches!(answer, Answer::Erased(all) if all == [Erased::Done]))
-        });
-        erased.await?;
+        };
+        self.despite_dead_holder(&key, || self.with_token(&key, &erase)).await?;
         Ok(had_data)
     }
 
@@ -227,15 +229,27 @@ impl SavedStates {
         Ok(())
     }
 
+    /// Makes a change. If the child is locked, it tries again after it has found out whether the holder is dead.
+    async fn despite_dead_holder<T, F: Future<Output = Result<T, DeleteStateError>>>(
+        &self,
+        key: &ChildKey,
+        change: impl Fn() -> F,
+    ) -> Result<T, DeleteStateError> {
+        match change().await {
+            Err(DeleteStateError::Locked) => {}
+            result => return result,
+        }
+        self.expire_dead_holder(key, random_instance()?).await?;
+        change().await
+    }
+
     /// Takes tokens until `save` says that it has succeeded with one, and returns that.
     pub(super) async fn with_token<F: Future<Output = Result<bool, StoreError>>>(
         &self,
         key: &ChildKey,
         save: impl Fn(u64) -> F,
     ) -> Result<u64, DeleteStateError> {
-        let random =
-            random().map(u64::from_be_bytes).map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
-        let instance = InstanceId::new(random);
+        let instance = random_instance()?;
         let notice = notice_key();
         for run in (1..=DELETE_ATTEMPTS).map(RunId) {
             // Taking a token supersedes the child's run. The new token of the notice tells the nodes to look for such runs (V7).
@@ -270,9 +284,15 @@ impl SavedStates {
         Ok(states.into_iter().map(|(key, bytes)| SavedState { id: key.id().clone(), bytes }).collect())
     }
 
-    async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {
+    pub(super) async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {
         self.store.run(&self.scope, operation, TIMEOUT).await
     }
+}
+
+/// Returns an instance that stands for this operator in the store.
+fn random_instance() -> Result<InstanceId, StoreError> {
+    let bytes = random().map_err(|error| StoreError::Unreachable(error.to_string().into()))?;
+    Ok(InstanceId::new(u64::from_be_bytes(bytes)))
 }
 
 pub(super) fn unexpected_answer() -> StoreError {

@@ -626,6 +626,26 @@ fn an_actor_that_is_erased_in_the_store_stops_showing_its_data() {
     });
 }
 
+/// Goal: the lock of a live node prevents an erasure in the store, and that of a crashed node only delays it.
+#[test]
+fn an_exclusive_actor_is_erased_in_the_store_after_all_nodes_have_crashed() {
+    seeds(3, async |cluster| {
+        start::<true>(&cluster).await?;
+        let states = cluster.store().handle().saved_states(&cluster.config().cluster, "s");
+        let id = ChildId::new(ID)?;
+        let began = cluster.elapsed();
+        assert_eq!(states.delete_with_keys(&id).await, Err(haulout::DeleteStateError::Locked));
+        assert!(cluster.elapsed() - began < secs(2));
+
+        cluster.crash_all();
+        let began = cluster.elapsed();
+        assert!(states.delete_with_keys(&id).await?);
+        assert!((secs(10)..secs(12)).contains(&(cluster.elapsed() - began)));
+        assert!(states.get(ID).await?.is_none());
+        cluster.restart_stopped().await
+    });
+}
+
 /// Deletes the document through a node, and returns how long that has taken.
 async fn timed_delete(cluster: &Cluster, through: &TestNode) -> Result<Duration, TerminateError> {
     let began = cluster.elapsed();

@@ -74,7 +74,23 @@ fn a_new_node_on_a_copy_commits_nothing() {
     });
 }
 
-/// Goal: the same for a node that has settled without its store.
+/// Goal: a node that was refused does not take over when the members lose their store, or leave.
+#[test]
+fn a_node_that_has_found_itself_on_a_copy_stays_refused() {
+    let mut cluster = saving_cluster(Rules::default(), &["a"]);
+    cluster.copy_store();
+    cluster.add_node("b");
+    cluster.use_copy_of_store(B, true);
+    cluster.run_for(secs(12));
+    cluster.set_store_path(A, StorePath::with(Passage::Refused, Passage::Refused));
+    assert!(!writers_during(&mut cluster, secs(30)).contains(&B));
+    cluster.set_store_path(A, StorePath::default());
+    let _ = cluster.leave(A);
+    assert!(!writers_during(&mut cluster, secs(60)).contains(&B));
+    assert!(!has_settled(&cluster, B));
+}
+
+/// Goal: a new node on a copy commits nothing, even if it has settled without its store.
 #[test]
 fn a_node_that_reaches_the_copy_only_after_it_has_settled_commits_nothing() {
     let mut cluster = saving_cluster(Rules::default(), &["a", "b"]);

@@ -4,7 +4,8 @@
 //! that says that it has a lease and that its store works.
 //!
 //! A new node commits nothing until it has a proof that it shares its server with a witness. It asks a witness to look for its new session,
-//! which no earlier copy can have. It is also enough to see a witness renew its session, but that takes about a second.
+//! which no earlier copy can have. It is also enough to see a witness renew its session, but that takes about a second. A node
+//! that has long had no proof is on another server, and stays refused even if the witnesses go.
 //!
 //! Running members may come apart later. A witness whose session stays missing is then on another server. The server of the witness that
 //! has settled first is the scope's, and the nodes on other servers stop committing.
@@ -53,7 +54,7 @@ impl Missing {
 struct Search {
     /// Whether it has asked a witness since the last answer of its store.
     has_asked: bool,
-    /// Since when its store has answered and there has been a witness.
+    /// Since when its store has answered, there has been a witness, and no member has been silent.
     since: Option<Time>,
     /// When it would last have settled if it had had the proof.
     held_at: Option<Time>,
@@ -129,7 +130,8 @@ impl Durability<'_> {
     /// need no store.
     pub(super) fn is_held_for_proof(&mut self, cx: &mut Context) -> bool {
         self.seek_proof(cx, true);
-        let is_held = self.awaits_proof(cx) && self.store.lease.channel.failing(cx.now()).is_none();
+        let is_waiting = self.awaits_proof(cx) && self.store.lease.channel.failing(cx.now()).is_none();
+        let is_held = is_waiting || self.state.status.other_server.yields_to.is_some();
         if let Some(search) = &mut self.state.status.other_server.search {
             search.held_at = is_held.then_some(cx.now());
         }
@@ -143,18 +145,20 @@ impl Durability<'_> {
         let lease = &self.store.lease;
         let witnesses = Vec::from_iter(other_witnesses(self.roster));
         let is_fresh = lease.is_fresh(cx.now());
-        let is_first = witnesses.is_empty() && knows_members && is_fresh;
+        let is_first = witnesses.is_empty() && knows_members && is_fresh && state.yields_to.is_none();
         if is_first || witnesses.iter().any(|(instance, _)| lease.last_renewal_of(*instance).is_some()) {
             self.end_search(cx);
             return;
         }
 
-        state.yields_to = None;
         let Some((_, witness)) = witnesses.first().filter(|_| is_fresh && cx.obeys(Rule::NewNodesProveTheirServer))
         else {
             search.since = None;
             return;
         };
+        if cx.membership().has_silent_member(cx.now()) {
+            search.since = None;
+        }
         if cx.now().since(*search.since.get_or_insert(cx.now())) >= missing_min(cx) {
             state.yields_to = Some(witness.record.name.clone());
         }

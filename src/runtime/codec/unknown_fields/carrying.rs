@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::Reread;
-use super::parts::{Additions, Entry, Format, Parts, address, body, by_key, hash, whole};
+use super::parts::{Additions, Entry, Format, Parts, address, body, by_key, hash, hash_of_keys, whole};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 
 /// A value without and with its unknown fields. Each map of `full` begins with the entries of that map in `known`, in the same order.
@@ -111,7 +111,8 @@ pub(super) fn carry<'a>(format: Format, old: Versions<'a>, new: &'a [u8], reread
         Carry { format, lost: Vec::new(), removed: Vec::new(), swapped: Vec::new(), swapped_back: Additions::new() };
     let merged = carry.value(old.body(), body(new), 0);
     carry.check_swapped(new, reread);
-    carry.check_removed(body(old.known), body(new));
+    carry.check_moved(body(old.known), body(new));
+    carry.check_moved_and_changed(body(old.known), body(new));
     let full = (merged.len() > body(new).len()).then(|| whole(&merged, &[old.full, new]));
     Carried { full, lost: carry.lost }
 }
@@ -218,7 +219,7 @@ impl<'a> Carry<'a> {
     }
 
     /// A removed struct that appears elsewhere was probably moved. It may also be a new one, so its unknown fields can't follow it.
-    fn check_removed(&mut self, old: &[u8], new: &[u8]) {
+    fn check_moved(&mut self, old: &[u8], new: &[u8]) {
         let format = self.format;
         let mut fields = Vec::new();
         let mut lengths = OrdSet::new();
@@ -235,11 +236,39 @@ impl<'a> Carry<'a> {
         }
         let [before, after] = [old, new].map(|value| {
             let mut counts = OrdMap::new();
-            count_parts(format, value, &lengths, 0, &mut counts);
+            visit_maps(format, value, 0, 0, &mut |map| {
+                if lengths.contains(&map.value.len()) {
+                    *counts.entry(format.fingerprint(map.value)).or_insert(0) += 1;
+                }
+            });
             counts
         });
         let moved = fields.iter().filter(|(owner, _)| after.get(owner) >= before.get(owner));
         self.lost.extend(moved.map(|(_, key)| *key));
+    }
+
+    /// The same for a struct that has changed on its way: another place has gained a struct with the same keys.
+    fn check_moved_and_changed(&mut self, old: &[u8], new: &[u8]) {
+        if self.removed.is_empty() {
+            return;
+        }
+        let removed = OrdMap::from_iter(self.removed.iter().map(|value| (address(value.known), *value)));
+        let mut gains = OrdMap::<(u64, u64), i64>::new();
+        let mut departed = Vec::new();
+        visit_maps(self.format, old, 0, 0, &mut |map| {
+            *gains.entry((map.keys, map.place)).or_default() -= 1;
+            if let Some(value) = removed.get(&address(map.value)) {
+                departed.push((map.keys, map.place, *value));
+            }
+        });
+        visit_maps(self.format, new, 0, 0, &mut |map| *gains.entry((map.keys, map.place)).or_default() += 1);
+        gains.retain(|_, gain| *gain > 0);
+
+        for (keys, place, value) in departed {
+            if gains.range((keys, 0)..=(keys, u64::MAX)).any(|((_, other), _)| *other != place) {
+                self.lose(value);
+            }
+        }
     }
 
     fn list(&mut self, old: &[Versions<'a>], new: &[&'a [u8]], depth: usize) -> Option<Vec<u8>> {
@@ -253,15 +282,16 @@ impl<'a> Carry<'a> {
         self.check_twins(old, &before, &is_kept);
         let added =
             Vec::from_iter(new.iter().zip(&sources).filter(|(_, source)| source.is_none()).map(|(item, _)| *item));
-        let identifying = identifying_fields(self.format, old, new, &added);
+        let identifying = identifying_fields(self.format, old, &added);
 
         for Gap { vanished, appeared } in gaps(&is_kept, &sources).into_values() {
             for (position, index) in vanished.iter().enumerate() {
                 let item = old[*index];
-                if vanished.len() == appeared.len() {
+                // A list in the same place may be a part of a tuple. A struct there may be another item, which must get nothing.
+                if vanished.len() == appeared.len() && matches!(self.format.split(item.known, depth), Parts::List(_)) {
                     sources[appeared[position]] = Some(*index);
                 } else if !appeared.is_empty()
-                    || fields_of(self.format, item.known).any(|field| identifying.contains(&field))
+                    || fields_of(self.format, item.known).iter().any(|field| identifying.contains(field))
                 {
                     self.lose(item);
                 } else if item.has_unknown() {
@@ -294,19 +324,36 @@ impl<'a> Carry<'a> {
     }
 }
 
-/// Counts the parts of a value that have one of these lengths, by their fingerprints.
-fn count_parts(format: Format, value: &[u8], lengths: &OrdSet<usize>, depth: usize, counts: &mut OrdMap<u64, usize>) {
-    if lengths.contains(&value.len()) {
-        *counts.entry(format.fingerprint(value)).or_default() += 1;
-    }
-    let parts = match format.split(value, depth) {
-        Parts::Map(entries) => entries.iter().map(|entry| entry.value).collect(),
-        Parts::List(items) => items,
-        Parts::Leaf => Vec::new(),
+/// A map or a struct within a value.
+struct Visited<'a> {
+    value: &'a [u8],
+    /// A hash of its keys.
+    keys: u64,
+    /// A hash of the keys that lead to the list, the map or the struct that holds it.
+    place: u64,
+}
+
+/// Visits the maps and structs inside a value, which is at this path. Returns a hash of the value's own keys, if it is a map.
+fn visit_maps<'a>(
+    format: Format,
+    value: &'a [u8],
+    path: u64,
+    depth: usize,
+    visit: &mut dyn FnMut(Visited<'a>),
+) -> Option<u64> {
+    let (parts, keys): (Vec<_>, _) = match format.split(value, depth) {
+        Parts::Map(entries) => {
+            (entries.iter().map(|entry| (entry.value, hash(path, entry.key))).collect(), Some(hash_of_keys(&entries)))
+        }
+        Parts::List(items) => (items.into_iter().map(|item| (item, hash(path, b""))).collect(), None),
+        Parts::Leaf => (Vec::new(), None),
     };
-    for part in parts {
-        count_parts(format, part, lengths, depth + 1, counts);
+    for (part, inner_path) in parts {
+        if let Some(keys) = visit_maps(format, part, inner_path, depth + 1, visit) {
+            visit(Visited { value: part, keys, place: path });
+        }
     }
+    keys
 }
 
 /// Returns for each new item the index of an old item with the same fingerprint. Of several, it prefers the one in the same place.
@@ -356,26 +403,27 @@ fn gaps(is_kept: &[bool], sources: &[Option<usize>]) -> OrdMap<Option<usize>, Ga
     gaps
 }
 
-/// Returns a hash of each field of an item, with its value.
-fn fields_of(format: Format, item: &[u8]) -> impl Iterator<Item = u64> {
-    let entries = if let Parts::Map(entries) = format.split(item, 0) { entries } else { Vec::new() };
-    entries.into_iter().map(|entry| hash(hash(0, entry.key), entry.value))
+/// Returns the fields of an item that hold a single value, each as a hash of its key and a hash of its value.
+fn fields_of(format: Format, item: &[u8]) -> Vec<(u64, u64)> {
+    let Parts::Map(entries) = format.split(item, 0) else { return Vec::new() };
+    let single = entries.iter().filter(|entry| matches!(format.split(entry.value, 0), Parts::Leaf));
+    single.map(|entry| (hash(0, entry.key), hash(0, entry.value))).collect()
 }
 
-/// Returns the fields of added items whose value no other item has had or has, such as an id. An old item with such a field has probably
-/// changed and moved, as happens in a sorted list or a set.
-fn identifying_fields(format: Format, old: &[Versions<'_>], new: &[&[u8]], added: &[&[u8]]) -> OrdSet<u64> {
-    let mut counts = OrdMap::from_iter(added.iter().flat_map(|item| fields_of(format, item)).map(|field| (field, 0)));
-    if counts.is_empty() {
-        return OrdSet::new();
+/// Returns those fields of added items in which all old items differ, as they do in an id. An old item with the same value there has
+/// probably changed and moved, as happens in a sorted list or a set.
+fn identifying_fields(format: Format, old: &[Versions<'_>], added: &[&[u8]]) -> OrdSet<(u64, u64)> {
+    let mut fields = OrdSet::from_iter(added.iter().flat_map(|item| fields_of(format, item)));
+    if fields.is_empty() {
+        return fields;
     }
-    for item in old.iter().map(|item| item.known).chain(new.iter().copied()) {
-        for field in fields_of(format, item) {
-            if let Some(count) = counts.get_mut(&field) {
-                *count += 1;
-            }
+    let mut seen = OrdSet::new();
+    let mut with_repeats = OrdSet::new();
+    for (key, value) in old.iter().flat_map(|item| fields_of(format, item.known)) {
+        if !seen.insert((key, value)) {
+            with_repeats.insert(key);
         }
     }
-    // Once in the old list, and once in the new.
-    counts.iter().filter(|(_, count)| **count == 2).map(|(field, _)| *field).collect()
+    fields.retain(|(key, _)| !with_repeats.contains(key));
+    fields
 }

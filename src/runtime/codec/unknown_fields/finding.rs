@@ -13,15 +13,17 @@ use super::Reread;
 use super::parts::{Additions, Entry, Format, Parts, address, body, by_key, hash, hash_of_keys, whole};
 use crate::proto::base::ordered::OrdMap;
 
-/// The most fields that are probed one by one. Each probe reads the whole value, and the fields may be the keys of a large map.
-const PROBES_MAX: usize = 64;
+/// The most groups of fields that are probed one by one. Each probe reads the whole value, and the fields may be the keys of a large map.
+const GROUPS_MAX: usize = 64;
+/// With more keys above a field, those are the keys of a map, whose values all have one type.
+const PARENTS_MAX: usize = 8;
 
 /// Returns what the type has written for a saved value, with the ignored fields at the end of their maps. `None` if there are none.
 pub(super) fn restore(format: Format, saved: &[u8], read: &[u8], reread: Reread<'_>) -> Option<Bytes> {
     let mut search = Search { format, is_ignored: OrdMap::new(), open: Vec::new(), places: OrdMap::new() };
     // An answer may lead to further questions, about the fields inside a field that is read.
     loop {
-        let restored = search.restore(body(saved), body(read), 0);
+        let restored = search.restore(body(saved), body(read), Position::default());
         if search.open.is_empty() {
             return (restored.len() > body(read).len()).then(|| whole(&restored, &[saved, read]));
         }
@@ -47,8 +49,65 @@ pub(super) fn reads_like(
     is_expected(&written) || reread(original).is_some_and(|again| !is_expected(&again))
 }
 
-/// Stands for a field of one struct, wherever that struct occurs: a hash of the field's name and of the keys that the struct writes.
-type Field = u64;
+/// Stands for a field of one type of struct, by hashes of what can be seen of that type.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Field {
+    name: u64,
+    owner: Owner,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Owner {
+    /// The keys that the struct writes.
+    keys: u64,
+    /// The key above the struct. Two types may write the same keys.
+    parent: u64,
+}
+
+/// Where a value is in the whole.
+#[derive(Clone, Copy, Default)]
+struct Position {
+    /// A hash of the nearest key above the value.
+    parent: u64,
+    depth: usize,
+}
+
+/// Probes fields together, and splits them further only if the type does not ignore them all. `verdicts` gets the results.
+fn probe(fields: &[Field], are_ignored: &dyn Fn(&[Field]) -> bool, verdicts: &mut OrdMap<Field, bool>) {
+    let is_ignored = are_ignored(fields);
+    let groups = if is_ignored { Vec::new() } else { split(fields) };
+    if groups.len() < 2 {
+        verdicts.extend(fields.iter().map(|field| (*field, is_ignored)));
+        return;
+    }
+    let (first, rest) = groups.split_at(groups.len().min(GROUPS_MAX));
+    for group in first {
+        probe(group, are_ignored, verdicts);
+    }
+    if !rest.is_empty() {
+        let rest = rest.concat();
+        let is_ignored = are_ignored(&rest);
+        verdicts.extend(rest.iter().map(|field| (*field, is_ignored)));
+    }
+}
+
+/// Splits fields by the first property in which they differ. The groups keep the order of the fields.
+fn split(fields: &[Field]) -> Vec<Vec<Field>> {
+    let by = |property: fn(&Field) -> u64| {
+        let mut indices = OrdMap::new();
+        let mut groups = Vec::<Vec<Field>>::new();
+        for field in fields {
+            let index = *indices.entry(property(field)).or_insert(groups.len());
+            if index == groups.len() {
+                groups.push(Vec::new());
+            }
+            groups[index].push(*field);
+        }
+        Some(groups).filter(|groups| groups.len() > 1)
+    };
+    let by_parent = || by(|field| field.owner.parent).filter(|groups| groups.len() <= PARENTS_MAX);
+    by(|field| field.name).or_else(|| by(|field| field.owner.keys)).or_else(by_parent).unwrap_or_default()
+}
 
 /// Where a field occurs in the saved value.
 struct Place<'a> {
@@ -66,8 +125,8 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     /// Returns whether the type ignores a field, or notes that this has to be found out.
-    fn ask(&mut self, owner: u64, map: &'a [u8], key: &'a [u8]) -> Option<bool> {
-        let field = hash(owner, key);
+    fn ask(&mut self, owner: Owner, map: &'a [u8], key: &'a [u8]) -> Option<bool> {
+        let field = Field { name: hash(0, key), owner };
         if let Some(is_ignored) = self.is_ignored.get(&field) {
             return Some(*is_ignored);
         }
@@ -92,41 +151,35 @@ impl<'a> Search<'a> {
             accepts(&additions)
         };
 
-        let are_all_ignored = are_ignored(&open);
-        let (first, rest) = open.split_at(open.len().min(PROBES_MAX));
-        for group in first.chunks(1).chain([rest]).filter(|group| !group.is_empty()) {
-            let is_ignored = are_all_ignored || (group.len() < open.len() && are_ignored(group));
-            self.is_ignored.extend(group.iter().map(|field| (*field, is_ignored)));
-        }
+        probe(&open, &are_ignored, &mut self.is_ignored);
     }
 
     /// Returns what was read, with the saved fields that are known to be ignored.
-    fn restore<'r>(&mut self, saved: &'a [u8], read: &'r [u8], depth: usize) -> Cow<'r, [u8]> {
+    fn restore<'r>(&mut self, saved: &'a [u8], read: &'r [u8], at: Position) -> Cow<'r, [u8]> {
         if saved == read {
             return read.into();
         }
-        match (self.format.split(saved, depth), self.format.split(read, depth)) {
+        let inside = Position { depth: at.depth + 1, ..at };
+        match (self.format.split(saved, at.depth), self.format.split(read, at.depth)) {
             (Parts::Map(saved_entries), Parts::Map(read_entries)) => {
-                self.restore_map(saved, &saved_entries, &read_entries, depth + 1).map_or(read.into(), Cow::Owned)
+                self.restore_map(saved, &saved_entries, &read_entries, inside).map_or(read.into(), Cow::Owned)
             }
             (Parts::List(saved_items), Parts::List(read_items)) => {
-                self.restore_list(&saved_items, &read_items, depth + 1).map_or(read.into(), Cow::Owned)
+                self.restore_list(&saved_items, &read_items, inside).map_or(read.into(), Cow::Owned)
             }
             _ => read.into(),
         }
     }
 
-    fn restore_map(&mut self, map: &'a [u8], saved: &[Entry<'a>], read: &[Entry<'_>], depth: usize) -> Option<Vec<u8>> {
-        let owner = hash_of_keys(read);
+    fn restore_map(&mut self, map: &'a [u8], saved: &[Entry<'a>], read: &[Entry<'_>], at: Position) -> Option<Vec<u8>> {
+        let owner = Owner { keys: hash_of_keys(read), parent: at.parent };
         let written = by_key(read);
         let mut unknown = Vec::new();
         let mut unwritten = Vec::new();
         for entry in saved.iter().filter(|entry| !written.contains_key(entry.key)) {
             match self.ask(owner, map, entry.key) {
                 Some(true) => unknown.push(entry),
-                Some(false) if self.is_skipped_struct(hash(owner, entry.key), entry.value, depth) => {
-                    unknown.push(entry)
-                }
+                Some(false) if self.is_skipped_struct(entry, at.depth) => unknown.push(entry),
                 Some(false) => unwritten.push(entry.value),
                 None => {}
             }
@@ -144,7 +197,8 @@ impl<'a> Search<'a> {
 
         let mut entries = Vec::with_capacity(read.len() + unknown.len());
         for Entry { key, value } in read {
-            let restored = sources.get(key).map_or(Cow::Borrowed(*value), |source| self.restore(source, value, depth));
+            let at = Position { parent: hash(0, key), ..at };
+            let restored = sources.get(key).map_or(Cow::Borrowed(*value), |source| self.restore(source, value, at));
             entries.push((*key, restored));
         }
         let has_grown = !unknown.is_empty() || entries.iter().any(|(_, value)| matches!(value, Cow::Owned(_)));
@@ -154,7 +208,9 @@ impl<'a> Search<'a> {
 
     /// Whether a struct is probably left out by `skip_serializing_if` only because its type does not see its data: it has a known field,
     /// all its known fields are zero, and an unknown field is not.
-    fn is_skipped_struct(&mut self, owner: u64, value: &'a [u8], depth: usize) -> bool {
+    fn is_skipped_struct(&mut self, entry: &Entry<'a>, depth: usize) -> bool {
+        let value = entry.value;
+        let owner = Owner { keys: 0, parent: hash(0, entry.key) };
         let Parts::Map(entries) = self.format.split(value, depth) else { return false };
         let (zeros, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| self.format.is_zero(entry.value));
         if zeros.is_empty() || others.is_empty() {
@@ -165,7 +221,7 @@ impl<'a> Search<'a> {
         ask_all(zeros).contains(&Some(false)) && ask_all(others).iter().all(|is_ignored| *is_ignored == Some(true))
     }
 
-    fn restore_list(&mut self, saved: &[&'a [u8]], read: &[&[u8]], depth: usize) -> Option<Vec<u8>> {
+    fn restore_list(&mut self, saved: &[&'a [u8]], read: &[&[u8]], at: Position) -> Option<Vec<u8>> {
         let mut sources = pair_by_content(self.format, saved, read);
         // The remaining items have changed when they were read, or have no fields in common. They are taken in their order.
         if saved.len() == read.len() {
@@ -181,7 +237,7 @@ impl<'a> Search<'a> {
 
         let mut items = Vec::with_capacity(read.len());
         for (item, source) in read.iter().zip(sources) {
-            items.push(source.map_or(Cow::Borrowed(*item), |source| self.restore(saved[source], item, depth)));
+            items.push(source.map_or(Cow::Borrowed(*item), |source| self.restore(saved[source], item, at)));
         }
         let has_grown = items.iter().any(|item| matches!(item, Cow::Owned(_)));
         has_grown.then(|| self.format.join_list(&items))

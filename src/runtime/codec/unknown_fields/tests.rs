@@ -166,14 +166,89 @@ fn an_item_that_moves_to_another_list_is_refused() {
 }
 
 #[test]
+fn an_item_that_changes_while_it_moves_elsewhere_is_refused() {
+    #[derive(Serialize, Deserialize)]
+    struct Board {
+        open: BTreeMap<String, Line>,
+        current: Option<Line>,
+        done: Vec<Line>,
+    }
+    let saved = json!({"open": {"a": taxed(1)}, "current": taxed(2), "done": []});
+    let finish_open = |board: &mut Board| board.done.extend(board.open.remove("a").map(|line| Line { q: line.q + 10 }));
+    assert_eq!(after(&saved, &[&finish_open]), blocked_by("tax"));
+    let finish_current =
+        |board: &mut Board| board.done.extend(board.current.take().map(|line| Line { q: line.q + 10 }));
+    assert_eq!(after(&saved, &[&finish_current]), blocked_by("tax"));
+
+    let replace_by_two =
+        |board: &mut Board| board.open = [("b".into(), Line { q: 5 }), ("c".into(), Line { q: 6 })].into();
+    assert!(after(&saved, &[&replace_by_two]).is_ok());
+}
+
+#[test]
 fn a_change_around_an_unchanged_value_keeps_its_fields() {
-    let saved = holder(json!([{"v": [taxed(1)], "n": 0}]));
-    let expected = holder(json!([{"v": [taxed(1), {"q": 2}], "n": 1}]));
-    let change = |orders: &mut Holder<Vec<List>>| {
-        orders.v[0].n = 1;
-        orders.v[0].v.push(Line { q: 2 });
+    let saved = holder(json!({"order": {"v": [taxed(1)], "n": 0}}));
+    let expected = holder(json!({"order": {"v": [taxed(1), {"q": 2}], "n": 1}}));
+    let change = |orders: &mut Holder<BTreeMap<String, List>>| {
+        let order = orders.v.get_mut("order").unwrap();
+        order.n = 1;
+        order.v.push(Line { q: 2 });
     };
     assert_eq!(after(&saved, &[&change]), Ok(expected));
+
+    let in_tuple = |pair: &mut Holder<(Vec<Line>, u32)>| pair.v.0.push(Line { q: 2 });
+    assert_eq!(after(&holder(json!([[taxed(1)], 0])), &[&in_tuple]), Ok(holder(json!([[taxed(1), {"q": 2}], 0]))));
+}
+
+/// Goal: an item in the place of another does not get the fields deep inside that other item.
+#[test]
+fn a_replaced_item_with_an_equal_part_is_refused() {
+    let saved = holder(json!([{"v": taxed(1), "n": 1}]));
+    assert_eq!(after::<Holder<Vec<Holder<Line>>>>(&saved, &[&|list| list.v[0].n = 2]), blocked_by("tax"));
+}
+
+#[test]
+fn a_value_that_many_items_have_is_not_taken_for_an_id() {
+    let entry = |id: u32, amount: u32| json!({"v": id, "n": amount, "tax": id});
+    let rotate = |list: &mut Holder<Vec<Holder<u32>>>| {
+        list.v.remove(0);
+        list.v.push(Holder { v: 4, n: 5 });
+    };
+    let expected = holder(json!([entry(2, 7), entry(3, 7), {"v": 4, "n": 5}]));
+    assert_eq!(after(&holder(json!([entry(1, 5), entry(2, 7), entry(3, 7)])), &[&rotate]), Ok(expected));
+}
+
+/// Goal: a field that one type drops does not decide for another type with the same keys, or for the fields of many sparse structs.
+#[test]
+fn a_dropped_field_takes_no_unknown_field_along() {
+    #[derive(Serialize, Deserialize)]
+    struct Dropping<T> {
+        #[serde(flatten)]
+        rest: T,
+        #[serde(default, skip_serializing, rename = "phone")]
+        _phone: IgnoredAny,
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Addresses {
+        bill: Dropping<Line>,
+        ship: Line,
+    }
+    let saved = json!({"bill": {"q": 1, "phone": 5}, "ship": {"q": 1, "phone": 6}});
+    assert_eq!(after::<Addresses>(&saved, &[&|_| {}]), Ok(json!({"bill": {"q": 1}, "ship": {"q": 1, "phone": 6}})));
+
+    #[derive(Serialize, Deserialize)]
+    struct Sparse {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        a: Option<u8>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        b: Option<u8>,
+    }
+    let items = |phone: &[&str]| {
+        let keys = [&[][..], &["a"], &["b"], &["a", "b"]].map(|keys| [keys, phone, &["tax"]].concat());
+        let item = |n: usize| (n.to_string(), Value::from_iter(keys[n % 4].iter().map(|key| (*key, 1))));
+        holder(Value::from_iter((0..200).map(item)))
+    };
+    assert_eq!(after::<Holder<BTreeMap<String, Dropping<Sparse>>>>(&items(&["phone"]), &[&|_| {}]), Ok(items(&[])));
 }
 
 #[test]

@@ -20,8 +20,8 @@ use crate::runtime::sync::lock;
 /// How often the rights are read again while some are reported, so that the report ends after they are revoked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Every role, and the anonymous roles of Supabase, PostgREST's tutorial and Neon.
-const ANONYMOUS_ROLES: [&str; 4] = ["public", "anon", "web_anon", "anonymous"];
+/// Every role, the anonymous roles of Supabase, PostgREST's tutorial and Neon, and Supabase's role for anyone who has signed up.
+const ANONYMOUS_ROLES: [&str; 5] = ["public", "anon", "web_anon", "anonymous", "authenticated"];
 
 /// A view is haulout's if it selects from one of its tables. It runs with the rights of its owner, so row security does not protect it.
 const SQL: &str = "\
@@ -42,7 +42,7 @@ const SQL: &str = "\
 #[derive(Default)]
 pub(super) struct Exposure {
     findings: Findings,
-    /// `None` while nothing is reported.
+    /// `None` while the last check has found nothing.
     next_check: Mutex<Option<Instant>>,
 }
 
@@ -61,14 +61,17 @@ impl Exposure {
         is_due
     }
 
-    /// Updates the findings, and logs a new exposure. If the catalog can't be read, the last finding stays.
+    /// Updates the findings, and logs a new exposure. If the catalog can't be read, the last finding stays until the next check.
     pub(super) async fn check(&self, client: &Client, schema: &str) {
         let tables = Vec::from_iter(all_tables().map(|(table, _)| *table));
         let roles = &ANONYMOUS_ROLES[..];
         let rows =
             select(client, SQL, &[(&schema, Type::TEXT), (&tables, Type::TEXT_ARRAY), (&roles, Type::TEXT_ARRAY)])
                 .await;
-        let Ok(rows) = rows else { return };
+        let Ok(rows) = rows else {
+            *lock(&self.next_check) = Some(Instant::now() + CHECK_INTERVAL);
+            return;
+        };
         let exposure = rows.first().and_then(|row| {
             let role: &str = get(row, "role").ok()?;
             let names: Vec<&str> = get(row, "names").ok()?;

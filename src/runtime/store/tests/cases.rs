@@ -188,8 +188,17 @@ async fn an_operator_reads_and_deletes_states(place: Place) {
 
     let session = scope.open().await;
     let Grant::Token(token) = scope.acquire(session, 1, "a").await else { panic!("no grant") };
-    assert_eq!(states.delete("a").await, Err(DeleteStateError::Locked));
-    scope.renew(Renewal { release: vec![key("a")], ..renewal(session, 2) }).await;
+    let renewing = async {
+        for number in 2..200 {
+            scope.renew(renewal(session, number)).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::select! {
+        result = states.delete("a") => assert_eq!(result, Err(DeleteStateError::Locked)),
+        () = renewing => panic!("the delete waits for a live holder"),
+    }
+    scope.renew(Renewal { release: vec![key("a")], ..renewal(session, 200) }).await;
     assert_eq!((states.delete("a").await, states.delete("a").await), (Ok(true), Ok(false)));
     assert_eq!(scope.save("a", token, 2, b"late").await, Saved::Superseded);
     assert_eq!(states.page(None).await, Ok(Vec::new()));

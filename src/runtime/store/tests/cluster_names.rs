@@ -1,6 +1,6 @@
 //! The check of a node's cluster name.
 
-use super::support::{Place, session};
+use super::support::{Place, Scope, session};
 use super::*;
 
 super::for_each_back_end!(a_new_cluster_is_refused_only_a_scope_that_another_has);
@@ -20,6 +20,8 @@ async fn a_new_cluster_is_refused_only_a_scope_that_another_has(place: Place) {
     }
 
     open(&store, "mailer", "mail").await.unwrap();
+    assert!(open(&store, "mailer", "s").await.is_err(), "an empty scope is not data");
+    Scope::of(&store, "mailer", "mail").save_cart("a", 1).await;
     open(&store, "mailer", "s").await.unwrap();
     open(&store.clone().shared_with_other_clusters(), "preview", "s").await.unwrap();
     open(&store, "preview", "s").await.unwrap();

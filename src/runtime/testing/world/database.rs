@@ -294,10 +294,17 @@ impl Database {
 
     /// Fails if the store has this scope for another cluster, and nothing for this one.
     fn check_cluster(&self, name: &ScopeName) -> Result<(), StoreError> {
-        let clusters = lock(&self.clusters);
-        let own = clusters.iter().find(|(cluster, (_, scopes))| **cluster == name.cluster && !scopes.is_empty());
-        let found = own.or_else(|| clusters.iter().find(|(_, (_, scopes))| scopes.contains(&name.scope)));
-        name.check_cluster(found.map(|(cluster, _)| cluster.as_bytes()))
+        let mut clusters = lock(&self.clusters);
+        if let Some((store, scopes)) = clusters.get_mut(&name.cluster) {
+            for scope in scopes.iter() {
+                let tables = store.scope(ScopeId::of(scope));
+                if *scope == name.scope || !tables.rows.is_empty() || !tables.slots.is_empty() {
+                    return name.check_cluster(Some(name.cluster.as_bytes()));
+                }
+            }
+        }
+        let other = clusters.iter().find(|(_, (_, scopes))| scopes.contains(&name.scope));
+        name.check_cluster(other.map(|(cluster, _)| cluster.as_bytes()))
     }
 
     fn execute(&self, now: u64, name: &ScopeName, operation: &Operation) -> Answer {
