@@ -281,8 +281,13 @@ impl Durability<'_> {
 
         // Records must not reach a database that may turn out to be another than the cluster's.
         self.state.awaits_proof = self.awaits_proof(cx);
-        let may_send =
-            self.state.status.refusal().is_none() && self.state.status.knows_id() && !self.state.awaits_proof;
+        let may_use_store = self.state.status.refusal().is_none() && self.state.status.knows_id();
+        let may_send = may_use_store && !self.state.awaits_proof;
+        let mut probe = None;
+        if may_use_store && !may_send {
+            self.store.saves.send_probe(cx, self.table);
+            probe = self.store.saves.probe_deadline();
+        }
         let may_poll = self.may_poll(cx);
         // A run that has loaded must know the store's time, so loads wait for the first poll (A9).
         let may_load = !self.store.wakes.as_ref().is_some_and(Wakes::awaits_clock);
@@ -332,6 +337,7 @@ impl Durability<'_> {
         ];
         let others = [
             session,
+            probe,
             store.lease.next_phase(),
             state.commands.expiry(&store.journal),
             state.deletions.expiry(),

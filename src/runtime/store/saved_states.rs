@@ -50,8 +50,8 @@ pub struct SavedState {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DeleteStateError {
-    /// The child is exclusive, and a node holds its lock. Nothing was changed. A delete waits for the lease of a crashed node, and then
-    /// frees that node's locks, unless the lease is longer than a minute. A put does not wait.
+    /// The child is exclusive, and a node holds its lock. Nothing was changed. If all nodes have crashed, a delete waits for their lease
+    /// and then frees their locks, unless the lease is longer than a minute. A put does not wait.
     #[error("nothing was changed, because a node holds the lock of this exclusive child: terminate the child first")]
     Locked,
     /// The store has failed. The state may or may not be changed, and it is safe to try again.
@@ -105,8 +105,8 @@ impl SavedStates {
     /// A run that has loaded the state is superseded: it can't save any more, and restarts without state within about 10 s.
     ///
     /// # Errors
-    /// [`DeleteStateError::Locked`] while a live node holds the lock of an exclusive child. If that node has crashed, the delete takes as
-    /// long as its lease. [`DeleteStateError::Store`] if the database fails.
+    /// [`DeleteStateError::Locked`] while a live node holds the lock of an exclusive child. If all nodes have crashed, the delete takes as
+    /// long as their lease. [`DeleteStateError::Store`] if the database fails.
     ///
     /// # Example
     /// ```no_run
@@ -120,7 +120,7 @@ impl SavedStates {
         // A mistyped name must not create rows, and a run without state need not be superseded.
         let Some(SavedState { id, .. }) = self.get(id).await? else { return Ok(false) };
         let key = ChildKey::new(id);
-        self.despite_dead_holder(&key, || self.replace(key.clone(), None)).await?;
+        self.despite_dead_holder(|| self.replace(key.clone(), None)).await?;
         Ok(true)
     }
 
@@ -152,7 +152,7 @@ impl SavedStates {
             let answer = self.store.run(&self.scope, erase, ERASE_WITH_KEYS_MAX).await?;
             Ok(matches!(answer, Answer::Erased(all) if all == [Erased::Done]))
         };
-        self.despite_dead_holder(&key, || self.with_token(&key, &erase)).await?;
+        self.despite_dead_holder(|| self.with_token(&key, &erase)).await?;
         Ok(had_data)
     }
 
@@ -229,17 +229,16 @@ impl SavedStates {
         Ok(())
     }
 
-    /// Makes a change. If the child is locked, it tries again after it has found out whether the holder is dead.
+    /// Makes a change. If the child is locked, it tries again after it has found out whether all nodes are dead.
     async fn despite_dead_holder<T, F: Future<Output = Result<T, DeleteStateError>>>(
         &self,
-        key: &ChildKey,
         change: impl Fn() -> F,
     ) -> Result<T, DeleteStateError> {
         match change().await {
             Err(DeleteStateError::Locked) => {}
             result => return result,
         }
-        self.expire_dead_holder(key, random_instance()?).await?;
+        self.expire_dead_sessions(random_instance()?).await?;
         change().await
     }
 

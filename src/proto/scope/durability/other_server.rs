@@ -119,7 +119,7 @@ fn first_of<'a>(witnesses: impl Iterator<Item = (InstanceId, &'a Member)>) -> Op
 
 // The proof of a new node (M6).
 impl Durability<'_> {
-    /// Whether this node has to wait for its proof before it sends anything but the requests of its session.
+    /// Whether this node has to wait for its proof before it sends anything but probes and the requests of its session.
     pub(super) fn awaits_proof(&self, cx: &Context) -> bool {
         self.state.status.other_server.search.is_some()
             && other_witnesses(self.roster).next().is_some()

@@ -191,14 +191,6 @@ impl Durability<'_> {
         }
 
         self.state.status.note_cluster_check(&result);
-        if let Err(error) = &result
-            && self.awaits_proof(cx)
-        {
-            // Loads and saves are not sent without the proof, so this failure counts as theirs.
-            let sent = self.store.lease.channel.in_flight().map_or(cx.now(), |request| request.sent);
-            let findings = self.store.saves.note_blocked(cx, sent, error);
-            self.runner().handle_findings(cx, findings);
-        }
 
         match self.store.lease.channel.finish(cx, result) {
             Some((sent, Answer::Opened { id, sessions })) => {

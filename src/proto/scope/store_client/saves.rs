@@ -515,6 +515,26 @@ impl Saves {
         earliest
     }
 
+    /// Returns when a probe is due while loads and saves are held back, and so show nothing themselves.
+    fn lone_probe_due(&self) -> Option<Time> {
+        self.health.probe_due(|class| self.lanes().any(|lane| lane.class == Some(class)))
+    }
+
+    /// Like [`deadline`](Self::deadline), while only probes may be sent.
+    pub(crate) fn probe_deadline(&self) -> Option<Time> {
+        self.tiers[SMALL].lanes[0].channel.deadline(self.lone_probe_due())
+    }
+
+    /// Sends a probe if one is due. It changes nothing in the store, and its failure ends the loads that are held back.
+    pub(crate) fn send_probe(&mut self, cx: &mut Context, table: &Table) {
+        let is_due = self.lone_probe_due().is_some_and(|due| due <= cx.now());
+        let lane = &mut self.tiers[SMALL].lanes[0];
+        if is_due && lane.channel.is_ready(cx.now()) {
+            lane.class = Some(Class::Probe);
+            lane.channel.send(cx, table.scope(), lane.channel.stretched(REQUEST_TIMEOUT), Operation::Probe);
+        }
+    }
+
     /// Sends a batch on each free lane. `floor` is the highest token that this node has seen.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, floor: u64, wakes: Option<&Wakes>) {
         // Delayed loads and saves have already waited for their turn once, so they go to the front of their queues.
