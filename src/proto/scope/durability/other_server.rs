@@ -52,8 +52,8 @@ impl Missing {
 /// What a new node has done to get its proof.
 #[derive(Debug, Default)]
 struct Search {
-    /// Whether it has asked a witness since the last answer of its store.
-    has_asked: bool,
+    /// Whether its store may have written its session since it last asked a witness.
+    is_worth_asking: bool,
     /// Since when its store has answered, there has been a witness, and no member has been silent.
     since: Option<Time>,
     /// When it would last have settled if it had had the proof.
@@ -76,6 +76,13 @@ pub(super) struct OtherServer {
 impl OtherServer {
     pub(super) fn new() -> Self {
         OtherServer { search: Some(Search::default()), missing: None, yields_to: None, seekers: OrdMap::new() }
+    }
+
+    /// Notes that the store has answered a request of the session, or that the request has timed out. A slow store has committed it then.
+    pub(super) fn note_session_request(&mut self) {
+        if let Some(search) = &mut self.search {
+            search.is_worth_asking = true;
+        }
     }
 
     /// Returns a member on the scope's server, if this node must not commit because it uses another server.
@@ -151,22 +158,23 @@ impl Durability<'_> {
             return;
         }
 
-        let Some((_, witness)) = witnesses.first().filter(|_| is_fresh && cx.obeys(Rule::NewNodesProveTheirServer))
-        else {
-            search.since = None;
+        if cx.lacks(Rule::NewNodesProveTheirServer) {
             return;
-        };
-        if cx.membership().has_silent_member(cx.now()) {
-            search.since = None;
         }
-        if cx.now().since(*search.since.get_or_insert(cx.now())) >= missing_min(cx) {
-            state.yields_to = Some(witness.record.name.clone());
+        match witnesses.first() {
+            Some((_, witness)) if is_fresh && !cx.membership().has_silent_member(cx.now()) => {
+                let since = *search.since.get_or_insert(cx.now());
+                if cx.now().since(since) >= missing_min(cx) {
+                    state.yields_to = Some(witness.record.name.clone());
+                }
+            }
+            _ => search.since = None,
         }
 
         let able = witnesses.iter().filter(|(_, member)| previous::looks_for_sessions(member.protocol));
         let able = Vec::from_iter(able.filter_map(|(instance, _)| cx.membership().identity_of(*instance)));
-        if !search.has_asked && !able.is_empty() {
-            search.has_asked = true;
+        if search.is_worth_asking && !able.is_empty() {
+            search.is_worth_asking = false;
             let chosen = (cx.fraction() * able.len() as f64) as usize;
             cx.send_scoped(able[chosen], self.table.scope(), ScopeMessage::FindSession);
         }
@@ -217,8 +225,8 @@ impl Durability<'_> {
     /// Compares the members with the sessions that have just come in the answer to a request, which was sent at this time.
     pub(super) fn check_sessions(&mut self, cx: &mut Context, sent: Time) {
         self.answer_seekers(cx, sent);
-        if let Some(search) = &mut self.state.status.other_server.search {
-            search.has_asked = false;
+        if self.state.status.other_server.search.is_some() {
+            self.state.status.other_server.note_session_request();
             self.seek_proof(cx, self.sync.is_settled());
         } else if self.sync.is_settled() {
             self.watch_missing(cx);

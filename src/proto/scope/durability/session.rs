@@ -191,6 +191,9 @@ impl Durability<'_> {
         }
 
         self.state.status.note_cluster_check(&result);
+        if matches!(result, Err(StoreError::Timeout)) {
+            self.state.status.other_server.note_session_request();
+        }
 
         match self.store.lease.channel.finish(cx, result) {
             Some((sent, Answer::Opened { id, sessions })) => {
