@@ -62,7 +62,8 @@ impl fmt::Display for StoreStatus {
             }
             StoreStatus::OtherServer { node } => write!(
                 f,
-                "{node} writes to another database server, so the nodes on one of the two commit nothing: stop one server, and restart its nodes"
+                "{node} writes to another database server, so the nodes on one of the two commit nothing: stop one server, and restart \
+                 its nodes"
             ),
         }
     }

@@ -123,7 +123,8 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
             out.either(
                 &json!({"id": id_json(&id), "result": "deleted"}),
                 format_args!(
-                    "The saved state of {} is deleted, with any rows, alarms and tasks{keys}. A run that has loaded it is restarted within about 10 s.",
+                    "The saved state of {} is deleted, with any rows, alarms and tasks{keys}. A run that has loaded it is restarted \
+                     within about 10 s.",
                     id_text(&id)
                 ),
             )?;

@@ -178,8 +178,8 @@ impl<A: Actor> ActorContext<A> {
         self.run.task.as_ref()?.failure()
     }
 
-    /// In [`attempt_failed`](Task::attempt_failed), takes a copy of the input that [`prepare_attempt`](Task::prepare_attempt) has filled for
-    /// the failed attempt. Use it to tell whether the failure is about settings that have been replaced since.
+    /// In [`attempt_failed`](Task::attempt_failed), takes a copy of the input that [`prepare_attempt`](Task::prepare_attempt) has filled
+    /// for the failed attempt. Use it to tell whether the failure is about settings that have been replaced since.
     ///
     /// The type must say how its input is copied, with [`Task::PREPARED_COPY`]. Otherwise `cargo build` fails, and names the line to add.
     ///

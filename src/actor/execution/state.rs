@@ -120,7 +120,8 @@ impl State {
         Some(reread.ok()??.value())
     }
 
-    /// Returns the form in which a new state is saved, with its version and the unknown fields. Also returns those fields for the next save.
+    /// Returns the form in which a new state is saved, with its version and the unknown fields. Also returns those fields for the next
+    /// save.
     fn to_save(&self, new: &EncodedState) -> Result<(EncodedState, Option<Box<UnknownFields>>), String> {
         store_only!();
         let merged = match &self.last.unknown {

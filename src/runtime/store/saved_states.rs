@@ -158,8 +158,8 @@ impl SavedStates {
 
     /// Sets the saved state of a child to [bytes that were read](SavedState::bytes) from a store. It is for imports.
     ///
-    /// A run that has loaded the state is superseded: it can't save any more, and restarts with this state within about 10 s. An actor keeps
-    /// its tables.
+    /// A run that has loaded the state is superseded: it can't save any more, and restarts with this state within about 10 s. An actor
+    /// keeps its tables.
     ///
     /// # Errors
     /// As for [`delete`](Self::delete), and [`StoreError::Config`] if there are more than 16 MiB.

@@ -133,8 +133,8 @@ impl Durability<'_> {
             && cx.obeys(Rule::NewNodesProveTheirServer)
     }
 
-    /// Whether the lack of a proof keeps this node from settling. A node whose store fails settles anyway, as it would run the children that
-    /// need no store.
+    /// Whether the lack of a proof keeps this node from settling. A node whose store fails settles anyway, as it would run the children
+    /// that need no store.
     pub(super) fn is_held_for_proof(&mut self, cx: &mut Context) -> bool {
         self.seek_proof(cx, true);
         let is_waiting = self.awaits_proof(cx) && self.store.lease.channel.failing(cx.now()).is_none();

@@ -31,7 +31,8 @@ const SQL: &str = "\
     ), objects AS ( \
         SELECT oid, relname, relnamespace FROM tables WHERE NOT relrowsecurity \
         UNION SELECT v.oid, v.relname, v.relnamespace FROM tables t JOIN pg_catalog.pg_depend d ON d.refobjid = t.oid \
-        JOIN pg_catalog.pg_rewrite w ON w.oid = d.objid JOIN pg_catalog.pg_class v ON v.oid = w.ev_class AND v.relnamespace = t.relnamespace \
+        JOIN pg_catalog.pg_rewrite w ON w.oid = d.objid \
+        JOIN pg_catalog.pg_class v ON v.oid = w.ev_class AND v.relnamespace = t.relnamespace \
     ) SELECT role::text, array_agg(relname::text ORDER BY relname) AS names \
     FROM unnest($3::name[]) WITH ORDINALITY u (role, n), objects \
     WHERE CASE WHEN role = 'public' OR EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = role) \
