@@ -12,5 +12,7 @@ upgrade_programs() {
     "$tree/examples/webhooks/endpoint.rs"
   sed -i "/const NAME: &'static str = \"work\";/a\\$copy" "$tree/tests/kit/tasks/tenant.rs"
   sed -i -E 's/=> PreparedCopy::(PrepareAgain|None),/=> PreparedCopy::With(Self::clone),/' "$tree/tests/kit/tasks/prepared_copies.rs"
+  # "A `Handle` never replies without the database."
+  sed -i '/token_checks_waived/d' "$tree/tests/kit/actors/outdated_copies.rs"
   touch "$tree/.upgraded"
 }
