@@ -156,7 +156,7 @@ async fn a_version_is_shown_and_survives_an_edit() {
             line["value"]["cents"] = json!(cents);
             line.retain(|name, _| !removed.contains(&name.as_str()));
         });
-        cluster.run(import).await.expect(0, &["states: 1", "haulout restart"]);
+        cluster.run(import).await.expect(0, &["states: 1", "is restarted within"]);
         let expected = [&b"\xc1\x00v\x00\x00\x00\x02\x82\xa5cents"[..], &[cents], b"\xa6by_day\x81\x01\x02"];
         assert_eq!(bytes(&cluster, "").await, expected.concat());
     }
