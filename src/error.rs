@@ -386,11 +386,28 @@ pub enum Unavailable {
     /// For 10 s, this node's database server has not shown that the members renew their leases. See [`StoreError::OtherServer`].
     #[error("this node runs no children, because {}", StoreError::OtherServer)]
     OtherServer,
+    /// For 30 s, the cluster has refused this node because another live node has the same name or advertises the same address. The log
+    /// names that node.
+    #[error(
+        "another live node has the name or the address of this one, so this node runs no children: give each node its own HAULOUT_NAME \
+         and HAULOUT_ADVERTISE; the log names the other node"
+    )]
+    Duplicate,
+    /// For 30 s, the node has been [`Standing::Unresolved`](crate::Standing::Unresolved): it has no store, and none of its seeds resolves.
+    #[error(
+        "no seed resolves, such as {seed:?}, so this node runs no children: correct HAULOUT_SEEDS, or in Kubernetes set \
+         publishNotReadyAddresses: true in the headless Service"
+    )]
+    Unresolved {
+        /// The first of the configured seeds.
+        #[serde(skip)]
+        seed: &'static str,
+    },
 }
 
 debug_with_message!(
     Unavailable: NodeGone, Leaving, Busy, Refused, Unheard, OtherIpVersion, Store, Loopback, OutdatedMember, OtherCluster,
-    OtherServer
+    OtherServer, Duplicate, Unresolved
 );
 
 /// The error returned by `Supervisor::start_child`.

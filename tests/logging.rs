@@ -185,7 +185,7 @@ async fn what_needs_attention_is_logged_with_its_node_scope_and_child() {
     assert!(has_courier && !threads.contains(&protocol_loop), "{threads:?}");
 }
 
-/// Goal: a node whose peers have left does not log that it found no seed. Method: one of two nodes leaves.
+/// Goal: a node whose peers have left warns of nothing. Method: one of two nodes leaves.
 #[tokio::test]
 #[ignore = "slow"]
 async fn the_last_member_logs_that_the_others_have_gone() {
@@ -193,14 +193,17 @@ async fn the_last_member_logs_that_the_others_have_gone() {
     let first = Node::builder(Config { name: Some("goes".into()), ..Config::default() }).start().await.unwrap();
     let seeds = vec![first.addr().to_string()];
     let last = Node::builder(Config { name: Some("stays".into()), seeds, ..Config::default() }).start().await.unwrap();
+    let leaver = first.scope("pair").join().await.unwrap();
     let supervisor = last.scope("pair").join().await.unwrap();
+    leaver.ready().await.unwrap();
+    supervisor.ready().await.unwrap();
     let mut events = supervisor.events();
     let mut standing = last.standing();
     timeout(LONG, standing.wait_for(|now| *now == Standing::Member)).await.expect("they meet").unwrap();
     first.leave().await.unwrap();
     next_event(&mut events, |event| *event == Event::Standing(Standing::Alone)).await;
-    let line = lines.with("no other member is left").expect("it is logged");
-    assert!(line.contains("WARN") && line.contains("stays"), "{line:?}");
+    let line = lines.with("the other members have left").expect("it is logged");
+    assert!(line.contains("INFO") && line.contains("stays"), "{line:?}");
     last.leave().await.unwrap();
 }
 

@@ -86,7 +86,7 @@ pub(crate) enum Command {
         #[arg(long)]
         with_keys: bool,
     },
-    /// Restarts a child without changing its spec, or brings a terminated singleton back
+    /// Restarts a child without changing its spec, or brings back a declared child that has ended
     Restart { id: String },
     /// Stops children, and keeps them from running until they are resumed
     Suspend {

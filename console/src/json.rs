@@ -268,9 +268,11 @@ fn periodic(job: &PeriodicStatus) -> Value {
 pub fn description(id: &ChildId, description: &ChildDescription) -> Value {
     let mut arguments = None;
     let mut error = None;
-    if description.spec.is_some() {
+    if let Some(child) = &description.spec {
         match description.arguments::<Lenient>() {
             Ok(Lenient(value)) => arguments = Some(value),
+            // A child without arguments, such as a singleton, has no type that could show them.
+            Err(_) if child.spec().args.is_empty() => {}
             Err(why) => error = Some(why.to_string()),
         }
     }

@@ -20,7 +20,7 @@ pub mod seen;
 pub mod trie;
 
 pub use bucket_map::{BucketMap, Key};
-pub(crate) use claim_text::ClaimWait;
+pub(crate) use claim_text::{ClaimWait, names_unreadable_state, retry_reason};
 pub use comparison::Comparison;
 pub use placeholders::EntryName;
 pub use ranges::Ranges;

@@ -95,7 +95,7 @@ pub enum ChildEvent {
     UsesState,
     /// The run has failed after it could not decode the state of the previous run, with this error. `Exited` follows.
     StateUnreadable(Arc<str>),
-    /// The run tried to hand over a state that was refused. `Exited` follows.
+    /// The run tried to hand over a state that was refused, or has ended well without reading the state that it was given. `Exited` follows.
     StateRefused,
     /// The run uses state, but failed or was aborted without handing any over. `Exited` follows.
     StateUnsaved,

@@ -257,7 +257,8 @@ macro_rules! admin_methods {
             /// - A child that is waiting for a restart starts at once.
             /// - A [quarantined](crate::manual::failures) child gets one trial run.
             /// - A [dormant](crate::ChildState::Dormant) actor starts.
-            /// - A terminated [singleton](crate::ScopeBuilder::singleton) or lister starts again.
+            /// - A [start-up child](crate::ScopeBuilder::children), singleton or lister that was terminated or has completed starts again.
+            ///   If no member declares that child, haulout only forgets that it has ended, and the child runs when a node next declares it.
             ///
             /// # Errors
             /// - [`AdminError::NotFound`] if there is no such child.

@@ -9,5 +9,6 @@ mod releases;
 mod roles;
 mod rows;
 mod single;
+mod stopped;
 #[cfg(feature = "tokio-util")]
 mod tokens;

@@ -7,4 +7,6 @@ mod orchestrator;
 mod other_crashes;
 mod paced_rollouts;
 mod quarantine;
+mod rollout_verdicts;
 mod rollouts;
+mod unread_states;

@@ -1,7 +1,7 @@
 //! The commands that act on one child: `start`, `terminate`, `delete`, `restart` and `call`.
 
 use base64ct::{Base64, Encoding};
-use haulout::{ChildId, ChildSpec, Client, ClientError, Restart, Spec, SpecError, Started};
+use haulout::{AdminError, ChildId, ChildSpec, Client, ClientError, Restart, Spec, SpecError, Started};
 use haulout_console::json::{id_json, id_text};
 use serde_json::json;
 
@@ -9,6 +9,9 @@ use crate::arguments::{Call, Start};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
 use crate::values::{from_message_pack, to_message_pack};
+
+/// How the kinds of the children of rows begin.
+const ROW_PREFIX: &str = "haulout:row:";
 
 fn report(context: &Context, id: &ChildId, result: &str, text: &str) -> Result {
     let in_json = id_json(id);
@@ -111,8 +114,17 @@ pub(super) async fn start(context: &Context, start: Start) -> Result {
 }
 
 pub(super) async fn terminate(context: &Context, id: ChildId) -> Result {
-    context.client().await?.terminate_child(&id).await?;
-    report(context, &id, "terminated", "is terminated")
+    let client = context.client().await?;
+    let explanation = client.explain(&id).await;
+    let is_row = explanation.is_ok_and(|explanation| explanation.child.info.kind.as_str().starts_with(ROW_PREFIX));
+    client.terminate_child(&id).await?;
+    let exit = report(context, &id, "terminated", "is terminated")?;
+    if is_row {
+        context.out.note(format_args!(
+            "It is the child of a row, so the next listing starts it again. To keep it stopped, use `haulout suspend`, or delete the row."
+        ));
+    }
+    Ok(exit)
 }
 
 pub(super) async fn delete(context: &Context, id: ChildId, with_keys: bool) -> Result {
@@ -131,8 +143,15 @@ pub(super) async fn delete(context: &Context, id: ChildId, with_keys: bool) -> R
 }
 
 pub(super) async fn restart(context: &Context, id: ChildId) -> Result {
-    context.client().await?.restart_child(&id).await?;
-    report(context, &id, "restarting", "was told to stop, and starts again")
+    let client = context.client().await?;
+    let has_ended = matches!(client.explain(&id).await, Err(AdminError::NotFound));
+    client.restart_child(&id).await?;
+    let text = if has_ended {
+        "had ended, and now runs on a node that declares it, if there is one"
+    } else {
+        "was told to stop, and starts again"
+    };
+    report(context, &id, "restarting", text)
 }
 
 /// Returns the spec that starts the actor with this id, if the id has the form `KIND/KEY`.

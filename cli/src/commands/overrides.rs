@@ -40,6 +40,11 @@ impl Change {
     }
 }
 
+async fn stays(client: &Client, id: &ChildId) -> bool {
+    let spec = client.describe(id).await.ok().and_then(|description| description.spec);
+    spec.is_some_and(|child| child.spec().stays())
+}
+
 /// Goes on after a child that is unknown or refuses, and returns the highest exit code. A node that does not answer ends it.
 pub(super) async fn run(context: &Context, ids: &[String], change: Change) -> Result {
     let ids = ids.iter().map(|id| context.id(id)).collect::<Result<Vec<ChildId>>>()?;
@@ -48,7 +53,15 @@ pub(super) async fn run(context: &Context, ids: &[String], change: Change) -> Re
     for id in &ids {
         match change.apply(&client, id).await {
             Ok(is_changed) => {
-                let (result, text) = change.describe(is_changed);
+                let is_moved_back = is_changed && matches!(change, Change::MoveBack);
+                let (result, text) = if is_moved_back && stays(&client, id).await {
+                    (
+                        "staying",
+                        "prefers no node now. It is a staying child, so it moves only when it next starts".into(),
+                    )
+                } else {
+                    change.describe(is_changed)
+                };
                 context
                     .out
                     .either(&json!({"id": id_json(id), "result": result}), format_args!("{} {text}.", id_text(id)))?;

@@ -20,9 +20,6 @@ use crate::checker::verdict::Violation;
 /// How long a new process may take to have the state of the scope.
 const INFORMED_AFTER: Duration = Duration::from_secs(10);
 
-/// How long a suspended child outlasts its list.
-const KEPT_SUSPENDED: Duration = Duration::from_secs(600);
-
 /// What a command does with its child.
 #[derive(Clone, Copy, PartialEq)]
 enum Change<'a> {
@@ -172,7 +169,6 @@ pub(super) fn suspended_stays_down(evidence: &Evidence<'_>) -> Checked {
             let Some(confirmed) = suspend.confirmed else { continue };
             let ends = of_child.iter().filter(|order| matches!(order.change, Change::Resume | Change::Terminate));
             let until = ends.filter(|end| end.done >= suspend.called).map(|end| end.called).min().unwrap_or(END);
-            let until = until.min(unlisted_from(view, id, suspend.called));
             if until <= confirmed {
                 cases.excused += 1;
                 continue;
@@ -197,9 +193,8 @@ pub(super) fn suspended_stays_down(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Returns from when a list may have removed a start-up child, which ends its suspension: 10 minutes after a process that lacks it has
-/// joined, if that was up after `since`.
-fn unlisted_from(view: &View<'_>, id: &ChildId, since: Time) -> Time {
+/// Whether a list may have removed a start-up child, because a process that lacks it was up after `since`.
+fn may_be_unlisted(view: &View<'_>, id: &ChildId, since: Time) -> bool {
     let mut lists = Vec::new();
     for call in &view.history.calls {
         if let Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _) = &call.command {
@@ -211,8 +206,7 @@ fn unlisted_from(view: &View<'_>, id: &ChildId, since: Time) -> Time {
         life.is_some_and(|life| life.to.is_none_or(|to| to >= since))
     };
     let is_listed = lists.iter().any(|(_, has_it)| *has_it);
-    let lacking = lists.iter().filter(|(call, has_it)| is_listed && !has_it && is_up_later(call));
-    lacking.map(|(call, _)| call.called + KEPT_SUSPENDED).min().unwrap_or(END)
+    is_listed && lists.iter().any(|(call, has_it)| !has_it && is_up_later(call))
 }
 
 /// Checks `suspensions-end`: a child is listed as suspended at the end only if no resume or terminate has followed its last suspend.
@@ -258,8 +252,7 @@ pub(super) fn suspended_states_are_kept(evidence: &Evidence<'_>) -> Checked {
         };
         let is_excused = faults.affect(last.began, run.began)
             || !orders.has_survivors(last.began, run.began)
-            || evidence.view.history.calls.iter().any(is_replaced)
-            || unlisted_from(evidence.view, &run.id, last.began) <= run.began;
+            || evidence.view.history.calls.iter().any(is_replaced);
         if cases.judges(is_excused) && journal.inherited(index) != Some(before) {
             let detail = format!("{} was resumed without the state of {}", run.id, last.epoch);
             return Err(Violation::safety("suspended-states-are-kept", run.began, detail).on(run.node).of(&run.id));
@@ -288,7 +281,7 @@ pub(super) fn moves_are_followed(evidence: &Evidence<'_>) -> Checked {
             || target.is_none_or(|target| failing.contains(&(target.instance, &run.spec.kind)))
             || !orders.has_survivors(called, now)
             || orders.faults.affect(called, now)
-            || unlisted_from(view, id, called) != END;
+            || may_be_unlisted(view, id, called);
         if cases.judges(is_excused) && node.as_deref() != Some(to) {
             let detail = format!("{id} runs on {node:?}, although it was moved to {to}");
             return Err(Violation::liveness("moves-are-followed", now, detail).of(id));

@@ -123,6 +123,8 @@ fn a_node_is_alone_when_all_seeds_were_tried_in_vain() {
         local.note_lookup(seed, Lookup::Missing);
     }
     assert_eq!(local.standing(at(1_999), false), Standing::Looking);
+    assert_eq!(local.standing(at(2_000), false), Standing::Unresolved { seed: "a:1".into() });
+    local.do_without_seeds();
     assert_eq!(local.standing(at(2_000), false), Standing::Alone);
     assert_eq!(local.standing(at(1), true), Standing::Member);
     assert_eq!(

@@ -12,6 +12,13 @@ const WAITING_FOR_ROOM: &str = "waiting for room";
 const WAITING_FOR_SAVE: &str = "waiting for the store to commit its last save";
 const WAITING_FOR_ATTEMPT: &str = "waiting for its first attempt on this node to end";
 const NO_PROGRESS: &str = "making no progress: ";
+/// Follows [`NO_PROGRESS`] while a new service version tries a child again that has failed on it.
+const RETRIED: &str = "waiting to try again, after: ";
+/// How the errors of a load begin that finds a state which this service version should be able to read, and can't.
+const UNREADABLE_STATE: [&str; 2] = ["cannot deserialize the saved state as ", "the migration from version "];
+/// How the error of a load begins that finds a state with a higher version.
+#[cfg(feature = "runtime")]
+const NEWER_STATE: &str = "the saved state has version ";
 const ESCAPE: char = ' ';
 const TEXT_BYTES_MAX: usize = 256;
 
@@ -61,6 +68,16 @@ fn reads_like_wait(text: &str) -> bool {
     ClaimWait::parse(text.trim_start_matches(ESCAPE)).is_some()
 }
 
+/// Returns the reason of the stall with which a run begins that tries its work again after this error.
+pub(crate) fn retry_reason(error: &str) -> Arc<str> {
+    format!("{RETRIED}{error}").into()
+}
+
+/// Whether the error of a run says that its saved state does not deserialize or migrate.
+pub(crate) fn names_unreadable_state(error: &str) -> bool {
+    UNREADABLE_STATE.iter().any(|start| error.starts_with(start))
+}
+
 fn shortened(mut text: String) -> Arc<String> {
     while text.len() > TEXT_BYTES_MAX {
         text.pop();
@@ -93,6 +110,18 @@ impl Claim {
     pub(crate) fn is_stalled(&self) -> bool {
         self.state == ClaimState::Running
             && matches!(self.wait(), Some(ClaimWait::FirstAttempt | ClaimWait::Progress(_)))
+    }
+
+    /// Whether its run has begun with the stall of [`retry_reason`], and has had no success since.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn is_retried(&self) -> bool {
+        matches!(self.wait(), Some(ClaimWait::Progress(reason)) if reason.starts_with(RETRIED))
+    }
+
+    /// Whether it declines the child because its saved state has a higher version.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn declines_newer_state(&self) -> bool {
+        self.state == ClaimState::Declined && self.shown_text().is_some_and(|error| error.starts_with(NEWER_STATE))
     }
 
     /// Whether its member waits for the child's lock or for room, and so has no run.

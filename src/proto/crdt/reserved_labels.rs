@@ -31,6 +31,9 @@ const FLAPS: &str = "flaps=";
 const BLAMED: &str = "blamed=";
 /// The part with the blamed kinds of which a child has failed on the member and then worked on another, in the form of [`LOADS`].
 const CONFIRMED: &str = "confirmed=";
+/// The part with the kinds that have worked on a member while its service version was being deployed, in the form of [`LOADS`]. It is
+/// missing if there are none.
+const PROVEN: &str = "proven=";
 /// The part with the logical clock at which the member's service version appeared in the scope, in hexadecimal.
 const APPEARED: &str = "appeared=";
 /// The part with the number of moved children that wait on a member for their first permit, as eight hexadecimal digits.
@@ -168,6 +171,19 @@ impl MemberRecord {
         }
     }
 
+    /// Publishes which kinds have proved the member's service version, if any has and there is room for that.
+    pub(crate) fn set_proven_kinds(&mut self, is_proven: impl Fn(&Kind) -> bool) {
+        if self.kinds.iter().any(&is_proven) {
+            self.set_kinds_part(PROVEN, is_proven);
+        }
+    }
+
+    /// Whether [`set_proven_kinds`](Self::set_proven_kinds) has named a kind.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn has_proven(&self, kind: &Kind) -> bool {
+        self.kinds_in(PROVEN).any(|proven| proven == kind)
+    }
+
     /// Returns the member's store.
     pub fn store(&self) -> Option<StoreLabel> {
         let (id, flags) = self.part(STORE)?.split_at_checked(16)?;
@@ -262,7 +278,7 @@ impl MemberRecord {
     /// [`add_features`](Self::add_features).
     pub(crate) fn has_room_for_all_parts(&self, types: &[Vec<Kind>]) -> bool {
         let digits = self.kinds.len().div_ceil(4);
-        let of_kinds = [LOADS, ACTORS, BLAMED, CONFIRMED].map(|name| name.len() + digits + 1);
+        let of_kinds = [LOADS, ACTORS, BLAMED, CONFIRMED, PROVEN].map(|name| name.len() + digits + 1);
         let of_types = TYPES.len() + self.describe_types(types).len() + 1;
         let needed = of_kinds.iter().sum::<usize>() + of_types + OTHER_BYTES_MAX + SPARE_BYTES;
         record_bytes(&self.version, &self.kinds, &self.labels) + needed <= RECORD_BYTES_MAX

@@ -75,6 +75,22 @@ impl StatusReporter {
                      nodes to IPv4 or all to IPv6"
                 )
             ),
+            Standing::Unresolved { .. } => line!(
+                MEMBERSHIP,
+                [seeds],
+                warn!(
+                    ?seeds,
+                    "no seed resolves, so this node runs no children; correct the seeds, or in Kubernetes set \
+                     publishNotReadyAddresses in the headless Service"
+                )
+            ),
+            Standing::Alone if self.has_had_members && !cx.has_lost_member() => {
+                line!(
+                    MEMBERSHIP,
+                    [],
+                    info!("the other members have left, so this node runs alone until others join it")
+                )
+            }
             Standing::Alone if !seeds.is_empty() && self.has_had_members => line!(
                 MEMBERSHIP,
                 [seeds],

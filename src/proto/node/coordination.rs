@@ -236,6 +236,9 @@ impl Node {
             // A member that is only silent may still be forming a cluster with other nodes.
             let was_leaving = |scope: &Scope| scope.roster().get(member).is_some_and(|known| known.is_leaving());
             let has_ended = cx.has_hung_up(member) || cx.has_crashed(member) || self.scopes.values().any(was_leaving);
+            if !self.scopes.values().any(was_leaving) {
+                cx.note_lost_member();
+            }
             if has_ended && super::scopes::all_have_stores(&self.scopes) {
                 let rules = cx.rules();
                 cx.admission_mut().note_ended(member, rules);

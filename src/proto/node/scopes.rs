@@ -71,6 +71,9 @@ pub(super) fn join(
     check_store(&setup, store)?;
 
     let scope = Scope::new(cx, setup, store)?;
+    if store.is_some() {
+        cx.admission_mut().do_without_seeds();
+    }
     scopes.insert(id, scope);
     cx.add_scope(id);
     if cx.size() == 1

@@ -90,6 +90,8 @@ requests! {
     "show-arguments" ShowArguments { scope: ScopeId, spec: Spec } -> Bytes, by show_arguments;
     "convert-arguments" ConvertArguments { scope: ScopeId, kind: Kind, arguments: Bytes } -> Spec, by convert_arguments;
     "restart" Restart { scope: ScopeId, id: ChildId, by: Option<Arc<str>> } -> (), by restart;
+    /// Whether that node lists a start-up child that was terminated or has completed. `None` for any other child.
+    "lists-ended" ListsEnded { scope: ScopeId, id: ChildId } -> Option<bool>, by lists_ended;
     "override" OverrideChild { scope: ScopeId, id: ChildId, change: Override, by: Option<Arc<str>> } -> Overridden, by override_child;
     /// Without `is_drained`, it changes nothing.
     "drain" Drain { is_drained: Option<bool>, by: Option<Arc<str>> } -> DrainProgress, by drain;

@@ -39,6 +39,7 @@ use crate::runtime::rpc::{Dispatcher, LoopRequest, NodeHandler, NodeServer, Shar
 use crate::runtime::sync::{erased, panic_text};
 use crate::runtime::system::clock::{self, Clock};
 use crate::runtime::system::random::random;
+use crate::runtime::system::signals;
 use crate::runtime::system::simulation::{Trace, trace};
 use crate::runtime::system::sockets::{self, BoundPort};
 use crate::runtime::system::threads;
@@ -202,6 +203,7 @@ fn run_loop(launch: Launch, ready: Ready, span: NodeSpan, log_writer: Arc<LogWri
             return None;
         }
     };
+    runtime.block_on(async { signals::listen_early() });
     let outcome = runtime.block_on(drive(launch, ready, span, log_writer));
     // Closes the sockets, without waiting for a seed lookup that may still hang in the resolver.
     runtime.shutdown_background();

@@ -35,6 +35,7 @@ use super::worker::{self, Opened, Requests};
 use super::{Store, variable};
 use crate::proto::store::ID_UNKNOWN;
 use crate::proto::store::transactions::Result;
+use crate::runtime::system::signals;
 use connect::Connector;
 use pool::Pool;
 use settings::Settings;
@@ -44,7 +45,11 @@ pub(super) async fn start(url: &str, password: Option<Password>, opening: Openin
     let connector = Connector::new(Settings::read(url, variable)?, password, opening);
     let findings = connector.findings().clone();
     let started = worker::spawn(|opened, requests| {
-        let _ = worker::block_on(open_and_serve(connector, opened, requests));
+        let _ = worker::block_on(async {
+            // A program may connect before it starts its node, and a login can take seconds.
+            signals::listen_early();
+            open_and_serve(connector, opened, requests).await
+        });
     });
     Ok(Store { findings, ..Store::new(started.await?) })
 }

@@ -2,7 +2,10 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::sync::Mutex;
 use std::task::Poll;
+
+use crate::runtime::sync::lock;
 
 /// Returns a future that resolves when this process is asked to stop. Call [`Node::leave`](crate::Node::leave) then.
 ///
@@ -12,8 +15,9 @@ use std::task::Poll;
 /// | Windows | Ctrl-C, Ctrl-Break, the closing of the console, and the shutdown of the system or the container |
 ///
 /// The handlers are installed by this call, so a signal that arrives before the future is awaited is not lost. They stay installed after
-/// the future is dropped, so these signals no longer end the process by themselves. Nothing else in haulout handles signals. Each of
-/// several futures resolves on the same signal.
+/// the future is dropped, so these signals no longer end the process by themselves. Each of several futures resolves on the same
+/// signal. haulout handles no signal otherwise, except in PID 1, which would drop it: there, the first future also resolves on a signal that
+/// has arrived since a node was started or a connection to PostgreSQL was begun.
 ///
 /// Call it first in `main`, because PID 1 of a container ignores SIGTERM until it has a handler. Race all of your start-up against it,
 /// because a node may wait for its cluster or its store for any time.
@@ -43,7 +47,37 @@ use std::task::Poll;
 /// ```
 #[doc(alias = "SIGTERM", alias = "SIGINT", alias = "ctrl_c")]
 pub fn shutdown_signal() -> io::Result<impl Future<Output = ()> + Send + Unpin + 'static> {
-    listen()
+    let early = std::mem::replace(&mut *lock(&EARLY), Early::Taken);
+    match early {
+        Early::Listening(listener) => Ok(listener),
+        Early::NotYet | Early::Taken => Ok(Box::new(listen()?) as Listener),
+    }
+}
+
+type Listener = Box<dyn Future<Output = ()> + Send + Unpin>;
+
+/// The listener that PID 1 has before the first call of [`shutdown_signal`].
+enum Early {
+    NotYet,
+    Listening(Listener),
+    Taken,
+}
+
+static EARLY: Mutex<Early> = Mutex::new(Early::NotYet);
+
+/// Keeps a signal for [`shutdown_signal`], if this process is PID 1. The system drops the signals for which that process has no handler, so
+/// a program that never asks for them notices nothing. Call this in a runtime that has its I/O driver.
+pub(crate) fn listen_early() {
+    if !cfg!(unix) || std::process::id() != 1 {
+        return;
+    }
+    let mut early = lock(&EARLY);
+    // If the system refuses the handler, `shutdown_signal` reports that.
+    if matches!(*early, Early::NotYet)
+        && let Ok(listener) = listen()
+    {
+        *early = Early::Listening(Box::new(listener));
+    }
 }
 
 #[cfg(unix)]

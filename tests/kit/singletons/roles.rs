@@ -67,10 +67,10 @@ fn a_singleton_that_two_roles_share_is_reported_until_it_is_restarted() {
     });
 }
 
-/// Goal: suspensions outlast a restart, but not a release that has dropped the children. A suspended lister keeps its rows.
+/// Goal: suspensions outlast any absence of the children's list, until a resume. A suspended lister keeps its rows.
 #[test]
 #[ignore = "slow"]
-fn suspensions_outlast_the_only_worker_for_ten_minutes() {
+fn suspensions_outlast_the_only_worker() {
     for (suspended, running) in [(["cleaner", "feeds/1"], "2=idle"), (["cleaner", "feeds"], "1=idle 2=idle")] {
         long_seeds(2, async |cluster| {
             let app = App::with_rows("1=idle 2=idle");
@@ -81,13 +81,16 @@ fn suspensions_outlast_the_only_worker_for_ten_minutes() {
                 web.suspend_child(id).await?;
             }
             worker.leave().await?;
-            cluster.advance(secs(580)).await;
+            cluster.advance(secs(900)).await;
             worker.restart().await?;
             cluster.advance(secs(30)).await;
             assert_eq!((app.cleaners(), &*app.feeds()), (0, running));
 
             worker.leave().await?;
-            cluster.advance(secs(620)).await;
+            for id in suspended {
+                web.resume_child(id).await?;
+            }
+            cluster.advance(secs(10)).await;
             assert_eq!(web.which_children(Which::Global).await?, []);
             Ok(())
         });

@@ -118,7 +118,7 @@ fn is_dropped(members: &[&ScopeSetup], child: &ChildInfo) -> bool {
     follows_lists && is_agreed && !members.iter().any(|member| member.kinds.contains(&child.kind))
 }
 
-/// Whether a child or its lister is suspended. No run lasts the 10 minutes after which that child is removed too.
+/// Whether a child or its lister is suspended.
 fn is_kept_as_suspended(listing: &[ChildInfo], child: &ChildInfo) -> bool {
     let lister = child.kind.as_str().strip_prefix(ROW_PREFIX).map(str::as_bytes);
     let mut keepers = listing.iter().filter(|other| other.id == child.id || Some(other.id.as_bytes()) == lister);

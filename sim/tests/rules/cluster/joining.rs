@@ -136,6 +136,28 @@ fn a_node_that_can_use_no_seed_runs_nothing() {
     });
 }
 
+/// Goal: a node whose seeds do not resolve forms no cluster, names a seed, and joins when that resolves.
+#[test]
+fn a_node_whose_seeds_do_not_resolve_runs_nothing() {
+    needs(Rule::UnresolvedSeedsAreAwaited, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        run_child(&mut cluster, A, spec("seal", ""));
+        let options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
+        let names = NameService { missing_until: cluster.now() + secs(90), ..NameService::default() };
+        let newcomer = cluster.add_node_with("b", options);
+        cluster.crash(newcomer);
+        cluster.set_name_service(newcomer, names);
+        cluster.restart(newcomer);
+        cluster.run_for(secs(70));
+        no_overlap(&cluster)?;
+        let start = cluster.start(newcomer, spec("other", ""));
+        assert!(matches!(cluster.wait(start), Reply::Unavailable(Unavailable::Unresolved { seed: "10.0.0.1:7946" })));
+        cluster.run_for(secs(25));
+        assert_eq!(*cluster.standing(newcomer), Standing::Member);
+        Ok(())
+    });
+}
+
 /// Goal: addresses of the other IP version do no harm next to usable ones, even if those resolve later. Method: the seeds have both
 /// versions, and the usable name of the other node resolves only after a minute.
 #[test]

@@ -1,8 +1,8 @@
 //! Rules by which a singleton or a lister leaves a faulty host.
 
-use haulout::proto::{Command, Rule};
-use haulout::{ChildId, ChildSpec};
-use haulout_sim::{Cluster, NodeIdx, Options};
+use haulout::proto::{Command, Rule, Rules};
+use haulout::{ChildId, ChildSpec, Outcome};
+use haulout_sim::{Cluster, NodeIdx, Options, Plan, Range};
 
 use crate::support::*;
 
@@ -74,5 +74,49 @@ fn a_new_version_keeps_declining_what_it_cannot_test() {
         cluster.run_for(secs(10));
         let nodes = nodes_of(&cluster, job.id());
         if nodes == [A, B, A] { Ok(()) } else { Err(format!("it ran on {nodes:?}")) }
+    });
+}
+
+/// Adds a node of version 1, and then the owner of this child with version 2. The child's first run there follows `prepare`.
+fn deploy_onto_b(rules: Rules, child: &ChildSpec, prepare: impl Fn(&mut Cluster)) -> Cluster {
+    let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
+    cluster.set_version("1");
+    add(&mut cluster, "a", 1, child);
+    cluster.run_for(secs(10));
+    cluster.set_version("2");
+    prepare(&mut cluster);
+    add(&mut cluster, "b", 60_000, child);
+    cluster
+}
+
+/// Goal: the evidence that halts a rollout is current. Method: a periodic job fails on the new version for a minute.
+#[test]
+fn a_new_version_tries_again_what_it_has_declined() {
+    needs(Rule::NewVersionsTryAgain, |rules| {
+        let job = ChildSpec::raw("job", "haulout:singleton:job", "connects:attempts").unwrap();
+        let mut cluster = deploy_onto_b(rules, &job, |cluster| cluster.children().lack(B, true));
+        cluster.run_for(secs(60));
+        assert_eq!(nodes_of(&cluster, job.id()), [A, B, A]);
+        cluster.children().lack(B, false);
+        cluster.run_for(secs(90));
+        if runs_on(&cluster, "job", B) { Ok(()) } else { Err("it stays on the old version".into()) }
+    });
+}
+
+/// Goal: an old node runs what the new version can't load, without a restart on the new one.
+#[test]
+fn a_child_whose_state_a_new_version_cannot_read_falls_back() {
+    needs(Rule::UnreadableActorsFallBack, |rules| {
+        let singleton = ChildSpec::raw("job", "haulout:singleton:job", "").unwrap();
+        let mut cluster = deploy_onto_b(rules, &singleton, |_| {});
+        cluster.run_for(secs(40));
+        let error = Outcome::Error("cannot deserialize the saved state as Tenant: missing field".into());
+        cluster.let_children_reply();
+        cluster.children().plan(Plan::ending(Range::millis(1, 1), error));
+        let tenant = ChildSpec::raw("tenant", "haulout:singleton:job", "").unwrap();
+        cluster.ask_on_demand(A, tenant.clone(), secs(2));
+        cluster.run_for(secs(1));
+        let nodes = nodes_of(&cluster, tenant.id());
+        if nodes == [B, A] { Ok(()) } else { Err(format!("it ran on {nodes:?}")) }
     });
 }

@@ -128,6 +128,25 @@ fn the_children_of_rows_end_with_their_lister() {
     });
 }
 
+/// Goal: a terminate lasts until a restart ends it. Method: a deploy drops the child for 15 minutes, and the next one lists it again.
+#[test]
+fn a_terminated_child_outlasts_the_absence_of_its_list() {
+    needs(Rule::PlaceholdersOutlastLists, |rules| {
+        let mut cluster = two_listing(rules, "boot");
+        let terminate = cluster.terminate(A, "boot");
+        accepted(&mut cluster, terminate);
+        deploy(&mut cluster, &[]);
+        cluster.run_for(secs(900));
+        deploy(&mut cluster, &["boot"]);
+        is_gone(&mut cluster, "boot")?;
+
+        deploy(&mut cluster, &[]);
+        _ = cluster.send(A, Command::Restart { scope: cluster.scope(), id: child("boot") });
+        deploy(&mut cluster, &["boot"]);
+        runs_once(&mut cluster, "boot", "")
+    });
+}
+
 /// Goal: a restart starts a terminated singleton, which then follows the lists again. Method: a terminate, a restart and a deploy.
 #[test]
 fn a_restart_brings_a_terminated_singleton_back() {

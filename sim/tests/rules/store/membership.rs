@@ -1,9 +1,9 @@
 //! M2, M3 and M5: one cluster, with one store.
 
-use haulout::proto::Rule;
 use haulout::proto::store::StoreSetup;
+use haulout::proto::{Rule, Rules};
 use haulout::{Event, Profile, StoreStatus};
-use haulout_sim::{Passage, STORE, StorePath};
+use haulout_sim::{Cluster, NodeIdx, Passage, STORE, StorePath};
 
 use super::support::{cluster, cluster_with_profile, holds};
 use crate::support::{A, B, id_owned, needs, run_child, runs_on, secs, spec};
@@ -19,6 +19,46 @@ fn a_node_waits_for_a_cluster_that_it_cannot_reach() {
         cluster.run_for(secs(60));
         holds(&cluster, "one-cluster")
     });
+}
+
+/// Cuts a new node off from the only member, and then both nodes from the store for 15 s. The new node gets its store back first.
+fn wait_through_an_outage(rules: Rules) -> Cluster {
+    let mut cluster = cluster(rules, &["a"]);
+    cluster.run_for(secs(1));
+    cluster.add_node("b");
+    cluster.cut(A, B);
+    cluster.run_for(secs(8));
+    for node in [A, B] {
+        cluster.set_store_path(node, StorePath::with(Passage::Refused, Passage::Refused));
+    }
+    cluster.run_for(secs(15));
+    cluster.set_store_path(B, StorePath::default());
+    cluster
+}
+
+fn has_settled(cluster: &Cluster, node: NodeIdx) -> bool {
+    cluster.members(node).iter().any(|member| member.settled)
+}
+
+/// Goal: a time in which nobody could renew proves no death. Method: the member reaches the store 7 s after the waiting node.
+#[test]
+fn a_node_waits_for_its_cluster_after_an_outage() {
+    needs(Rule::OutagesProveNoDeath, |rules| {
+        let mut cluster = wait_through_an_outage(rules);
+        cluster.run_for(secs(7));
+        cluster.set_store_path(A, StorePath::default());
+        cluster.run_for(secs(60));
+        if has_settled(&cluster, B) { Err("b has begun a second cluster".into()) } else { Ok(()) }
+    });
+}
+
+/// Goal: that wait ends. Method: the member crashes in the outage.
+#[test]
+fn a_node_begins_a_cluster_a_lease_after_an_outage_that_nobody_else_has_survived() {
+    let mut cluster = wait_through_an_outage(Rules::default());
+    cluster.crash(A);
+    cluster.run_for(secs(15));
+    assert!(has_settled(&cluster, B));
 }
 
 /// Goal: an exclusive child has one lock. Method: a node with another store joins, and would own the child. The member's store

@@ -12,15 +12,16 @@ use std::time::Duration;
 use crate::proto::InstanceId;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
-use crate::proto::crdt::{Claim, ClaimState, ClaimWait, HostBlame, MemberRecord};
+use crate::proto::crdt::{Claim, ClaimState, ClaimWait, HostBlame, MemberRecord, names_unreadable_state};
 use crate::proto::scope::evidence::Losses;
 use crate::proto::scope::roster::{Roster, is_remaining};
-use crate::proto::scope::table::{Table, is_first_after_move};
+use crate::proto::scope::table::{Entry, Table, is_first_after_move};
 use crate::spec::{Kind, Restart, Spec};
 
 /// How long a run of the new version must have been up. Many children connect only in `run`, often with a timeout of 10 s. It must be
 /// well below the 30 s for which the next new node waits for a place, or children would move twice.
 const PROVEN_AFTER: Duration = Duration::from_secs(15);
+/// The same for a child that is meant to end, and may never get far. An actor has read its saved state by then.
 const JOB_PROVEN_AFTER: Duration = Duration::from_secs(1);
 /// How many processes of the new version must have crashed, while a kind has not worked on it. One crash is an ordinary fault.
 const CRASHES_MAX: usize = 2;
@@ -36,6 +37,9 @@ struct KindProgress {
     declined_on: Option<InstanceId>,
     /// A member of the new version on which a child has failed, and has not recovered since.
     failed_on: Option<InstanceId>,
+    /// A member of the new version that tries a periodic job again, which has failed there and has then worked on an older version.
+    retried_on: Option<InstanceId>,
+    states: SavedStates,
     /// The last error of a child on a member of the new version.
     error: Option<Arc<str>>,
     /// Whether the new version has children of this kind, or has passed some on.
@@ -44,6 +48,27 @@ struct KindProgress {
     is_promising: bool,
     runs_on_older: bool,
     fails_on_older: bool,
+}
+
+/// What the on-demand children of a kind show. One that runs does not prove that the others can: it may have had no saved state.
+#[derive(Clone, Debug, Default)]
+struct SavedStates {
+    /// How many children an older version runs whose states the new version can't read.
+    unreadable: usize,
+    /// A member that has declined one of those, with its error.
+    declined_on: Option<(InstanceId, Arc<str>)>,
+    /// Whether an older version has yet to try such a state. If it fails too, the state is damaged.
+    is_undecided: bool,
+    /// Whether a child works on the new version, and whether one of those has run before.
+    has_working: bool,
+    has_moved: bool,
+}
+
+impl SavedStates {
+    /// Returns the member that has declined a child, and its error, if the new version is at fault. One child alone may be faulty itself.
+    fn fault(&self) -> Option<&(InstanceId, Arc<str>)> {
+        self.declined_on.as_ref().filter(|_| self.unreadable > 1 || !self.has_moved)
+    }
 }
 
 /// The previous step of an update in a scope whose children wait for permits when they move.
@@ -134,7 +159,12 @@ impl Rollout {
         let older = roster.iter().filter(|(_, member)| member.record.version != own.version);
         let mut unproven = OrdMap::new();
         let is_on_older = |kind: &Kind| older.clone().any(|(_, member)| member.record.kinds.contains(kind));
+        let mut has_proven = false;
         for kind in own.kinds.iter().filter(|kind| is_on_older(kind) || refused_for.as_ref() == Some(kind)) {
+            if newest.clone().any(|(_, member)| member.record.has_proven(kind)) {
+                has_proven = true;
+                continue;
+            }
             let blamed = newest.clone().find(|(_, member)| member.record.host_blame(kind) != HostBlame::None);
             let blamed_on = blamed.map(|(instance, _)| instance);
             unproven.insert(kind.clone(), KindProgress { blamed_on, ..KindProgress::default() });
@@ -151,7 +181,7 @@ impl Rollout {
             me,
             newest: newest.map(|(instance, member)| (instance, member.record.name.clone())).collect(),
             unproven,
-            has_proven: false,
+            has_proven,
             first_expects_children: may_wait && first_member.lacks_place,
             any_expects_children: may_wait && remaining.any(|(_, member)| member.lacks_place),
             crashes: if is_on_trial { losses.crashes } else { 0 },
@@ -184,27 +214,11 @@ impl Rollout {
             let Some(progress) = self.unproven.get_mut(kind) else { continue };
             progress.is_tried |= !may_stay_away && owner.is_some_and(|owner| self.newest.contains_key(&owner));
 
-            let mut is_proven = false;
-            let mut decliner = None;
-            let mut works_on_older = false;
-            for (member, claim) in entry.claims() {
-                if !self.newest.contains_key(&member) {
-                    progress.note_older(cx, claim);
-                    works_on_older |= works(cx, claim, PROVEN_AFTER);
-                    continue;
-                }
-                progress.note_newest(cx, member, claim);
-                is_proven |= works(cx, claim, proven_after(spec));
-                if claim.state == ClaimState::Declined {
-                    decliner = Some(member);
-                }
-            }
-            if works_on_older && decliner.is_some() {
-                progress.declined_on = decliner;
-            }
-            if is_proven {
+            let is_proven = progress.note_child(cx, &self.newest, spec, entry);
+            self.has_proven |= is_proven;
+            // Without a decline, no state has been found unreadable, so the other actors need not be looked at.
+            if is_proven && !(spec.is_on_demand() && table.has_declines()) {
                 self.unproven.remove(kind);
-                self.has_proven = true;
             }
         }
         self.next = page.next;
@@ -217,8 +231,18 @@ impl Rollout {
         let expects_children = self.first_expects_children || self.any_expects_children && !self.has_proven;
         let mut is_undecided = self.paced.as_ref().is_some_and(PacedStep::is_under_way);
         for (kind, progress) in &self.unproven {
+            if let Some((member, error)) = progress.states.fault()
+                && let Some(node) = self.newest.get(member)
+            {
+                return RolloutVerdict::Broken { kind: kind.clone(), node: node.clone(), error: Some(error.clone()) };
+            }
+            is_undecided |= progress.states.is_undecided && self.is_on_trial;
+            if progress.states.has_working {
+                continue;
+            }
+
             let was_refused = self.refused_for.as_ref() == Some(kind);
-            if (progress.runs_on_older || was_refused)
+            if (progress.runs_on_older || was_refused || progress.retried_on.is_some())
                 && let Some(broken) = self.find_fault(kind, progress)
             {
                 return broken;
@@ -238,7 +262,7 @@ impl Rollout {
     fn find_fault(&self, kind: &Kind, progress: &KindProgress) -> Option<RolloutVerdict> {
         // After a refusal, any failure upholds it. An outage that hits the older version too must not resume the update.
         let failed_on = progress.failed_on.filter(|_| self.refused_for.as_ref() == Some(kind));
-        let unfit = progress.declined_on.or(failed_on).filter(|_| !progress.is_promising);
+        let unfit = progress.declined_on.or(progress.retried_on).or(failed_on).filter(|_| !progress.is_promising);
         let (member, error) = match progress.blamed_on.or(unfit) {
             Some(member) => (member, progress.error.clone()),
             None if self.crashes >= CRASHES_MAX && !self.has_proven => {
@@ -251,6 +275,45 @@ impl Rollout {
 }
 
 impl KindProgress {
+    /// Adds the claims on one child. Returns whether that child works on the new version.
+    fn note_child(&mut self, cx: &Context, newest: &OrdMap<InstanceId, Arc<str>>, spec: &Spec, entry: &Entry) -> bool {
+        let mut is_proven = false;
+        let mut decline = None;
+        let mut works_on_older = false;
+        let mut fails_on_older = false;
+        // Older code must refuse a state with a higher version, and that must not halt a rollback.
+        for (member, claim) in entry.claims().filter(|(_, claim)| !claim.declines_newer_state()) {
+            if !newest.contains_key(&member) {
+                self.note_older(cx, claim);
+                works_on_older |= works(cx, claim, if spec.is_on_demand() { JOB_PROVEN_AFTER } else { PROVEN_AFTER });
+                fails_on_older |= error_of(claim).is_some();
+                continue;
+            }
+            self.note_newest(cx, member, claim);
+            if works(cx, claim, proven_after(spec)) {
+                is_proven = true;
+                self.states.has_working |= spec.is_on_demand();
+                self.states.has_moved |= claim.epoch.run > 1;
+            }
+            if claim.state == ClaimState::Declined {
+                decline = Some((member, claim));
+            }
+        }
+
+        let Some((member, claim)) = decline else { return is_proven };
+        let unreadable = error_of(claim).filter(|error| spec.is_on_demand() && names_unreadable_state(error));
+        match unreadable {
+            Some(error) if works_on_older => {
+                self.states.unreadable += 1;
+                self.states.declined_on = Some((member, error.into()));
+            }
+            Some(_) => self.states.is_undecided |= !fails_on_older && !is_proven,
+            None if works_on_older => self.declined_on = Some(member),
+            None => {}
+        }
+        is_proven
+    }
+
     fn note_older(&mut self, cx: &Context, claim: &Claim) {
         let is_working = works(cx, claim, Duration::ZERO);
         self.runs_on_older |= is_working;
@@ -264,6 +327,9 @@ impl KindProgress {
             self.error = Some(error.into());
             self.failed_on = Some(member);
         }
+        if claim.is_retried() {
+            self.retried_on = Some(member);
+        }
     }
 }
 
@@ -272,13 +338,9 @@ fn error_of(claim: &Claim) -> Option<&str> {
     claim.shown_text().filter(|_| claim.wait() != Some(ClaimWait::FirstAttempt))
 }
 
-/// Returns how long a child must have been up to prove its kind. One that is meant to end may never get far.
+/// Returns how long a child must have been up to prove its kind.
 fn proven_after(spec: &Spec) -> Duration {
-    match spec.restart {
-        _ if spec.is_on_demand() => Duration::ZERO,
-        Restart::Permanent => PROVEN_AFTER,
-        _ => JOB_PROVEN_AFTER,
-    }
+    if spec.restart == Restart::Permanent && !spec.is_on_demand() { PROVEN_AFTER } else { JOB_PROVEN_AFTER }
 }
 
 /// Whether a claim is of a run that has been up for this long, and has recovered from any earlier failure.

@@ -9,6 +9,7 @@
 //! | `failures` | adds each failure, and passes the child on if its kind works elsewhere (`witnesses`) |
 //! | `stalls` | passes a child on whose run stays up while its work fails |
 //! | `recovery` | follows those children, and takes one back from time to time as a test, so that blame ends |
+//! | `releases` | keeps what a new service version has shown, and tries again what it has failed at |
 //! | `takeovers` | decides whether this node takes a child that it owns |
 //! | `store_failures` | blames this node if only its loads and saves fail |
 //! | `declines` | tells the other members which children this node does not take |
@@ -17,7 +18,7 @@ use std::sync::Arc;
 
 use super::{Kinds, Runner, RunnerState};
 use crate::proto::Time;
-use crate::proto::base::ordered::OrdMap;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, HostBlame};
 use crate::proto::scope::roster::Roster;
@@ -28,6 +29,7 @@ mod declines;
 mod failures;
 mod record;
 mod recovery;
+mod releases;
 mod stalls;
 mod store_failures;
 mod takeovers;
@@ -45,8 +47,10 @@ pub(super) struct Fitness {
     store: StoreFitness,
     /// The on-demand children that this node has declined because of their saved state, with the time of that.
     unreadable: OrdMap<ChildKey, Time>,
+    /// The kinds that have worked here while this node's version was being deployed.
+    proven: OrdSet<Kind>,
     has_deferred: bool,
-    /// Whether the member record no longer says what this node blames itself for.
+    /// Whether the member record no longer says what this node blames itself for, or what it has proved.
     has_blame_changed: bool,
     has_timer: bool,
 }
@@ -78,7 +82,12 @@ impl RunnerState {
         self.fitness.kinds.get(kind).map_or(HostBlame::None, Record::host_blame)
     }
 
-    /// Returns whether that has changed for any kind since the last call.
+    /// Whether a kind has worked here while this node's version was being deployed.
+    pub(crate) fn has_proven(&self, kind: &Kind) -> bool {
+        self.fitness.proven.contains(kind)
+    }
+
+    /// Returns whether either has changed for any kind since the last call.
     pub(crate) fn take_blame_change(&mut self) -> bool {
         std::mem::take(&mut self.fitness.has_blame_changed)
     }

@@ -203,6 +203,7 @@ impl Runner<'_> {
             run.discount_permit_wait(cx.now());
         }
         cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
+        self.stall_if_retried(key, &spec.kind);
         self.claims().write_claim(cx, key, ClaimState::Running);
         self.kinds().note_started(cx, key, &spec.kind);
         self.table.mark(key);
@@ -268,6 +269,7 @@ impl Runner<'_> {
             }
         }
 
+        let has_failed = outcome.error().is_some();
         // A run that returns after its stop signal reports `Stopped`.
         let has_finished = is_done && outcome == Outcome::Success;
         // A superseded job that has already succeeded must not restart, or its work would be done twice.
@@ -280,6 +282,7 @@ impl Runner<'_> {
             Phase::Stopping if !has_finished => self.end_run(cx, key),
             Phase::Starting if is_leaving && restart != Restart::Temporary => self.end_run(cx, key),
             Phase::Running if is_leaving && !is_done => self.end_run(cx, key),
+            Phase::Running if has_failed && !is_done && self.decline_for_older_version(cx, key) => {}
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
             Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),
             Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key, &outcome),

@@ -59,6 +59,14 @@ struct Peer {
     apart_since: Option<Time>,
 }
 
+/// A live node that was no member here when this node's renewals were interrupted.
+#[derive(Debug)]
+struct Missed {
+    session: Session,
+    /// When it will have had a whole lease to show itself again.
+    until: Time,
+}
+
 /// What an answer shows of the settled nodes that are not members here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strangers {
@@ -96,6 +104,7 @@ pub(crate) struct Lease {
     due: Time,
     /// The other sessions in the last answer, by id.
     peers: OrdMap<u64, Peer>,
+    missed: Option<Missed>,
     /// The highest token or session id that this node has seen. Requests carry it, so that tokens do not fall after a restore (S5).
     floor: u64,
 }
@@ -298,6 +307,9 @@ impl Lease {
 
     /// Extends the lease after the request with this number, sent at `sent`, has succeeded. Returns whether another session has ended.
     pub(crate) fn extend(&mut self, cx: &Context, sent: Time, number: u64, sessions: Vec<Session>) -> bool {
+        if !self.is_fresh(cx.now()) && cx.obeys(Rule::OutagesProveNoDeath) {
+            self.note_interruption(cx);
+        }
         if let Some(own) = &mut self.own {
             own.acknowledged = number;
         }
@@ -322,6 +334,26 @@ impl Lease {
             self.due = self.due.min(peer.expires);
         }
         has_ended
+    }
+
+    /// Handles the first answer after a time without renewals (M2). The other nodes may have been unable to renew too, so neither their
+    /// silence nor the expiry of their sessions shows that they are gone.
+    fn note_interruption(&mut self, cx: &Context) {
+        let alive = self.strangers(cx).filter(|peer| peer.renewed.is_some()).map(|peer| &peer.session);
+        let awaited = alive.chain(self.missed(cx)).filter(|session| self.yields_to(session));
+        let session = awaited.max_by_key(|session| session.is_settled).cloned();
+        self.missed = session.map(|session| Missed { until: cx.now() + session.lease, session });
+
+        let unwatched = cx.now().since(self.renewed);
+        for peer in self.peers.values_mut().filter(|peer| peer.renewed.is_none()) {
+            peer.first_seen = cx.now().min(peer.first_seen + unwatched);
+        }
+    }
+
+    /// Returns the session of a node that was alive before an interruption, until the store has worked for a whole lease.
+    fn missed(&self, cx: &Context) -> Option<&Session> {
+        let missed = self.missed.as_ref().filter(|missed| self.renewed < missed.until)?;
+        Some(&missed.session).filter(|session| !is_member(cx, session.instance))
     }
 
     /// Updates the other sessions from an answer, and returns whether one of them has ended.
@@ -407,7 +439,7 @@ impl Lease {
     /// Returns a node that may be alive and that this one must join rather than begin a cluster, and whether it is certainly alive (M2). Of
     /// two nodes that have not settled, the one with the older session may begin.
     pub(crate) fn awaited<'a>(&'a self, cx: &'a Context) -> Option<(&'a Session, bool)> {
-        let mut awaited: Option<(&Session, bool)> = None;
+        let mut awaited = self.missed(cx).map(|session| (session, true));
         for peer in self.strangers(cx) {
             let goes_first = self.yields_to(&peer.session);
             let is_watched = self.renewed.since(peer.first_seen) >= WATCHED_MIN;

@@ -84,11 +84,33 @@ subject! {
     /// Without it: A rolling update that an exclusive child has halted goes on after some minutes, until no node can run that child.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/fitness/recovery.rs` `halts_rollout`
+    /// - Code: `src/proto/scope/runner/fitness/releases.rs` `halts_rollout`
     /// - Test: `sim/tests/rules/moves/singletons.rs` `a_new_version_keeps_declining_what_it_cannot_test`
     /// - Profile: `singletons`
     /// - Unnoticed in random runs: their deploys have no readiness check
     DeclinesOutlastRollouts,
+
+    /// A node of the version that is being deployed takes back, at growing pauses, a child whose decline halts the update.
+    ///
+    /// Without it: An outage of a few seconds halts the update of a healthy release for good.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/fitness/releases.rs` `retry_for_rollout`
+    /// - Test: `sim/tests/rules/moves/singletons.rs` `a_new_version_tries_again_what_it_has_declined`
+    /// - Profile: `singletons`
+    /// - Unnoticed in random runs: their deploys have no readiness check
+    NewVersionsTryAgain,
+
+    /// A node of the version that is being deployed declines an on-demand child at once whose saved state it can't read.
+    ///
+    /// Without it: The actors that a release can't load fail their calls, although an older node could run them.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/runner/fitness/releases.rs` `decline_for_older_version`
+    /// - Test: `sim/tests/rules/moves/singletons.rs` `a_child_whose_state_a_new_version_cannot_read_falls_back`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: their children read every saved state
+    UnreadableActorsFallBack,
 
     /// A node withdraws its decline of a child that has also failed on the next one.
     ///

@@ -117,6 +117,17 @@ subject! {
     /// - Profile: `swarm`
     UnusableSeedsAreAwaited,
 
+    /// A node without a store begins no cluster while none of its seeds resolves.
+    ///
+    /// Without it: Replicas that share a mistyped seed each begin a cluster.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/admission.rs` `standing`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_whose_seeds_do_not_resolve_runs_nothing`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: their names appear within the 30 s for which a node looks for its seeds anyway
+    UnresolvedSeedsAreAwaited,
+
     /// The first child is not placed until `members_min` members are present.
     ///
     /// Without it: The first node of a cold start runs all children, and most of them move a moment later. A node that reaches no seed

@@ -227,23 +227,34 @@ subject! {
     /// - Unnoticed in random runs: any fault excuses a removal that waits
     LeavingMembersAreNotLost,
 
-    /// A restart replaces the placeholder of a terminated singleton with its list entry.
+    /// A restart replaces a placeholder with its list entry, or removes it if the node does not list the child.
     ///
-    /// Without it: A terminated singleton stays away until a release changes its options.
+    /// Without it: A terminated or completed start-up child stays away until a release changes its entry.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/desired/startup/singletons.rs` `relist_singleton`
+    /// - Code: `src/proto/scope/desired/startup.rs` `end_placeholder`
     /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_restart_brings_a_terminated_singleton_back`
     /// - Profile: `singletons`
     /// - Unnoticed in random runs: they terminate no singleton
     RestartsRelistSingletons,
 
-    /// A suspended start-up child or row is removed only when the members have agreed for 10 minutes on a list without it.
+    /// A placeholder stays although no member lists its child.
+    ///
+    /// Without it: Beside a web replica, a restart of the only worker runs its terminated and completed children again.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/desired/startup.rs` `outlasts_lists`
+    /// - Test: `sim/tests/rules/replication/startup_lists.rs` `a_terminated_child_outlasts_the_absence_of_its_list`
+    /// - Profile: `singletons`
+    /// - Unnoticed in random runs: they terminate no singleton
+    PlaceholdersOutlastLists,
+
+    /// A suspended start-up child or row stays although no member lists it.
     ///
     /// Without it: Beside a web replica, a restart of the only worker ends all suspensions.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/desired/startup/kept_suspensions.rs` `keep_suspended`
+    /// - Code: `src/proto/scope/desired/startup.rs` `outlasts_lists`
     /// - Test: `sim/tests/rules/replication/singletons.rs` `a_suspension_outlasts_the_restart_of_the_only_worker`
     /// - Scenario: `sim/regressions/only-worker-restarts.toml`
     /// - Profile: `singletons`

@@ -581,6 +581,18 @@ subject! {
     /// - Part of: M2 in `docs/internals/store.md`
     LiveClusterIsAwaited,
 
+    /// After its renewals were interrupted, a node waits a whole lease for the live nodes that it had seen in the store.
+    ///
+    /// Without it: The first node to reach the database after an outage deletes the other sessions, and begins a second cluster.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/store_client/lease.rs` `note_interruption`
+    /// - Test: `sim/tests/rules/store/membership.rs` `a_node_waits_for_its_cluster_after_an_outage`
+    /// - Profile: `store`
+    /// - Unnoticed in random runs: few have a node that waits for its cluster through a long outage
+    /// - Part of: M2 in `docs/internals/store.md`
+    OutagesProveNoDeath,
+
     /// A node whose store is not that of the other members runs nothing.
     ///
     /// Without it: The members use two databases, so an exclusive child has two locks.

@@ -28,6 +28,8 @@ pub(crate) struct StateUse {
     pub(in crate::runtime::child) read_as: Option<&'static StateType>,
     reading: Reading,
     handed_over: Option<Bytes>,
+    /// The state that the run was given, if it has ended without asking for it.
+    unread: Option<Bytes>,
     is_refused: bool,
     /// Whether only haulout may inherit and hand over the run's state.
     pub(in crate::runtime::child) is_reserved: bool,
@@ -42,6 +44,13 @@ impl StateUse {
             self.reading = result;
         }
         is_first
+    }
+
+    /// Records, at the end of the run, that it was given this state.
+    pub(crate) fn note_given(&mut self, state: &Bytes) {
+        if matches!(self.reading, Reading::Never) {
+            self.unread = Some(state.clone());
+        }
     }
 
     /// Stores or withdraws a handed-over state, and returns the one that it replaces.
@@ -61,6 +70,9 @@ impl StateUse {
             (None, _) if self.is_refused => Some(ChildEvent::StateRefused),
             (None, Reading::Failed(error)) if has_failed => Some(ChildEvent::StateUnreadable(error)),
             (None, Reading::Absent | Reading::Decoded) if has_failed => Some(ChildEvent::StateUnsaved),
+            // A run that has failed early has not got to its state. One that has ended well may have outdated the state by its own work.
+            (None, Reading::Never) if has_failed => self.unread.map(ChildEvent::Leaves),
+            (None, Reading::Never) => self.unread.map(|_| ChildEvent::StateRefused),
             (None, _) => None,
         }
     }

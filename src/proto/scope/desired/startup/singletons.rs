@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::{AGREED_FOR, Entry, KEPT_AFTER_LOSS, StartupList, TURN};
+use super::{AGREED_FOR, Entry, KEPT_AFTER_LOSS, StartupList, TURN, outlasts_lists};
 use crate::logging::line;
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::{Context, ScopeTimer};
@@ -62,7 +62,9 @@ impl StartupList {
             let is_lister = entry.spec.spec().kind.lister_name().is_some();
             let text = if record.is_ended() && is_lister {
                 "was terminated, so its children do not follow the rows: use haulout restart".to_owned()
-            } else if record.is_ended() || entry.matches(record) || !has_lasted {
+            } else if record.is_ended() {
+                format!("is declared, but was terminated: to start it, use haulout restart {}", key.id())
+            } else if entry.matches(record) || !has_lasted {
                 continue;
             } else if entry.is_blocked_by(record) {
                 let kind = &record.value.spec.kind;
@@ -140,26 +142,19 @@ impl Writer<'_> {
     }
 
     /// Removes the singletons and listers that the agreed list lacks, and the children of their rows.
-    pub(super) fn remove_dropped_singletons(
-        &mut self,
-        cx: &mut Context,
-        store_has_strangers: bool,
-        keeps_suspended: bool,
-    ) {
+    pub(super) fn remove_dropped_singletons(&mut self, cx: &mut Context, store_has_strangers: bool) {
         let list = &self.declarations.startup;
         if !list.may_have_dropped {
             return;
         }
-        // A suspended lister would not start its children again when its node is back, so they are kept with it.
-        let suspended = self.table.suspended().filter_map(|key| self.table.live(key));
-        let suspended_lists: OrdSet<&str> =
-            suspended.filter_map(|record| record.value.spec.kind.lister_name()).collect();
+        // A suspended or terminated lister would not start its children again when its node is back, so they are kept with it.
+        let stopped = self.table.declared().filter(|(_, record)| outlasts_lists(cx.rules(), record));
+        let stopped: OrdSet<&[u8]> = stopped.map(|(key, _)| key.id().as_bytes()).collect();
         let is_kept = |record: &Record<Desired>| {
-            let spec = &record.value.spec;
-            let has_suspended_lister = || spec.kind.list_name().is_some_and(|name| suspended_lists.contains(&name));
-            keeps_suspended && (spec.is_suspended() || has_suspended_lister())
+            let has_stopped_lister =
+                record.value.spec.kind.list_name().is_some_and(|name| stopped.contains(&name.as_bytes()));
+            has_stopped_lister || outlasts_lists(cx.rules(), record)
         };
-
         let live = self.table.iter().filter_map(|(key, entry)| Some((key, entry.live()?)));
         let mut dropped = live.filter(|(key, record)| list.has_dropped(key, record)).peekable();
         let has_dropped = dropped.peek().is_some();
@@ -224,17 +219,5 @@ impl Writer<'_> {
             list.next_check = Some(cx.now() + after);
             cx.set_scope_timer(self.table.scope(), after, Wakeup::Settle, ScopeTimer::StartupList);
         }
-    }
-
-    /// Starts a terminated singleton or lister of this node's list again, as a start-up child. Returns `false` for any other child.
-    pub(crate) fn relist_singleton(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let entry = self.declarations.startup.entries.get(key);
-        let is_singleton = entry.is_some_and(|entry| entry.spec.spec().kind.singleton_name().is_some());
-        let is_terminated = self.sync.is_settled() && self.table.record(key).is_some_and(Record::is_ended);
-        if !is_singleton || !is_terminated || cx.lacks(Rule::RestartsRelistSingletons) {
-            return false;
-        }
-        self.write_listed(cx, key);
-        self.table.live(key).is_some()
     }
 }

@@ -105,6 +105,8 @@ pub(super) struct Tests {
     pub(super) failed: u32,
     /// Whether no child could be taken for the last test.
     pub(super) lacks_subject: bool,
+    /// The error with which this node had declined the subject, if that decline has halted a rollout.
+    pub(super) retried_error: Option<Arc<str>>,
 }
 
 impl Tests {
@@ -128,6 +130,7 @@ impl Tests {
         self.subject = Some(key.clone());
         self.last = now;
         self.lacks_subject = false;
+        self.retried_error = None;
     }
 
     /// Ends a test that has not shown that the node works.

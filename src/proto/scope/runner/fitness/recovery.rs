@@ -181,9 +181,7 @@ impl Kinds<'_> {
             return;
         }
         if self.halts_rollout(kind) && cx.obeys(Rule::DeclinesOutlastRollouts) {
-            let tests = &mut self.state.fitness.of(kind).tests;
-            tests.end_in_vain(now);
-            tests.lacks_subject = true;
+            self.retry_for_rollout(cx, kind);
             return;
         }
         self.withdraw_untestable(cx, kind);
@@ -233,22 +231,6 @@ impl Kinds<'_> {
         record.cases.remove(*key);
         self.withdraw_decline(cx, key);
         self.table.mark(key);
-    }
-
-    /// Whether this node has the version that is being deployed, and has declined only children that it can't test itself with, one of
-    /// which runs on an older version. Those declines are what halts the update, so they must not end merely because time has passed.
-    fn halts_rollout(&self, kind: &Kind) -> bool {
-        let Some(record) = self.state.fitness.kinds.get(kind) else { return false };
-        let mut runs_on_older = false;
-        for key in &record.declined {
-            let Some(desired) = self.table.live(key) else { continue };
-            let spec = &desired.value.spec;
-            if record.may_test(spec) || !self.roster.may_fall_back(self.table.me(), spec) {
-                return false;
-            }
-            runs_on_older |= self.table.up_elsewhere(key).is_some_and(|other| !self.roster.may_fall_back(other, spec));
-        }
-        runs_on_older
     }
 
     /// Ends the blame for a kind of which no child can be taken for a test. Those children stay away until one has to start anyway.

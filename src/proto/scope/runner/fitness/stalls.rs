@@ -25,7 +25,9 @@ impl Runner<'_> {
         match progress {
             Progress::Made => {
                 run.end_failures();
+                let spec = run.spec().clone();
                 self.claims().set_stall(cx, key, None);
+                self.kinds().note_worked(&spec);
             }
             Progress::Unproven => self.claims().set_stall(cx, key, Some(Stall::Unproven)),
             Progress::Failed(error) => {

@@ -1,0 +1,96 @@
+//! What a node of a new service version does so that the check of a rollout judges that version rightly.
+//!
+//! The check reads claims, which show only the present. So this node publishes which kinds have worked here, because a later outage must
+//! not take that back. And it tries again what it has declined, because that failure may have been an outage too.
+
+use std::sync::Arc;
+
+use super::record::never_moves_back;
+use super::witnesses::Witness;
+use crate::proto::Rule;
+use crate::proto::context::Context;
+use crate::proto::crdt::{ChildKey, names_unreadable_state, retry_reason};
+use crate::proto::scope::runner::{Kinds, Runner};
+use crate::proto::scope::table::Stall;
+use crate::spec::{Kind, Spec};
+
+impl Runner<'_> {
+    /// Declines an on-demand child whose run has failed to read its saved state, if an older version can run it. Returns whether it has.
+    /// Restarts would keep the child's callers waiting, and end with its removal.
+    pub(in super::super) fn decline_for_older_version(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let Some(run) = self.table.run(key).filter(|run| run.spec().is_on_demand()) else { return false };
+        let Some(error) = run.last_error().filter(|error| names_unreadable_state(error)).cloned() else { return false };
+        if !self.roster.may_fall_back(self.table.me(), run.spec()) || cx.lacks(Rule::UnreadableActorsFallBack) {
+            return false;
+        }
+        self.kinds().note_unreadable_state(cx.now(), key);
+        self.decline_unreadable(cx, key, error);
+        true
+    }
+
+    /// Marks a run that has just started as stalled, if it retries work that has failed here. A periodic job would otherwise pass its test
+    /// merely by waiting for its next tick.
+    pub(in super::super) fn stall_if_retried(&mut self, key: &ChildKey, kind: &Kind) {
+        let Some(record) = self.state.fitness.kinds.get(kind).filter(|record| record.reports_progress) else { return };
+        if record.tests.subject.as_ref() == Some(key)
+            && let Some(error) = &record.tests.retried_error
+            && let Some(run) = self.table.run_mut(key)
+        {
+            run.history().stall = Some(Stall::Failed(retry_reason(error)));
+        }
+    }
+}
+
+impl Kinds<'_> {
+    /// Notes that a child has worked here. One that is on demand proves little, because it may have had no saved state to read.
+    pub(super) fn note_worked(&mut self, spec: &Spec) {
+        let fitness = &mut self.state.fitness;
+        if !spec.is_on_demand()
+            && !fitness.proven.contains(&spec.kind)
+            && self.roster.may_fall_back(self.table.me(), spec)
+        {
+            fitness.proven.insert(spec.kind.clone());
+            fitness.has_blame_changed = true;
+        }
+    }
+
+    /// Whether this node has the version that is being deployed, and has declined only children that no ordinary test may stop, one of
+    /// which runs on an older version. Those declines are what halts the update, so they must not end merely because time has passed.
+    pub(super) fn halts_rollout(&self, kind: &Kind) -> bool {
+        let Some(record) = self.state.fitness.kinds.get(kind) else { return false };
+        let mut runs_on_older = false;
+        for key in &record.declined {
+            let Some(desired) = self.table.live(key) else { continue };
+            let spec = &desired.value.spec;
+            if record.may_test(spec) || !self.roster.may_fall_back(self.table.me(), spec) {
+                return false;
+            }
+            runs_on_older |= self.table.up_elsewhere(key).is_some_and(|other| !self.roster.may_fall_back(other, spec));
+        }
+        runs_on_older && !self.state.fitness.proven.contains(kind)
+    }
+
+    /// Takes one of the children back whose declines [halt a rollout](Self::halts_rollout), although that interrupts the child.
+    pub(super) fn retry_for_rollout(&mut self, cx: &mut Context, kind: &Kind) {
+        let now = cx.now();
+        let record = self.state.fitness.of(kind);
+        let may_move = |key: &&ChildKey| {
+            let is_movable = self.table.live(key).is_some_and(|desired| !never_moves_back(&desired.value.spec));
+            is_movable && Witness::find(now, self.table, key).is_some() && cx.obeys(Rule::NewVersionsTryAgain)
+        };
+        let movable = Vec::from_iter(record.declined.iter().filter(may_move).cloned());
+        // Each test takes another child, in case one of them fails here for a reason of its own.
+        let Some(key) = movable.get(record.tests.failed as usize % movable.len().max(1)) else {
+            record.tests.end_in_vain(now);
+            record.tests.lacks_subject = true;
+            return;
+        };
+
+        let decline = self.table.claim(key, self.table.me()).and_then(|claim| claim.value.claim());
+        record.tests.begin(now, key);
+        record.tests.retried_error = decline.and_then(|claim| claim.shown_text()).map(Arc::from);
+        record.cases.remove(key);
+        self.withdraw_decline(cx, key);
+        self.table.mark(key);
+    }
+}
