@@ -55,7 +55,7 @@ need_operator_tools() {
 }
 
 step_slow_tests() {
-  timeout 1200 cargo test --workspace --test accounts --test idle_actors --test logging --test sockets -- --ignored
+  timeout 1200 cargo test --workspace --test accounts --test idle_actors --test logging --test shutdown --test sockets -- --ignored
   timeout 1200 cargo test --workspace --test store_api erased_bytes:: -- --ignored
   timeout 1200 cargo test --workspace --test deployment -- --skip story::
   broken_example

@@ -251,3 +251,24 @@ async fn serve_leaves_on_a_signal_and_after_an_error() -> Result<(), BoxError> {
     assert_eq!(node.lateness(), Err(Unavailable::NodeGone));
     Ok(())
 }
+
+/// Goal: PID 1 does not lose a signal that arrives before `serve`. Method: the test runs again as PID 1 of a namespace of its own.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+#[ignore = "needs unshare"]
+async fn pid_1_keeps_a_signal_from_before_serve() -> Result<(), BoxError> {
+    use rustix::process::{Signal, getpid, kill_process};
+
+    if std::process::id() != 1 {
+        let mut command = tokio::process::Command::new("unshare");
+        command.args(["--user", "--map-root-user", "--pid", "--fork", "--kill-child"]).arg(std::env::current_exe()?);
+        let output = command.args(["--ignored", "--exact", "pid_1_keeps_a_signal_from_before_serve"]).output().await?;
+        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
+        return Ok(());
+    }
+    let node = Node::builder(Config::default()).start().await?;
+    kill_process(getpid(), Signal::TERM)?;
+    sleep(Duration::from_millis(100)).await;
+    tokio::time::timeout(Duration::from_secs(30), node.scope("s").serve()).await??;
+    Ok(())
+}

@@ -5,6 +5,7 @@ mod browser;
 mod cluster;
 mod commands;
 mod console;
+mod declared;
 mod depth;
 mod derived_key;
 mod discovery;

@@ -133,6 +133,7 @@ impl Claim {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::LoadError;
     use crate::proto::{Dot, Epoch, InstanceId};
 
     fn starting(text: Arc<String>) -> Claim {
@@ -159,5 +160,17 @@ mod tests {
         let text = Claim::error_text(&format!("{longest}x"));
         assert_eq!(text.len(), TEXT_BYTES_MAX);
         assert_eq!(starting(text).wait(), None);
+    }
+
+    /// Goal: nodes of adjacent releases recognise these errors in each other's claims, so their beginnings must not change.
+    #[test]
+    fn the_errors_of_a_load_are_recognised() {
+        let reason = String::new;
+        assert!(names_unreadable_state(&LoadError::Deserialize { type_name: "Tenant", reason: reason() }.to_string()));
+        assert!(names_unreadable_state(&LoadError::Migration { found: 1, reason: reason() }.to_string()));
+        let newer = LoadError::NewerVersion { found: 1, supported: 0 }.to_string();
+        assert!(!names_unreadable_state(&newer));
+        #[cfg(feature = "runtime")]
+        assert!(newer.starts_with(NEWER_STATE));
     }
 }

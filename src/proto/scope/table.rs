@@ -288,6 +288,11 @@ impl Table {
         self.declined.iter().filter(|key| key.instance() == self.me).count()
     }
 
+    /// Returns the children that a member has declined.
+    pub(super) fn declined_by(&self, member: InstanceId) -> impl Iterator<Item = &ChildKey> {
+        self.declined.iter().filter(move |key| key.instance() == member).filter_map(OwnedKey::child)
+    }
+
     /// Records whether a claim is `Declined`. Returns whether it was before.
     pub(super) fn set_declined(&mut self, key: &OwnedKey, is_declined: bool) -> bool {
         if is_declined {

@@ -259,15 +259,15 @@ impl ScopeBuilder {
     /// - Once all non-empty lists have been equal for 3 s, haulout terminates the children that are not listed. It also updates the
     ///   children that are listed with different arguments or policies.
     /// - If no node lists any children, the remaining start-up children are terminated after the same delay.
-    /// - A suspended child that is not listed any more is kept for another 10 minutes.
+    /// - A suspended child that is not listed any more is kept until it is resumed.
     ///
     /// The lists never become equal if several roles, such as web servers and workers, share the scope and list different children. A child
     /// is then updated once the nodes that have registered its kind agree.
     ///
     /// # Commands take precedence
-    /// If you terminate a start-up child, the child is not started again until its entry in the list changes. If you update a start-up
-    /// child, the child keeps the spec that you gave it. A [`Transient`](crate::Restart::Transient) child that has completed does not run
-    /// again when nodes restart.
+    /// If you terminate a start-up child, the child is not started again until its entry in the list changes, or until you
+    /// [restart](crate::Supervisor::restart_child) it. The same holds for a [`Transient`](crate::Restart::Transient) child that has
+    /// completed. If you update a start-up child, the child keeps the spec that you gave it.
     ///
     /// # Errors
     /// [`join`](Self::join) returns [`JoinScopeError::DuplicateChild`] if two start-up children have the same id.

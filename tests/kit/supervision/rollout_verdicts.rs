@@ -200,16 +200,38 @@ fn releases_that_add_an_argument() {
     assert_judged_rightly::<Extended>(Sort::Rows);
 }
 
+/// Goal: a release is halted if it can't decode the arguments of the running children, because nothing shows whether it works.
 #[test]
 #[ignore = "slow"]
 fn releases_that_replace_the_arguments_of_start_up_children() {
-    assert_judged_rightly::<Port>(Sort::Plain);
+    test(async |cluster| {
+        let old = Release { version: "1", ..Release::default() };
+        let new = Release { version: "2", ..old.clone() };
+        cluster.start(3, old.service::<Url>(Sort::Plain)).await?;
+        let left = roll_out(&cluster, || new.service::<Port>(Sort::Plain)).await?;
+        assert_eq!((left, old.working().await), (2, CHILDREN));
+        Ok(())
+    });
 }
 
+/// Goal: rows are judged by the new version alone, once its lister has given them arguments that the old version can't decode.
 #[test]
 #[ignore = "slow"]
 fn releases_that_replace_the_arguments_of_rows() {
-    assert_judged_rightly::<Port>(Sort::Rows);
+    for is_broken in [false, true] {
+        test(async |cluster| {
+            let old = Release { version: "1", ..Release::default() };
+            let new = Release { version: "2", is_broken, ..old.clone() };
+            cluster.start(3, old.service::<Url>(Sort::Rows)).await?;
+            cluster.advance(secs(5)).await;
+            let lister = cluster.node_of("app", "rows");
+            cluster.start(1, new.service::<Port>(Sort::Rows)).await?;
+            lister.leave().await?;
+            let second = cluster.start(1, new.service::<Port>(Sort::Rows)).await?.remove(0);
+            assert_eq!(becomes_ready(&second, secs(150)).await, !is_broken);
+            Ok(())
+        });
+    }
 }
 
 /// Goal: an outage halts no healthy release, whether the children have worked on that release before or not. Method: the outage begins

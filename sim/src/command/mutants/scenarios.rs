@@ -98,6 +98,7 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "rows-are-written-from-both-sides.toml",
     "runs-fail-on-one-host.toml",
     "second-crash-is-noticed-late.toml",
+    "seeds-are-joined-before-they-resolve.toml",
     "seeds-of-the-other-ip-version.toml",
     "singletons-meet-a-faulty-host.toml",
     "stale-refusal.toml",

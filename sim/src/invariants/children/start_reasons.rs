@@ -8,6 +8,7 @@ use haulout::proto::Command;
 use haulout::{ChildId, Outcome, StartReason};
 
 use crate::checker::journal::{Ending, Run};
+use crate::checker::scope_view::View;
 use crate::checker::verdict::Violation;
 use crate::invariants::awareness::Awareness;
 use crate::invariants::facts::Facts;
@@ -15,12 +16,12 @@ use crate::invariants::{Cases, Checked, Evidence};
 
 /// Checks `reasons-are-true`: the start reason of a run describes the previous run correctly.
 pub(in crate::invariants) fn reasons_are_true(evidence: &Evidence<'_>) -> Checked {
-    starts_are_explained(&Facts::of(evidence.view, evidence.bounds))
+    starts_are_explained(&Facts::of(evidence.view, evidence.bounds), &|run| is_left_parked(evidence.view, run))
 }
 
 /// Checks that the previous run in each start reason exists and ended as reported. A run that is given none must be the first of its
 /// version, unless its node may not have learnt of the earlier ones.
-fn starts_are_explained(facts: &Facts<'_>) -> Checked {
+fn starts_are_explained(facts: &Facts<'_>, is_parked: &dyn Fn(&Run) -> bool) -> Checked {
     let mut cases = Cases::default();
     let awareness = Awareness::new(facts);
     let mut runs: BTreeMap<&ChildId, Vec<&Run>> = BTreeMap::new();
@@ -32,7 +33,7 @@ fn starts_are_explained(facts: &Facts<'_>) -> Checked {
             // The case is excused if reporting no previous run would have been.
             cases.judges(is_same_version(before, run) && may_be_unknown(facts, &awareness, before, run));
         }
-        if !is_explained(facts, &awareness, run, latest) {
+        if !is_explained(is_parked, facts, &awareness, run, latest) {
             let before = match latest().next() {
                 Some(before) => format!("{} on {} ended as {:?}", before.epoch, facts.name(before.node), before.ending),
                 None => "there was no previous run".into(),
@@ -58,8 +59,17 @@ fn may_be_unknown(facts: &Facts<'_>, awareness: &Awareness<'_>, before: &Run, ru
     before.instance != run.instance && !has_met() || awareness.may_have_missed(before, before.began, run)
 }
 
+/// Whether a run is an actor that was parked from before its node's leave to the end. Such a run has no code running, and is over when its
+/// node says so, but the journal ends it only with the process.
+fn is_left_parked(view: &View<'_>, run: &Run) -> bool {
+    let entry = view.journal.runs().element_offset(run);
+    let is_unused = entry.is_some_and(|entry| view.cluster.parked_until(entry) == Some(None));
+    is_unused && run.ending == Some(Ending::Exited(Outcome::Stopped))
+}
+
 /// Whether the start reason of a run is true. `earlier` yields the previous runs of its child, the latest first.
 fn is_explained<'a, I: Iterator<Item = &'a Run>>(
+    is_parked: &dyn Fn(&Run) -> bool,
     facts: &Facts<'_>,
     awareness: &Awareness<'_>,
     run: &Run,
@@ -78,7 +88,9 @@ fn is_explained<'a, I: Iterator<Item = &'a Run>>(
         StartReason::Restarted { after } => {
             ended.find(is_here).is_some_and(|before| before.ending == Some(Ending::Exited(after.clone())))
         }
-        StartReason::Moved { from } => ended.any(|before| is_named(before, from)),
+        StartReason::Moved { from } => {
+            earlier().any(|before| is_named(before, from) && (has_ended(&before) || is_parked(before)))
+        }
         StartReason::TakenOver { from, crashed } => earlier().any(|before| {
             let has_gone = || facts.life(before.instance).is_some_and(|life| life.to.is_some_and(|to| to <= run.began));
             // During a fault, a node that is alive may be taken for crashed.
@@ -124,7 +136,7 @@ mod tests {
             fixture.up(1, 0, 1);
             fixture.run("x", 0, 500, 600).run("x", 1, 601, 0);
             fixture.journal.explain(1, reason.clone());
-            assert_eq!(starts_are_explained(&fixture.facts()).is_ok(), is_true, "{reason}");
+            assert_eq!(starts_are_explained(&fixture.facts(), &|_| false).is_ok(), is_true, "{reason}");
         }
     }
 }

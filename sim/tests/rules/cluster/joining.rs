@@ -140,22 +140,40 @@ fn a_node_that_can_use_no_seed_runs_nothing() {
 #[test]
 fn a_node_whose_seeds_do_not_resolve_runs_nothing() {
     needs(Rule::UnresolvedSeedsAreAwaited, |rules| {
-        let mut cluster = cluster(rules, &["a"]);
+        let mut cluster = cluster(rules, &["a", "b"]);
         run_child(&mut cluster, A, spec("seal", ""));
         let options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
         let names = NameService { missing_until: cluster.now() + secs(90), ..NameService::default() };
-        let newcomer = cluster.add_node_with("b", options);
+        let newcomer = cluster.add_node_with("c", options);
         cluster.crash(newcomer);
         cluster.set_name_service(newcomer, names);
         cluster.restart(newcomer);
         cluster.run_for(secs(70));
         no_overlap(&cluster)?;
         let start = cluster.start(newcomer, spec("other", ""));
-        assert!(matches!(cluster.wait(start), Reply::Unavailable(Unavailable::Unresolved { seed: "10.0.0.1:7946" })));
+        let reply = cluster.wait(start);
+        assert!(matches!(reply, Reply::Unavailable(Unavailable::Unresolved { seed: "10.0.0.1:7946" })), "{reply:?}");
         cluster.run_for(secs(25));
         assert_eq!(*cluster.standing(newcomer), Standing::Member);
         Ok(())
     });
+}
+
+/// Goal: names that appear late lead to one cluster, although the nodes resolve them at different times.
+#[test]
+fn a_node_that_was_joined_waits_for_its_own_seeds() {
+    scenario_needs(Rule::MembersAwaitTheirSeeds, "seeds-are-joined-before-they-resolve");
+}
+
+/// Goal: the error of a node with another node's name does not blame its key or its cluster name.
+#[test]
+fn a_node_with_a_name_in_use_says_so() {
+    let mut cluster = cluster(Rules::default(), &["a", "b"]);
+    let twin = cluster.add_node("a");
+    cluster.run_for(secs(40));
+    let start = cluster.start(twin, spec("other", ""));
+    let reply = cluster.wait(start);
+    assert!(matches!(reply, Reply::Unavailable(Unavailable::Duplicate)), "{reply:?}");
 }
 
 /// Goal: addresses of the other IP version do no harm next to usable ones, even if those resolve later. Method: the seeds have both

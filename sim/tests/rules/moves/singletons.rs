@@ -77,9 +77,10 @@ fn a_new_version_keeps_declining_what_it_cannot_test() {
     });
 }
 
-/// Adds a node of version 1, and then the owner of this child with version 2. The child's first run there follows `prepare`.
+/// Adds a node of version 1, and then the owner of this child with version 2. `prepare` runs before the second node starts.
 fn deploy_onto_b(rules: Rules, child: &ChildSpec, prepare: impl Fn(&mut Cluster)) -> Cluster {
     let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
+    cluster.let_children_reply();
     cluster.set_version("1");
     add(&mut cluster, "a", 1, child);
     cluster.run_for(secs(10));
@@ -107,16 +108,14 @@ fn a_new_version_tries_again_what_it_has_declined() {
 #[test]
 fn a_child_whose_state_a_new_version_cannot_read_falls_back() {
     needs(Rule::UnreadableActorsFallBack, |rules| {
-        let singleton = ChildSpec::raw("job", "haulout:singleton:job", "").unwrap();
-        let mut cluster = deploy_onto_b(rules, &singleton, |_| {});
+        let mut cluster = deploy_onto_b(rules, &spec("boot", ""), |_| {});
         cluster.run_for(secs(40));
         let error = Outcome::Error("cannot deserialize the saved state as Tenant: missing field".into());
-        cluster.let_children_reply();
         cluster.children().plan(Plan::ending(Range::millis(1, 1), error));
-        let tenant = ChildSpec::raw("tenant", "haulout:singleton:job", "").unwrap();
+        let tenant = spec("tenant", "");
         cluster.ask_on_demand(A, tenant.clone(), secs(2));
         cluster.run_for(secs(1));
-        let nodes = nodes_of(&cluster, tenant.id());
+        let nodes = Vec::from_iter(cluster.journal().of(tenant.id()).map(|run| run.node).take(2));
         if nodes == [B, A] { Ok(()) } else { Err(format!("it ran on {nodes:?}")) }
     });
 }

@@ -30,8 +30,10 @@ fn wait_through_an_outage(rules: Rules) -> Cluster {
     cluster.run_for(secs(8));
     for node in [A, B] {
         cluster.set_store_path(node, StorePath::with(Passage::Refused, Passage::Refused));
+        // A last renewal that the new node sees only after the outage would make it wait anyway.
+        cluster.run_for(secs(2));
     }
-    cluster.run_for(secs(15));
+    cluster.run_for(secs(13));
     cluster.set_store_path(B, StorePath::default());
     cluster
 }

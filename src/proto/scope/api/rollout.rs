@@ -48,6 +48,8 @@ struct KindProgress {
     is_promising: bool,
     runs_on_older: bool,
     fails_on_older: bool,
+    /// Whether an older member has declined a child without trying it, as it does with arguments that only the new version can decode.
+    is_refused_by_older: bool,
 }
 
 /// What the on-demand children of a kind show. One that runs does not prove that the others can: it may have had no saved state.
@@ -242,7 +244,7 @@ impl Rollout {
             }
 
             let was_refused = self.refused_for.as_ref() == Some(kind);
-            if (progress.runs_on_older || was_refused || progress.retried_on.is_some())
+            if (progress.runs_on_older || was_refused || progress.retried_on.is_some() || progress.is_left_to_newest())
                 && let Some(broken) = self.find_fault(kind, progress)
             {
                 return broken;
@@ -261,7 +263,8 @@ impl Rollout {
     /// Returns the verdict on a kind that an older version runs or has run, if this one has shown that it can't.
     fn find_fault(&self, kind: &Kind, progress: &KindProgress) -> Option<RolloutVerdict> {
         // After a refusal, any failure upholds it. An outage that hits the older version too must not resume the update.
-        let failed_on = progress.failed_on.filter(|_| self.refused_for.as_ref() == Some(kind));
+        let was_refused = self.refused_for.as_ref() == Some(kind);
+        let failed_on = progress.failed_on.filter(|_| was_refused || progress.is_left_to_newest());
         let unfit = progress.declined_on.or(progress.retried_on).or(failed_on).filter(|_| !progress.is_promising);
         let (member, error) = match progress.blamed_on.or(unfit) {
             Some(member) => (member, progress.error.clone()),
@@ -314,10 +317,17 @@ impl KindProgress {
         is_proven
     }
 
+    /// Whether the older version can't try the children, so that only their runs on the new version can be judged.
+    fn is_left_to_newest(&self) -> bool {
+        self.is_refused_by_older && !self.runs_on_older && !self.fails_on_older
+    }
+
     fn note_older(&mut self, cx: &Context, claim: &Claim) {
         let is_working = works(cx, claim, Duration::ZERO);
         self.runs_on_older |= is_working;
-        self.fails_on_older |= !is_working && error_of(claim).is_some();
+        let is_refusal = claim.state == ClaimState::Declined && claim.restarts == 0;
+        self.is_refused_by_older |= is_refusal;
+        self.fails_on_older |= !is_working && !is_refusal && error_of(claim).is_some();
     }
 
     fn note_newest(&mut self, cx: &Context, member: InstanceId, claim: &Claim) {

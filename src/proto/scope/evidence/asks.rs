@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{InstanceId, Time};
 
@@ -29,6 +30,11 @@ impl RecentAsks {
             self.0.pop_front();
         }
         self.0.push_back(NotedAsk { at: now, from, child: key.hash() });
+    }
+
+    /// Forgets a member's asks for the children with these hashes.
+    pub(super) fn forget(&mut self, member: InstanceId, children: &OrdSet<u64>) {
+        self.0.retain(|ask| ask.from != member || !children.contains(&ask.child));
     }
 
     /// Returns the hashes of the children for which a member has asked since this time.

@@ -82,7 +82,9 @@ impl Settling {
         let is_admitted = cx.admission().standing(cx.now(), !active.is_empty()).is_let_in()
             || cx.lacks(Rule::RefusedNodeFormsNoCluster);
         let awaits_seed = || may_hear && cx.links().is_joining() || misses_seed(cx, has_store);
-        is_admitted && has_waited && self.answers.len() == active.len() && !awaits_seed()
+        // A node that has resolved the names sooner may have joined this one, while others have joined the other seeds.
+        let awaits_names = cx.admission().awaits_first_seed(cx.now()) && cx.obeys(Rule::MembersAwaitTheirSeeds);
+        is_admitted && has_waited && !awaits_names && self.answers.len() == active.len() && !awaits_seed()
     }
 }
 

@@ -124,6 +124,11 @@ impl Table {
             let replaced = self.storage.entries.get(key).and_then(|entry| entry.record());
             let was_unawaited = replaced.is_some_and(|record| is_unawaited(&record.value.spec));
             changes.push(OwnChange { key: key.clone(), replaced: replaced.map(|record| record.dot), was_unawaited });
+            // If the store has lost the write of the replaced version, it has also forgotten what that write removed. A node that is cut
+            // off could then store that older version again.
+            if let Some(over) = replaced.and_then(|record| record.over) {
+                changes.push(OwnChange { key: key.clone(), replaced: Some(over), was_unawaited });
+            }
         }
     }
 

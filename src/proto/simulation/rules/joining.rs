@@ -128,6 +128,17 @@ subject! {
     /// - Unnoticed in random runs: their names appear within the 30 s for which a node looks for its seeds anyway
     UnresolvedSeedsAreAwaited,
 
+    /// A node without a store that other nodes have joined still waits, for up to 30 s, until one of its own seeds resolves.
+    ///
+    /// Without it: If the names appear late, two seeds each begin a cluster with the first node that joins them.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/admission.rs` `awaits_first_seed`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_that_was_joined_waits_for_its_own_seeds`
+    /// - Scenario: `sim/regressions/seeds-are-joined-before-they-resolve.toml`
+    /// - Profile: `gentle`
+    MembersAwaitTheirSeeds,
+
     /// The first child is not placed until `members_min` members are present.
     ///
     /// Without it: The first node of a cold start runs all children, and most of them move a moment later. A node that reaches no seed

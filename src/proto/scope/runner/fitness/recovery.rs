@@ -217,8 +217,9 @@ impl Kinds<'_> {
             let is_undecided = record.cases.values().any(|case| matches!(case.verdict, Attribution::Open(_)));
             record.tests.end_in_vain(now);
             record.tests.lacks_subject = !is_undecided;
-            // No child would move if the blame ended, so the next one that has to start may as well be tried like any other.
-            if away.is_empty() && (has_waited || record.blame.is_none()) {
+            // No child would move if the blame ended, so the next one that has to start may as well be tried like any other. But an open
+            // case is about to show whether this node is at fault.
+            if away.is_empty() && (has_waited || record.blame.is_none() && !is_undecided) {
                 let has_started = record.has_started;
                 self.restore(cx, kind, has_started);
             } else if has_waited && !is_undecided {
