@@ -269,6 +269,7 @@ async fn pid_1_keeps_a_signal_from_before_serve() -> Result<(), BoxError> {
     let node = Node::builder(Config::default()).start().await?;
     kill_process(getpid(), Signal::TERM)?;
     sleep(Duration::from_millis(100)).await;
+    let of_web_server = haulout::shutdown_signal()?;
     tokio::time::timeout(Duration::from_secs(30), node.scope("s").serve()).await??;
-    Ok(())
+    Ok(tokio::time::timeout(Duration::from_secs(30), of_web_server).await?)
 }

@@ -95,7 +95,8 @@ pub enum ChildEvent {
     UsesState,
     /// The run has failed after it could not decode the state of the previous run, with this error. `Exited` follows.
     StateUnreadable(Arc<str>),
-    /// The run tried to hand over a state that was refused, or has ended well without reading the state that it was given. `Exited` follows.
+    /// The run tried to hand over a state that was refused, or has ended well without reading the state that it was given. `Exited`
+    /// follows.
     StateRefused,
     /// The run uses state, but failed or was aborted without handing any over. `Exited` follows.
     StateUnsaved,
@@ -134,6 +135,11 @@ pub enum ChildEvent {
 /// What a run reports about its attempts at its work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
+    /// The run makes its attempts on a schedule, so its being up shows nothing about its work.
+    Scheduled {
+        /// Whether an attempt that has failed is made again. Otherwise its work is lost.
+        has_retries: bool,
+    },
     /// An attempt has succeeded.
     Made,
     /// The run has had neither a success nor a failure, and its being up must not be taken for a success.

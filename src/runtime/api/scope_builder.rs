@@ -259,7 +259,7 @@ impl ScopeBuilder {
     /// - Once all non-empty lists have been equal for 3 s, haulout terminates the children that are not listed. It also updates the
     ///   children that are listed with different arguments or policies.
     /// - If no node lists any children, the remaining start-up children are terminated after the same delay.
-    /// - A suspended child that is not listed any more is kept until it is resumed.
+    /// - A suspended child that is not listed any more is kept. Resuming it removes it.
     ///
     /// The lists never become equal if several roles, such as web servers and workers, share the scope and list different children. A child
     /// is then updated once the nodes that have registered its kind agree.

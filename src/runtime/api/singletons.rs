@@ -58,10 +58,11 @@ impl ScopeBuilder {
     /// singleton, [`restart_child`](Supervisor::restart_child) starts it again.
     ///
     /// # Removing a singleton
-    /// haulout removes a singleton when no live node declares it any more, for example after you deploy a version without it. In two cases,
-    /// the singleton stays listed as unplaced, and the same holds for a [`child_per_row`](Self::child_per_row):
+    /// haulout removes a singleton when no live node declares it any more, for example after you deploy a version without it. In these
+    /// cases, the singleton stays listed, and the same holds for a [`child_per_row`](Self::child_per_row):
     ///
     /// - If the last node that declared the singleton crashed instead of leaving, the singleton stays listed for 10 minutes.
+    /// - A suspended singleton stays until it is resumed. Rows stay for as long as their lister is suspended or terminated.
     /// - If the members declare different start-up children, the singleton stays listed for as long as they do. So give each service its
     ///   own scope.
     ///

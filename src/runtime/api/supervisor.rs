@@ -378,7 +378,8 @@ impl Supervisor {
     ///   The limit of 2 minutes is paused for as long as the number of waiting children falls, and for up to 8 minutes if that number does
     ///   not fall.
     ///
-    /// One faulty child does not fail the check. Neither does a kind that fails on the older version as well.
+    /// One faulty child does not fail the check. Neither does a kind that fails on the older version as well. Actors fail the check if
+    /// only the older version can load their saved states.
     ///
     /// Once a node has passed the check, this method equals `ready` on that node. So the nodes that serve traffic stay ready, and the
     /// update halts at the next new node. The [status](Self::status) then names the version, the kind and the error.

@@ -1,9 +1,10 @@
 //! The signals by which the operating system asks a process to stop.
 
-use std::future::poll_fn;
+use std::future::{poll_fn, ready};
 use std::io;
+use std::pin::Pin;
 use std::sync::Mutex;
-use std::task::Poll;
+use std::task::{Context, Poll, Waker};
 
 use crate::runtime::sync::lock;
 
@@ -16,8 +17,8 @@ use crate::runtime::sync::lock;
 ///
 /// The handlers are installed by this call, so a signal that arrives before the future is awaited is not lost. They stay installed after
 /// the future is dropped, so these signals no longer end the process by themselves. Each of several futures resolves on the same
-/// signal. haulout handles no signal otherwise, except in PID 1, which would drop it: there, the first future also resolves on a signal that
-/// has arrived since a node was started or a connection to PostgreSQL was begun.
+/// signal. haulout handles no signal otherwise, except in PID 1, which would drop it: there, a signal is kept for this function from the
+/// start of a node, or of a connection to PostgreSQL.
 ///
 /// Call it first in `main`, because PID 1 of a container ignores SIGTERM until it has a handler. Race all of your start-up against it,
 /// because a node may wait for its cluster or its store for any time.
@@ -47,11 +48,16 @@ use crate::runtime::sync::lock;
 /// ```
 #[doc(alias = "SIGTERM", alias = "SIGINT", alias = "ctrl_c")]
 pub fn shutdown_signal() -> io::Result<impl Future<Output = ()> + Send + Unpin + 'static> {
-    let early = std::mem::replace(&mut *lock(&EARLY), Early::Taken);
-    match early {
-        Early::Listening(listener) => Ok(listener),
-        Early::NotYet | Early::Taken => Ok(Box::new(listen()?) as Listener),
+    let mut early = lock(&EARLY);
+    if let Early::Listening(mut listener) = early.take_listener() {
+        let has_arrived = Pin::new(&mut listener).poll(&mut Context::from_waker(Waker::noop())).is_ready();
+        if !has_arrived {
+            return Ok(listener);
+        }
+        *early = Early::Arrived;
     }
+    let listener: Listener = if matches!(*early, Early::Arrived) { Box::new(ready(())) } else { Box::new(listen()?) };
+    Ok(listener)
 }
 
 type Listener = Box<dyn Future<Output = ()> + Send + Unpin>;
@@ -60,7 +66,17 @@ type Listener = Box<dyn Future<Output = ()> + Send + Unpin>;
 enum Early {
     NotYet,
     Listening(Listener),
+    /// A signal has arrived before that call. Each part of the program that asks has to learn of it.
+    Arrived,
     Taken,
+}
+
+impl Early {
+    /// Returns the state, and leaves one in which no early listener is started any more.
+    fn take_listener(&mut self) -> Early {
+        let next = if matches!(self, Early::Arrived) { Early::Arrived } else { Early::Taken };
+        std::mem::replace(self, next)
+    }
 }
 
 static EARLY: Mutex<Early> = Mutex::new(Early::NotYet);

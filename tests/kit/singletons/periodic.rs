@@ -1,6 +1,7 @@
 //! Periodic jobs through deploys, crashes, outages, changes of the clock and failures.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -447,6 +448,34 @@ fn a_release_whose_first_ticks_fail_halts_the_rollout() {
             assert!(next.ready_for_rollout().await.unwrap_err().to_string().contains("no such table"));
             cluster.advance(secs(30)).await;
         }
+        Ok(())
+    });
+}
+
+/// Goal: a halted update loses no further tick of a job without retries, because the new version does not try that job again.
+#[test]
+#[ignore = "slow"]
+fn a_job_without_retries_stays_on_the_old_release() {
+    seeds(2, async |cluster| {
+        let failures = Arc::new(AtomicUsize::new(0));
+        let service = |version: &'static str| {
+            let failures = failures.clone();
+            let tick = move |_, _| {
+                failures.fetch_add(usize::from(version == "2"), Ordering::Relaxed);
+                std::future::ready(if version == "2" { Err("no such table".into()) } else { Ok(()) })
+            };
+            async move |host: Host| {
+                let schedule = Schedule::every(secs(5)).retries(0);
+                Ok(host.scope("s").await?.version(version).periodic("report", schedule, tick.clone()).join().await?)
+            }
+        };
+        cluster.start(2, service("1")).await?;
+        cluster.advance(secs(10)).await;
+        let replaced = cluster.node_of("s", "report");
+        cluster.start(1, service("2")).await?;
+        replaced.leave().await?;
+        cluster.advance(secs(180)).await;
+        assert_eq!(failures.load(Ordering::Relaxed), 3);
         Ok(())
     });
 }

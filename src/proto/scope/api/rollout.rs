@@ -50,6 +50,8 @@ struct KindProgress {
     fails_on_older: bool,
     /// Whether an older member has declined a child without trying it, as it does with arguments that only the new version can decode.
     is_refused_by_older: bool,
+    /// Whether a child has failed so often on the new version that it backs off or was passed on.
+    keeps_failing: bool,
 }
 
 /// What the on-demand children of a kind show. One that runs does not prove that the others can: it may have had no saved state.
@@ -218,6 +220,10 @@ impl Rollout {
 
             let is_proven = progress.note_child(cx, &self.newest, spec, entry);
             self.has_proven |= is_proven;
+            // After a refusal, an actor that has never had a state must not resume the update.
+            if spec.is_on_demand() && self.refused_for.as_ref() == Some(kind) {
+                continue;
+            }
             // Without a decline, no state has been found unreadable, so the other actors need not be looked at.
             if is_proven && !(spec.is_on_demand() && table.has_declines()) {
                 self.unproven.remove(kind);
@@ -239,11 +245,11 @@ impl Rollout {
                 return RolloutVerdict::Broken { kind: kind.clone(), node: node.clone(), error: Some(error.clone()) };
             }
             is_undecided |= progress.states.is_undecided && self.is_on_trial;
-            if progress.states.has_working {
+            let was_refused = self.refused_for.as_ref() == Some(kind);
+            if progress.states.has_working && (progress.states.has_moved || !was_refused) {
                 continue;
             }
 
-            let was_refused = self.refused_for.as_ref() == Some(kind);
             if (progress.runs_on_older || was_refused || progress.retried_on.is_some() || progress.is_left_to_newest())
                 && let Some(broken) = self.find_fault(kind, progress)
             {
@@ -317,9 +323,9 @@ impl KindProgress {
         is_proven
     }
 
-    /// Whether the older version can't try the children, so that only their runs on the new version can be judged.
+    /// Whether the older version can't try the children, and they keep failing on the new one.
     fn is_left_to_newest(&self) -> bool {
-        self.is_refused_by_older && !self.runs_on_older && !self.fails_on_older
+        self.is_refused_by_older && !self.runs_on_older && !self.fails_on_older && self.keeps_failing
     }
 
     fn note_older(&mut self, cx: &Context, claim: &Claim) {
@@ -336,6 +342,7 @@ impl KindProgress {
         if let Some(error) = error_of(claim) {
             self.error = Some(error.into());
             self.failed_on = Some(member);
+            self.keeps_failing |= matches!(claim.state, ClaimState::Backoff | ClaimState::Declined);
         }
         if claim.is_retried() {
             self.retried_on = Some(member);

@@ -224,6 +224,7 @@ impl Runner<'_> {
 
     /// Handles the end of a run. With `is_leaving`, it was about to be stopped for the leave of this node, and does not restart.
     fn run_exited(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome, is_leaving: bool) {
+        self.kinds().note_end_of_run(cx.now(), key);
         let scope = self.table.scope();
         let Some(run) = self.table.run_mut(key) else { return };
         let id = key.id();

@@ -59,12 +59,13 @@ struct Peer {
     apart_since: Option<Time>,
 }
 
-/// A live node that was no member here when this node's renewals were interrupted.
+/// A node that may have been alive, and was no member here, when this node's renewals were interrupted.
 #[derive(Debug)]
 struct Missed {
     session: Session,
-    /// When it will have had a whole lease to show itself again.
-    until: Time,
+    /// For how long the store has to work before the node counts as gone, and since when it has.
+    wait: Duration,
+    since: Time,
 }
 
 /// What an answer shows of the settled nodes that are not members here.
@@ -307,7 +308,9 @@ impl Lease {
 
     /// Extends the lease after the request with this number, sent at `sent`, has succeeded. Returns whether another session has ended.
     pub(crate) fn extend(&mut self, cx: &Context, sent: Time, number: u64, sessions: Vec<Session>) -> bool {
-        if !self.is_fresh(cx.now()) && cx.obeys(Rule::OutagesProveNoDeath) {
+        // A store that is only slow answers every renewal, and those follow each other more closely.
+        let has_lost_renewal = sent.since(self.renewed) > self.interval() + self.timeout();
+        if has_lost_renewal && cx.obeys(Rule::OutagesProveNoDeath) {
             self.note_interruption(cx);
         }
         if let Some(own) = &mut self.own {
@@ -339,21 +342,21 @@ impl Lease {
     /// Handles the first answer after a time without renewals (M2). The other nodes may have been unable to renew too, so neither their
     /// silence nor the expiry of their sessions shows that they are gone.
     fn note_interruption(&mut self, cx: &Context) {
-        let alive = self.strangers(cx).filter(|peer| peer.renewed.is_some()).map(|peer| &peer.session);
-        let awaited = alive.chain(self.missed(cx)).filter(|session| self.yields_to(session));
-        let session = awaited.max_by_key(|session| session.is_settled).cloned();
-        self.missed = session.map(|session| Missed { until: cx.now() + session.lease, session });
-
-        let unwatched = cx.now().since(self.renewed);
-        for peer in self.peers.values_mut().filter(|peer| peer.renewed.is_none()) {
-            peer.first_seen = cx.now().min(peer.first_seen + unwatched);
-        }
+        let wait_for = |peer: &Peer| match peer.renewed {
+            Some(_) => Some(peer.session.lease),
+            None => (self.renewed.since(peer.first_seen) < WATCHED_MIN).then_some(WATCHED_MIN),
+        };
+        let seen = self.strangers(cx).filter_map(|peer| Some((&peer.session, wait_for(peer)?)));
+        let earlier = self.missed(cx).map(|missed| (&missed.session, missed.wait));
+        let awaited = seen.chain(earlier).filter(|(session, _)| self.yields_to(session));
+        let longest = awaited.max_by_key(|(session, wait)| (session.is_settled, *wait));
+        self.missed = longest.map(|(session, wait)| Missed { session: session.clone(), wait, since: cx.now() });
     }
 
-    /// Returns the session of a node that was alive before an interruption, until the store has worked for a whole lease.
-    fn missed(&self, cx: &Context) -> Option<&Session> {
-        let missed = self.missed.as_ref().filter(|missed| self.renewed < missed.until)?;
-        Some(&missed.session).filter(|session| !is_member(cx, session.instance))
+    /// Returns the node that was awaited before an interruption, until the store has worked for long enough.
+    fn missed(&self, cx: &Context) -> Option<&Missed> {
+        let missed = self.missed.as_ref().filter(|missed| self.renewed.since(missed.since) < missed.wait)?;
+        (!is_member(cx, missed.session.instance)).then_some(missed)
     }
 
     /// Updates the other sessions from an answer, and returns whether one of them has ended.
@@ -439,7 +442,7 @@ impl Lease {
     /// Returns a node that may be alive and that this one must join rather than begin a cluster, and whether it is certainly alive (M2). Of
     /// two nodes that have not settled, the one with the older session may begin.
     pub(crate) fn awaited<'a>(&'a self, cx: &'a Context) -> Option<(&'a Session, bool)> {
-        let mut awaited = self.missed(cx).map(|session| (session, true));
+        let mut awaited = self.missed(cx).map(|missed| (&missed.session, missed.wait > WATCHED_MIN));
         for peer in self.strangers(cx) {
             let goes_first = self.yields_to(&peer.session);
             let is_watched = self.renewed.since(peer.first_seen) >= WATCHED_MIN;

@@ -54,6 +54,7 @@ pub(super) async fn run(ctx: ChildContext, job: Arc<Job>) -> Result<(), BoxError
 
 impl JobRun {
     async fn new(ctx: ChildContext, job: Arc<Job>) -> Result<Self, BoxError> {
+        ctx.send_event(ChildEvent::Progress(Progress::Scheduled { has_retries: job.schedule.retries > 0 }));
         let state = ctx.reserve_state();
         let handed_over: Option<Ticks> = state.inherited();
         // A run that fails to load must pass on what it was given.

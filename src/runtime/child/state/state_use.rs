@@ -48,7 +48,8 @@ impl StateUse {
 
     /// Records, at the end of the run, that it was given this state.
     pub(crate) fn note_given(&mut self, state: &Bytes) {
-        if matches!(self.reading, Reading::Never) {
+        // haulout reads a reserved state without a record of that.
+        if matches!(self.reading, Reading::Never) && !self.is_reserved {
             self.unread = Some(state.clone());
         }
     }

@@ -165,17 +165,11 @@ impl Kinds<'_> {
         let has_worked = run.phase() == Phase::Running && now.since(run.started()) >= WORKS_AFTER;
         let (count, since) = run.count_failure(now, has_worked);
         let spec = run.spec().clone();
-        let is_stalled = run.stall().is_some();
-        let failure =
-            Failure { spec, version: run.version(), began: run.started(), count, since, was_up: run.was_up() };
         if has_worked {
             // Whatever was wrong with the child is over, so this failure begins a new case.
-            self.state.fitness.of(&failure.spec.kind).cases.remove(key);
+            self.state.fitness.of(&spec.kind).cases.remove(key);
         }
-        if has_worked && !is_stalled {
-            self.note_worked(&failure.spec);
-        }
-        Some(failure)
+        Some(Failure { spec, version: run.version(), began: run.started(), count, since, was_up: run.was_up() })
     }
 
     /// Whether a child has also failed on another member that is not known to be at fault itself. It would keep moving otherwise.

@@ -57,6 +57,8 @@ pub(super) struct Record {
     pub(super) blame: Option<Blame>,
     /// Whether its runs stay up when their work fails, and report that instead (`stalls`).
     pub(super) reports_progress: bool,
+    /// Whether the work of a failed attempt is lost, so that no test may risk one.
+    pub(super) lacks_retries: bool,
     pub(super) tests: Tests,
 }
 
@@ -190,8 +192,9 @@ impl Record {
 
     /// Forgets all that counts against this node, and returns the children that it has declined.
     pub(super) fn reset(&mut self, has_started: bool) -> OrdSet<ChildKey> {
-        let reports_progress = self.reports_progress;
-        let before = std::mem::replace(self, Record { has_started, reports_progress, ..Record::default() });
+        let Record { reports_progress, lacks_retries, .. } = *self;
+        let before =
+            std::mem::replace(self, Record { has_started, reports_progress, lacks_retries, ..Record::default() });
         self.cases = before.cases;
         self.cases.retain(|_, case| matches!(case.verdict, Attribution::Child { .. }));
         before.declined

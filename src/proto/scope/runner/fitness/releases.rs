@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
-use super::record::never_moves_back;
+use super::record::{WORKS_AFTER, never_moves_back};
 use super::witnesses::Witness;
-use crate::proto::Rule;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, names_unreadable_state, retry_reason};
 use crate::proto::scope::runner::{Kinds, Runner};
-use crate::proto::scope::table::Stall;
+use crate::proto::scope::table::{Phase, Stall};
+use crate::proto::{Rule, Time};
 use crate::spec::{Kind, Spec};
 
 impl Runner<'_> {
@@ -42,6 +42,20 @@ impl Runner<'_> {
 }
 
 impl Kinds<'_> {
+    /// Notes that a run has ended, which proves its kind if it has been up for long enough. A run that reports its progress proves its kind
+    /// only by that.
+    pub(in super::super) fn note_end_of_run(&mut self, now: Time, key: &ChildKey) {
+        let Some(run) = self.table.run(key).filter(|run| run.was_up() && run.phase() != Phase::Starting) else {
+            return;
+        };
+        let reports_progress =
+            || self.state.fitness.kinds.get(&run.spec().kind).is_some_and(|record| record.reports_progress);
+        if now.since(run.started()) >= WORKS_AFTER && !reports_progress() {
+            let spec = run.spec().clone();
+            self.note_worked(&spec);
+        }
+    }
+
     /// Notes that a child has worked here. One that is on demand proves little, because it may have had no saved state to read.
     pub(super) fn note_worked(&mut self, spec: &Spec) {
         let fitness = &mut self.state.fitness;
@@ -76,7 +90,8 @@ impl Kinds<'_> {
         let record = self.state.fitness.of(kind);
         let may_move = |key: &&ChildKey| {
             let is_movable = self.table.live(key).is_some_and(|desired| !never_moves_back(&desired.value.spec));
-            is_movable && Witness::find(now, self.table, key).is_some() && cx.obeys(Rule::NewVersionsTryAgain)
+            let is_working = Witness::find(now, self.table, key).is_some();
+            is_movable && is_working && !record.lacks_retries && cx.obeys(Rule::NewVersionsTryAgain)
         };
         let movable = Vec::from_iter(record.declined.iter().filter(may_move).cloned());
         // Each test takes another child, in case one of them fails here for a reason of its own.

@@ -23,6 +23,7 @@ impl Runner<'_> {
         let Some(run) = self.table.run_mut(key).filter(|run| run.phase() == Phase::Running) else { return };
         self.state.fitness.of(&run.spec().kind).reports_progress = true;
         match progress {
+            Progress::Scheduled { has_retries } => self.state.fitness.of(&run.spec().kind).lacks_retries = !has_retries,
             Progress::Made => {
                 run.end_failures();
                 let spec = run.spec().clone();
