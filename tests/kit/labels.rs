@@ -1,7 +1,7 @@
 //! Nodes whose labels leave little or no room for those of haulout.
 
 use haulout::testing::Host;
-use haulout::{ChildSpec, JoinScopeError, Node, ScopeBuilder};
+use haulout::{ChildSpec, Config, JoinScopeError, Node, ScopeBuilder};
 
 use crate::{secs, seeds};
 
@@ -38,7 +38,7 @@ fn nodes_with_as_many_labels_as_fit_serve_on_demand_calls() {
 #[test]
 fn join_refuses_labels_that_leave_no_room() {
     seeds(1, async |cluster| {
-        let node = Node::builder(cluster.config()).start().await?;
+        let node = Node::builder(Config { seeds: Vec::new(), ..cluster.config() }).start().await?;
         let listed = ChildSpec::raw("room/1", "room", "")?;
         let too_full = [
             scope_with_labels(&node, 14),

@@ -45,6 +45,7 @@ impl Runner<'_> {
         shutdown: Option<Shutdown>,
     ) {
         self.transfers().note_survivor(cx, key);
+        self.kinds().note_end_of_run(cx.now(), key);
         let Some(run) = self.table.run(key) else { return };
         let id = run.id();
         match run.phase() {

@@ -42,10 +42,10 @@ impl Runner<'_> {
 }
 
 impl Kinds<'_> {
-    /// Notes that a run has ended, which proves its kind if it has been up for long enough. A run that reports its progress proves its kind
-    /// only by that.
+    /// Notes that a run ends or is told to stop, which proves its kind if it has been up for long enough. A run that reports its progress
+    /// proves its kind only by that.
     pub(in super::super) fn note_end_of_run(&mut self, now: Time, key: &ChildKey) {
-        let Some(run) = self.table.run(key).filter(|run| run.was_up() && run.phase() != Phase::Starting) else {
+        let Some(run) = self.table.run(key).filter(|run| run.phase() == Phase::Running) else {
             return;
         };
         let reports_progress =
