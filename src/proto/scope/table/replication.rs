@@ -124,11 +124,15 @@ impl Table {
             let replaced = self.storage.entries.get(key).and_then(|entry| entry.record());
             let was_unawaited = replaced.is_some_and(|record| is_unawaited(&record.value.spec));
             changes.push(OwnChange { key: key.clone(), replaced: replaced.map(|record| record.dot), was_unawaited });
-            // If the store has lost the write of the replaced version, it has also forgotten what that write removed. A node that is cut
-            // off could then store that older version again.
-            if let Some(over) = replaced.and_then(|record| record.over) {
-                changes.push(OwnChange { key: key.clone(), replaced: Some(over), was_unawaited });
-            }
+        }
+    }
+
+    /// Logs that this node is about to end a child. If the store has lost the write of its record, it has also forgotten that the version
+    /// before that one is removed, and a node that is cut off could store that version again.
+    fn log_end(&mut self, key: &ChildKey) {
+        self.log_change(key);
+        if let Some(over) = self.record(key).and_then(|record| record.over) {
+            self.log_removal(key, over);
         }
     }
 
@@ -147,7 +151,7 @@ impl Table {
 
     /// Writes a record that loses against any concurrent write of a user.
     pub(crate) fn write_lowest(&mut self, key: &ChildKey, value: Desired) {
-        self.log_change(key);
+        self.log_end(key);
         self.desired.write_lowest(&mut self.storage, key.clone(), value);
     }
 
@@ -165,7 +169,7 @@ impl Table {
 
     /// Removes the record of a child (R2).
     pub(crate) fn remove_desired(&mut self, key: &ChildKey) -> Option<Record<Desired>> {
-        self.log_change(key);
+        self.log_end(key);
         self.desired.remove(&mut self.storage, key)
     }
 
