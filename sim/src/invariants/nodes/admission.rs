@@ -220,14 +220,14 @@ mod tests {
         assert!(detail.contains("was accepted as a member"), "{detail}");
     }
 
-    /// Goal: a node that finds no seed for 30 s may form its own cluster. Method: the name service resolves none of them for longer.
+    /// Goal: a node that resolves no seed runs nothing, and violates no invariant by waiting. Method: no name appears for ten minutes.
     #[test]
-    fn a_node_that_resolves_no_seed_may_form_its_own_cluster() {
+    fn a_node_that_resolves_no_seed_waits() {
         let missing_until = Time::ZERO + Duration::from_secs(600);
         let names = NameService { missing_until, ..NameService::default() };
         let (cluster, verdict) = judged(Rules::default(), |_, around| around.names = names);
         verdict.expect("it could ask nobody");
         let mut runs = cluster.journal().runs().iter();
-        assert!(runs.any(|run| run.id.to_string() == SEAL), "it runs its child");
+        assert!(runs.all(|run| run.id.to_string() != SEAL), "it does not run its child");
     }
 }
