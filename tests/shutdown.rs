@@ -267,8 +267,10 @@ async fn pid_1_keeps_a_signal_from_before_serve() -> Result<(), BoxError> {
         return Ok(());
     }
     let node = Node::builder(Config::default()).start().await?;
+    // This listener only shows when the signal has arrived. One that is created later does not see that signal.
+    let mut arrival = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
     kill_process(getpid(), Signal::TERM)?;
-    sleep(Duration::from_millis(100)).await;
+    tokio::time::timeout(Duration::from_secs(30), arrival.recv()).await?;
     let of_web_server = haulout::shutdown_signal()?;
     tokio::time::timeout(Duration::from_secs(30), node.scope("s").serve()).await??;
     Ok(tokio::time::timeout(Duration::from_secs(30), of_web_server).await?)
