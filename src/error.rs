@@ -321,7 +321,7 @@ impl From<!> for SpecError {
 #[derive(Clone, Copy, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Unavailable {
-    /// The node has left the cluster or was dropped. Start a new node.
+    /// The node has left the cluster or was dropped. Start a new node. A command that was under way at that moment may still take effect.
     #[error("this node has left the cluster: start a new one")]
     NodeGone,
     /// The node is leaving and accepts no more starts. Use another node.

@@ -23,6 +23,7 @@ use crate::checker::scope_view::View;
 use crate::checker::time_bounds::Bounds;
 use crate::checker::verdict::{Verdict, Violation};
 use crate::cluster::{Cluster, NameService, NodeState};
+use crate::invariants::unanswered;
 use crate::invariants::{self, CaseCounts, Cases, Snapshot, minimum_moves};
 use crate::network::Link;
 use crate::results::describe;
@@ -241,8 +242,20 @@ impl<'a> Runner<'a> {
             children = self.converge()?;
         }
         let children = self.rest(children)?;
+        self.await_answers_outside_core();
         self.converged = Some(children);
         Ok(())
+    }
+
+    /// Gives the nodes that stay cut off time to answer their commands. A command may wait for members until its node has declared them
+    /// down, which can take longer than the core needs to converge.
+    fn await_answers_outside_core(&mut self) {
+        let core = &self.core;
+        let has_answered = |cluster: &mut Cluster| unanswered(cluster.history()).all(|call| core.contains(&call.node));
+        let deadline = self.cluster.now() + self.bounds.healing;
+        while !has_answered(&mut self.cluster) && self.cluster.now() < deadline {
+            self.cluster.run_for(Duration::from_secs(1));
+        }
     }
 
     /// Waits for the last streams, and then for the on-demand children to end as idle or as failing.

@@ -16,8 +16,8 @@ pub(super) mod streams;
 
 use std::collections::BTreeMap;
 
-use haulout::proto::{Command, InstanceId, Time};
-use haulout::{ChildId, Kind};
+use haulout::proto::{Command, InstanceId, Reply, Time};
+use haulout::{ChildId, Kind, Unavailable};
 
 use super::disturbances::Disturbances;
 use super::facts::Spans;
@@ -116,7 +116,7 @@ impl<'a> Demands<'a> {
 
     /// Whether a terminate or delete of a child was in progress at any time from `from` to `to`.
     fn is_being_ended(&self, id: &ChildId, from: Time, to: Time) -> bool {
-        self.ends.get(id).into_iter().flatten().any(|call| call.called <= to && from <= answered(call))
+        self.ends.get(id).into_iter().flatten().any(|call| call.called <= to && from <= in_effect_by(call))
     }
 
     /// Returns the `on_demand_max` of an instance for a kind.
@@ -152,6 +152,15 @@ fn failures<'a>(cluster: &'a Cluster, bounds: &Bounds) -> BTreeMap<&'a ChildId, 
 /// Returns when a command was answered, or `END` if it never was.
 fn answered(call: &Call) -> Time {
     call.answer.as_ref().map_or(END, |(at, _)| *at)
+}
+
+/// Returns by when a command has taken effect, if it ever does. One that the end of its node's leave has cut off is in doubt, and the other
+/// nodes may act on it after its answer.
+fn in_effect_by(call: &Call) -> Time {
+    match call.answer {
+        Some((at, Reply::Unavailable(Unavailable::NodeGone))) if at > call.called => END,
+        _ => answered(call),
+    }
 }
 
 /// Returns a violation of the invariant `name` by a call.

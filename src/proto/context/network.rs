@@ -11,7 +11,7 @@ use crate::proto::transport::outbox::{Gossip, Outbox};
 use crate::proto::transport::request_pacing::{RequestPacer, TURN};
 use crate::proto::transport::transmits::Transmits;
 use crate::proto::wire::{Exchange, Message, ScopeMessage, encode_sender};
-use crate::proto::{ConnId, Identity, ScopeId, Site, Time, Transmit, Wakeup};
+use crate::proto::{ConnId, Identity, Rule, ScopeId, Site, Time, Transmit, Wakeup};
 
 /// How often idle connections are closed, while there are connections.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
@@ -287,6 +287,10 @@ impl Context {
             return;
         }
         let is_queued = self.network.gossip.add(scope, message, members, self.me().instance);
+        // Without the rule, the rumour counts as heard from the start.
+        if self.lacks(Rule::UnheardRumoursAreRepeated) {
+            self.network.gossip.note_datagram();
+        }
         if !is_queued {
             self.stats.gossip_dropped += 1;
             if self.network.gossip.is_full() {

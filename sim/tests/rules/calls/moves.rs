@@ -2,7 +2,7 @@
 
 use haulout::proto::{Command, Rule, Rules};
 use haulout::{Config, Key, Security};
-use haulout_sim::{Cluster, NodeIdx, Options, Treatment};
+use haulout_sim::{Class, Cluster, NodeIdx, Options, Treatment};
 
 use super::delivery::{ask, results, with_child};
 use crate::support::*;
@@ -128,4 +128,20 @@ fn the_wait_for_the_last_replies_is_bounded() {
     assert_eq!(results(&cluster)[1..], [None, None]);
     cluster.run_for(millis(800));
     assert!(matches!(results(&cluster)[1..], [None, Some(Ok(_))]), "{:?}", results(&cluster));
+}
+
+/// Goal: a reply is used even if the report that its node has left overtakes it. Method: the reply is delayed until then.
+#[test]
+fn a_reply_that_arrives_after_its_node_has_left_is_used() {
+    let (mut cluster, id) = with_child(Rules::default(), &["a", "b", "c"]);
+    ask(&mut cluster, A, &id, secs(5));
+    cluster.run_for(SOON);
+    cluster.cut_class(B, A, Class::Streams);
+    ask(&mut cluster, A, &id, secs(15));
+    cluster.run_for(millis(20));
+    let _ = cluster.leave(B);
+    cluster.expect(secs(10), "a misses b", |cluster| cluster.members(A).iter().all(|member| &*member.name != "b"));
+    assert_eq!(results(&cluster)[1], None);
+    cluster.heal();
+    all_succeed(&mut cluster).unwrap();
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::proto::{Fanout, Rule, Rules};
+use haulout::proto::{Command, Fanout, Rule, Rules};
 use haulout::{ChildStatus, Config, Profile};
 use haulout_sim::{Cluster, Link, NodeIdx, Options, Range, Watch};
 
@@ -160,4 +160,31 @@ fn children_that_come_and_go_need_no_gossip() {
     assert!(cluster.converged());
     let bytes = (sent(&cluster) - before) / (600 * 30);
     assert!(bytes < 1_000, "{bytes} bytes");
+}
+
+/// Goal: a claim whose gossip was lost reaches all members sooner than a pull would. Method: a child restarts while its node is cut off.
+#[test]
+fn a_restart_during_a_short_cut_is_gossiped_afterwards() {
+    needs(Rule::UnheardRumoursAreRepeated, |rules| {
+        let names = ["a", "b", "c", "d", "e", "f"];
+        let options = Options { sabotage: rules, fanout: Fanout::at_most(2), ..Options::default() };
+        let mut cluster = cluster_with(options, &names);
+        let id = ids_owned(&names, "b", 1).remove(0);
+        run_child(&mut cluster, A, spec(&id, ""));
+        cluster.run_for(secs(10));
+
+        cluster.split(&[B]);
+        let _ = cluster.send(B, Command::Restart { scope: cluster.scope(), id: child(&id) });
+        cluster.run_for(millis(800));
+        cluster.heal();
+        cluster.run_for(millis(450));
+        let [_, restarted] = &runs(&cluster, &id)[..] else { panic!("the child has not restarted once") };
+        for node in cluster.up() {
+            let epoch = cluster.listing(node).and_then(|children| children.first()?.epoch);
+            if epoch != Some(restarted.epoch) {
+                return Err(format!("{} lists the epoch {epoch:?}", cluster.name(node)));
+            }
+        }
+        Ok(())
+    });
 }

@@ -185,6 +185,7 @@ impl Durability<'_> {
             return;
         };
 
+        self.store.saves.note_unblocked(cx);
         status.id = id;
         match status.trusted.take() {
             // This node has the wrong store. It does not publish that id: it may by now be the member that settled first, and all others

@@ -71,11 +71,14 @@ impl Durability<'_> {
     pub(super) fn handle_polled(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
         let Some(wakes) = &mut self.store.wakes else { return };
         let sent = wakes.channel.in_flight().map_or(cx.now(), |request| request.sent);
+        let was_blocking = wakes.awaits_clock();
         let outside = wakes.handle(cx, self.table, result);
         // The first poll has failed. Loads wait for it, so the failure counts as a failure of loads.
         if wakes.awaits_clock() {
             let findings = self.store.saves.note_blocked(cx, sent, &wakes.channel.error(cx.now()));
             self.runner().handle_findings(cx, findings);
+        } else if was_blocking {
+            self.store.saves.note_unblocked(cx);
         }
         if let Some(status) = outside {
             self.note_outside(cx, status);

@@ -144,6 +144,14 @@ impl Health {
         self.succeeded = Some(now);
     }
 
+    /// Ends the failure of probes, because the request that has kept all loads and saves from being sent has succeeded.
+    pub(super) fn note_unblocked(&mut self, now: Time) {
+        let failure = self.failures[Class::Probe as usize].take();
+        if failure.is_some() {
+            self.recovered = now;
+        }
+    }
+
     /// Notes that a save or a probe was committed.
     pub(super) fn note_saved(&mut self, now: Time) {
         self.saved = Some(now);

@@ -268,6 +268,28 @@ subject! {
     /// - Unnoticed in random runs: a lost release blocks the start until the next exchange, so the child is down for longer
     ClaimsAreHints,
 
+    /// A Free does not count if its sender claims a run with a higher number than the answer has.
+    ///
+    /// Without it: A late Free removes the claim of a running child, which then starts a second time and is told that it has moved.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/runner/permission/asking.rs` `is_overtaken`
+    /// - Scenario: `sim/regressions/claim-overtakes-a-free.toml`
+    /// - Profile: `swarm`
+    OvertakenFreesAreIgnored,
+
+    /// A node goes on gossiping its own claims and records for as long as it has received no datagram since it wrote them.
+    ///
+    /// Without it: What a node writes while it is cut off for a second spreads only by pulls, which takes long in a busy cluster. A node
+    /// that takes such a child over repeats an epoch.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/transport/outbox.rs` `fill_from`
+    /// - Test: `sim/tests/rules/cluster/large.rs` `a_restart_during_a_short_cut_is_gossiped_afterwards`
+    /// - Profile: `on-demand`
+    /// - Unnoticed in random runs: pulls usually bring the claim before another node takes the child over
+    UnheardRumoursAreRepeated,
+
     /// An owner that runs a child asks other members that claim it to stop.
     ///
     /// Without it: After a partition, both runs continue, or one side tries to start the child forever.

@@ -567,6 +567,16 @@ subject! {
     /// - Part of: F2 in `docs/internals/store.md`
     StoreFailuresAreDeclined,
 
+    /// The failures of a request that all loads and saves wait for, such as the one for the store's id, end when that request succeeds.
+    ///
+    /// Without it: A new node with a slow database counts one long failure, and gives up its children.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/store_client/saves/answers.rs` `note_unblocked`
+    /// - Scenario: `sim/regressions/store-is-slow-for-a-new-node.toml`
+    /// - Profile: `store`
+    UnblockingEndsFailure,
+
     // The store: membership
     // Explained in: store.md#membership
 

@@ -8,7 +8,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::scope::runner::{Decisions, Permissions, Runner};
 use crate::proto::scope::table::{Round, Run, Skip, Slot, StartWait};
-use crate::proto::wire::{Answer, Verdict};
+use crate::proto::wire::{Answer, Fate, Verdict};
 use crate::proto::{Identity, InstanceId, Rule, Time};
 
 /// The members without whose answer a round may start its child. Usually there are none.
@@ -144,6 +144,9 @@ impl Runner<'_> {
             }
             return;
         }
+        if self.is_overtaken(from, answer) && cx.obeys(Rule::OvertakenFreesAreIgnored) {
+            return;
+        }
         let is_counted = self.permissions().add_free(cx, from, answer);
         if !is_counted {
             return;
@@ -162,6 +165,16 @@ impl Runner<'_> {
         } else if !is_claimed {
             self.table.set_challenge(key, None);
         }
+    }
+
+    /// Whether a member has begun a run since it answered Free, as it may if it has declared this node down. An answer has the highest run
+    /// number that its sender knew.
+    fn is_overtaken(&self, member: InstanceId, answer: &Answer) -> bool {
+        let Some(claim) = self.table.claim(&answer.key, member).and_then(|record| record.value.claim()) else {
+            return false;
+        };
+        let is_comparable = answer.fate == Fate::Fine && claim.version == answer.asked;
+        is_comparable && claim.is_live() && !claim.is_waiting_to_start() && claim.epoch.run > answer.run
     }
 
     /// Removes the claim of a member that has answered Free.

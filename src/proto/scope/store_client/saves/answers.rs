@@ -19,7 +19,7 @@ use crate::proto::scope::store_client::unexpected;
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::{Committed, Fetched};
 use crate::proto::store::{Answer, Loaded, SAVED_BYTES_MAX, Saved, TOKEN_MAX};
-use crate::proto::{Output, Time};
+use crate::proto::{Output, Rule, Time};
 
 /// The delay before a load or save is repeated that met a locked row.
 const BUSY_RETRY: Duration = Duration::from_millis(25);
@@ -139,6 +139,14 @@ impl Saves {
     pub(crate) fn note_blocked(&mut self, cx: &mut Context, sent: Time, error: &StoreError) -> Findings {
         self.health.note_failure(cx.now(), Class::Probe, sent, error);
         self.expire(cx, error, Trouble::Outage)
+    }
+
+    /// Notes that the request of [`note_blocked`](Self::note_blocked) has succeeded. If its failure went on counting, one slow probe after
+    /// it would make this node give up its children.
+    pub(crate) fn note_unblocked(&mut self, cx: &Context) {
+        if cx.obeys(Rule::UnblockingEndsFailure) {
+            self.health.note_unblocked(cx.now());
+        }
     }
 
     /// Fails the queued loads and saves that the store has failed for too long.
