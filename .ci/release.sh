@@ -21,7 +21,7 @@ step_rule_entries() {
 step_features() {
   local -x CARGO_TARGET_DIR=$LINT_TARGET_DIR
   local feature
-  for feature in doctor json metrics metrics-0-25 postgres postgres-no-provider sqlite testing tokio-util; do
+  for feature in cron doctor json metrics metrics-0-25 postgres postgres-no-provider sqlite testing tokio-util; do
     cargo clippy -p haulout --features "$feature" --lib -- -D warnings
   done
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux

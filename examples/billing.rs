@@ -1,9 +1,9 @@
 //! A cron job on an alarm, which bills no period twice. After an outage it catches up on the missed periods, or skips them.
 //!
 //! ```sh
-//! cargo run --features sqlite --example billing
-//! cargo run --features sqlite --example billing -- --missed skip
-//! cargo run --features sqlite,postgres --example billing -- --store postgres://app@localhost/app
+//! cargo run --features cron,sqlite --example billing
+//! cargo run --features cron,sqlite --example billing -- --missed skip
+//! cargo run --features cron,sqlite,postgres --example billing -- --store postgres://app@localhost/app
 //! ```
 //!
 //! Run it in several terminals, and kill any or all of them. The processes find each other through the store. See `docs/messages.md`.
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use clap::{Parser, ValueEnum};
-use croner::Cron;
+use haulout::singletons::Schedule;
 use haulout::{BoxError, Child, ChildContext, ChildSpec, Config, Node, Store};
 use serde::{Deserialize, Serialize};
 
@@ -72,12 +72,12 @@ impl Child for Billing {
     const KIND: &'static str = "billing";
 
     async fn run(self, ctx: ChildContext) -> Result<(), BoxError> {
-        let schedule: Cron = self.schedule.parse()?;
-        let next_end = |books: &Books| schedule.find_next_occurrence(&books.billed_until, false);
+        let schedule = Schedule::cron(&self.schedule, "UTC")?;
+        let next_end = |books: &Books| schedule.next_after(books.billed_until.into()).ok_or("the schedule has ended");
         let saved = ctx.load().await?;
         let mut books = saved.unwrap_or(Books { billed_until: ctx.now().into(), periods: 0, total_cents: 0 });
         // This replaces the alarm of the previous run, whose schedule may have been another.
-        ctx.commit(&books).alarm("period", next_end(&books)?.into(), PeriodEnded {}).await?;
+        ctx.commit(&books).alarm("period", next_end(&books)?, PeriodEnded {}).await?;
         println!("billing runs on {} after {} periods: {}", ctx.node(), books.periods, ctx.start_reason());
 
         let mut inbox = ctx.inbox();
@@ -90,7 +90,7 @@ impl Child for Billing {
             };
             books = Books { billed_until, periods: books.periods + 1, total_cents: books.total_cents + FEE_CENTS };
             // If this fails, the run ends, and the next one loads what was really committed.
-            ctx.commit(&books).done(alarm).alarm("period", next_end(&books)?.into(), PeriodEnded {}).await?;
+            ctx.commit(&books).done(alarm).alarm("period", next_end(&books)?, PeriodEnded {}).await?;
             println!("billed period {} until {end}, {} cents in all", books.periods, books.total_cents);
         }
         Ok(())
@@ -99,7 +99,7 @@ impl Child for Billing {
 
 async fn run(flags: Flags) -> Result<(), BoxError> {
     let shutdown = haulout::shutdown_signal()?; // first, so that no SIGTERM or Ctrl-C is missed
-    flags.schedule.parse::<Cron>().map_err(|error| format!("--schedule is not a cron pattern: {error}"))?;
+    _ = Schedule::cron(&flags.schedule, "UTC").map_err(|error| format!("--schedule: {error}"))?;
     let node = Node::builder(Config::from_env()?).start().await?;
     tokio::select! {
         () = shutdown => {}

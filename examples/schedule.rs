@@ -1,16 +1,15 @@
 //! Two periodic jobs, which run once in the whole cluster: one for every five seconds, and one for each night. `docs/schedules.md` explains
 //! them.
 //!
-//! `cargo run --example schedule` prints a line every five seconds. `cargo test --example schedule --features testing` takes the nightly
-//! job through both changes of daylight saving.
+//! `cargo run --features cron --example schedule` prints a line every five seconds. In another terminal, try `haulout jobs`,
+//! `haulout run report` and `haulout describe report`. `cargo test --features cron,testing --example schedule` takes the nightly job through
+//! both changes of daylight saving time.
 
 use std::time::{Duration, SystemTime};
 
 use chrono::{DateTime, Utc};
-use chrono_tz::Tz;
-use croner::parser::{CronParser, FixedTimeRule};
 use haulout::singletons::{ChildOptions, Schedule};
-use haulout::{BoxError, Config, Node, Shutdown};
+use haulout::{BoxError, ChildContext, Config, Node, Shutdown};
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
@@ -21,11 +20,10 @@ async fn main() -> Result<(), BoxError> {
     let schedule = Schedule::every(Duration::from_secs(5));
     let scope = scope.periodic("cleanup", schedule, |tick, _ctx| clean_up(tick));
 
-    let schedule = cron("0 3 * * *", Tz::Europe__Berlin)?;
-    let options = ChildOptions::default()
-        .shutdown(Shutdown::Timeout(Duration::from_secs(20 * 60))) // longer than a report takes
-        .staying(true);
-    let scope = scope.periodic_with("report", schedule, options, |tick, _ctx| report(tick));
+    let longest = Duration::from_secs(20 * 60); // longer than a report takes
+    let schedule = Schedule::cron("0 3 * * *", "Europe/Berlin")?.timeout(longest);
+    let options = ChildOptions::default().shutdown(Shutdown::Timeout(longest));
+    let scope = scope.periodic_with("report", schedule, options, report);
 
     Ok(scope.serve().await?)
 }
@@ -35,77 +33,80 @@ async fn clean_up(tick: SystemTime) -> Result<(), BoxError> {
     Ok(())
 }
 
-async fn report(tick: SystemTime) -> Result<(), BoxError> {
-    println!("the report of {}", DateTime::<Utc>::from(tick));
+async fn report(tick: SystemTime, ctx: ChildContext) -> Result<(), BoxError> {
+    let title = if ctx.is_manual_run() { "the requested report" } else { "the nightly report" };
+    println!("{title} of {}", DateTime::<Utc>::from(tick));
     Ok(())
-}
-
-fn cron(expression: &str, zone: Tz) -> Result<Schedule, BoxError> {
-    // By croner's default, `0 2,14 * * *` would miss 02:00 when daylight saving begins, and run it twice when it ends.
-    let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
-    let cron = parser.parse(expression)?;
-    Ok(Schedule::from_fn(move |after| {
-        let after = DateTime::<Utc>::from(after).with_timezone(&zone);
-        let next = cron.find_next_occurrence(&after, false).ok()?;
-        Some(next.into())
-    }))
 }
 
 #[cfg(all(test, feature = "testing"))]
 mod tests {
     use std::sync::{Arc, Mutex};
 
+    use haulout::singletons::ScheduleError;
     use haulout::testing::{Cluster, Host, seeds};
 
     use super::*;
 
     const STEP: Duration = Duration::from_secs(30 * 60);
 
-    /// Returns the ticks in the three hours after a time, in Berlin. All nodes are replaced every half hour.
+    /// Returns the ticks in the three hours after a time, in UTC. All nodes are replaced every half hour.
     async fn ticks_after(cluster: &Cluster, expression: &'static str, start: &str) -> Result<Vec<String>, BoxError> {
         let ticks = Arc::new(Mutex::new(Vec::new()));
         let shared = ticks.clone();
         let service = async move |host: Host| {
             let ticks = shared.clone();
             let note = move |tick, _| {
-                let tick = DateTime::<Utc>::from(tick).with_timezone(&Tz::Europe__Berlin);
-                ticks.lock().unwrap().push(tick.format("%H:%M %Z").to_string());
+                ticks.lock().unwrap().push(DateTime::<Utc>::from(tick).format("%H:%M").to_string());
                 async { Ok(()) }
             };
-            // With durable messages, the job follows the store's clock, which `skip` sets.
-            let scope = host.scope("jobs").await?.durable_messages();
-            Ok(scope.periodic("report", cron(expression, Tz::Europe__Berlin)?, note).join().await?)
+            let schedule = Schedule::cron(expression, "Europe/Berlin")?;
+            Ok(host.scope("jobs").await?.periodic("report", schedule, note).join().await?)
         };
 
         cluster.start(2, service.clone()).await?;
+        cluster.advance(Duration::from_secs(1)).await;
         let start = SystemTime::from(DateTime::parse_from_rfc3339(start)?);
         cluster.skip(start.duration_since(cluster.now())?).await;
-        cluster.advance(Duration::from_secs(10)).await;
+        cluster.advance(Duration::from_secs(11)).await;
         // The latest tick of the skipped months has run by now.
         ticks.lock().unwrap().clear();
         for _ in 0..6 {
             cluster.skip(STEP).await;
-            cluster.advance(Duration::from_secs(6)).await;
+            cluster.advance(Duration::from_secs(11)).await;
             cluster.deploy(service.clone()).await?;
         }
         Ok(std::mem::take(&mut *ticks.lock().unwrap()))
     }
 
+    /// In Berlin, both changes are at 01:00 in UTC. In spring 02:00 becomes 03:00, and in autumn 03:00 becomes 02:00.
     #[test]
     fn a_time_of_day_runs_once_when_the_clocks_change_and_an_interval_keeps_its_pace() {
-        let spring = "2030-03-31T00:45:00+01:00";
-        let autumn = "2030-10-27T01:15:00+02:00";
+        let spring = "2030-03-30T23:45:00Z";
+        let autumn = "2030-10-26T23:15:00Z";
         for (expression, start, expected) in [
-            ("0 3 * * *", spring, &["03:00 CEST"][..]),
-            ("0 2,14 * * *", spring, &["03:00 CEST"]),
-            ("0 * * * *", spring, &["01:00 CET", "03:00 CEST", "04:00 CEST"]),
-            ("0 2,14 * * *", autumn, &["02:00 CEST"]),
-            ("0 * * * *", autumn, &["02:00 CEST", "02:00 CET", "03:00 CET"]),
+            ("0 3 * * *", spring, &["01:00"][..]),
+            ("0 2,14 * * *", spring, &["01:00"]),
+            ("0 * * * *", spring, &["00:00", "01:00", "02:00"]),
+            ("0 2,14 * * *", autumn, &["00:00"]),
+            ("0 * * * *", autumn, &["00:00", "01:00", "02:00"]),
         ] {
             seeds(1, async |cluster| {
                 assert_eq!(ticks_after(&cluster, expression, start).await?, expected, "{expression} after {start}");
                 Ok(())
             });
+        }
+    }
+
+    #[test]
+    fn a_schedule_that_cannot_work_is_an_error() {
+        let error = |expression, zone| Schedule::cron(expression, zone).unwrap_err();
+        assert!(matches!(error("0 25 * * *", "UTC"), ScheduleError::Expression { .. }));
+        assert!(matches!(error("", "UTC"), ScheduleError::Expression { .. }));
+        assert!(matches!(error("0 3 * * *", "Europe/Munich"), ScheduleError::Zone(_)));
+        assert!(matches!(error("0 3 30 2 *", "Europe/Berlin"), ScheduleError::Never(_)));
+        for expression in ["0 3 29 2 *", " 0 3 * * mon-fri\r\n", "@daily", "*/5 * * * * *", "0 0 3 1 1 * 2020"] {
+            assert!(Schedule::cron(expression, "europe/berlin\n").is_ok(), "{expression}");
         }
     }
 }

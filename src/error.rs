@@ -8,6 +8,8 @@ mod client;
 #[cfg(feature = "runtime")]
 mod rates;
 mod rollout;
+#[cfg(feature = "cron")]
+mod schedule;
 mod serve;
 mod store;
 mod streams;
@@ -38,6 +40,8 @@ pub use client::{ClientError, ConnectError, WatchError};
 #[cfg(feature = "runtime")]
 pub use rates::RateError;
 pub use rollout::RolloutError;
+#[cfg(feature = "cron")]
+pub use schedule::ScheduleError;
 pub use serve::ServeError;
 pub use store::{DurabilityError, LoadError, MessageError, SaveError, SendError, StoreError};
 pub use streams::{SendItemError, StreamError};

@@ -125,6 +125,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //! |---|---|
 //! | `runtime` (default) | The tokio-based API. Without it, only the deterministic state machine is built, for the simulator. |
 //! | `metrics`, `metrics-0-25` | Publishing all of a node's metrics through version 0.24 or 0.25 of the `metrics` facade; see [`operations`]. |
+//! | `cron` | `Schedule::cron`: schedules from cron expressions, in the time zones of the system. |
 //! | `doctor` | The `doctor` module, which checks whether nodes can reach each other. |
 //! | `postgres`, `sqlite` | A `Store` in that database. `postgres` turns on rustls's `ring`. Beside `aws-lc-rs`, your own `ClientConfig::builder()` then panics unless you have installed a provider. |
 //! | `postgres-no-provider` | PostgreSQL without `ring`. Call rustls's `CryptoProvider::install_default` before you connect. |
@@ -277,6 +278,8 @@ pub mod rates {
 /// See [`manual::singletons`] and [`manual::schedules`].
 #[cfg(feature = "runtime")]
 pub mod singletons {
+    #[cfg(feature = "cron")]
+    pub use crate::error::ScheduleError;
     pub use crate::runtime::{ChildOptions, Schedule};
 }
 

@@ -69,6 +69,8 @@ pub(crate) enum Command {
     },
     /// Shows the calls, errors and durations of actors' handlers, and those that hang
     Handlers,
+    /// Lists the periodic jobs, with their schedules, last results and next ticks
+    Jobs,
     /// Shows one child and what has happened to it, also after it has ended
     Describe { id: String },
     /// Explains why a child runs where it does, or nowhere
@@ -88,6 +90,22 @@ pub(crate) enum Command {
     },
     /// Restarts a child without changing its spec, or brings back a declared child that has ended
     Restart { id: String },
+    /// Runs a periodic job now, or repeats one of its ticks that has failed
+    Run {
+        #[arg(value_name = "JOB")]
+        id: String,
+        /// Repeats the tick with this time in UTC, as `describe` shows it, such as 2030-01-01T03:00:00Z
+        #[arg(long, value_name = "TIME", value_parser = humantime::parse_rfc3339_weak)]
+        tick: Option<SystemTime>,
+        /// Repeats the last tick that has failed
+        #[arg(long, conflicts_with = "tick")]
+        failed: bool,
+    },
+    /// Aborts the running attempt of a periodic job, which then counts as a failure
+    Abort {
+        #[arg(value_name = "JOB")]
+        id: String,
+    },
     /// Stops children, and keeps them from running until they are resumed
     Suspend {
         #[arg(value_name = "ID", required = true)]

@@ -6,6 +6,7 @@ mod console;
 mod doctor;
 mod events;
 mod handlers;
+mod jobs;
 mod members;
 mod overrides;
 mod rates;
@@ -41,6 +42,9 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Call(call) => changes::call(context, call).await,
         Command::Drain { node, timeout } => members::drain(context, &node, timeout).await,
         Command::Undrain { node } => members::undrain(context, &node).await,
+        Command::Jobs => jobs::jobs(context).await,
+        Command::Run { id, tick, failed } => jobs::run(context, context.id(&id)?, tick, failed).await,
+        Command::Abort { id } => jobs::abort(context, context.id(&id)?).await,
         Command::EndHold { rate } => rates::end_hold(context, &rate).await,
         Command::Events(options) => events::events(context, options).await,
         Command::Metrics { node } => members::metrics(context, &node).await,

@@ -206,3 +206,23 @@ tests:
             exp_annotations:
               summary: "A hold of the rate p has blocked waiters for 10 minutes. See `haulout end-hold`."
       - { alertname: HauloutRateHeld, eval_time: 14m, exp_alerts: [] }
+  # The job "hung" has a tick due at 600 s, and "behind" keeps finishing old ticks.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_job_next_tick_timestamp_seconds{job="j",scope="s",node="a",child="hung"}', values: 600x80 }
+      - { series: 'haulout_job_next_tick_timestamp_seconds{job="j",scope="s",node="a",child="behind"}', values: 0+1x80 }
+      - { series: 'haulout_job_last_success_timestamp_seconds{job="j",scope="s",node="a",child="behind"}', values: 0+60x80 }
+      - { series: 'haulout_scope_periodic_jobs_overdue{job="j",scope="s",node="a"}', values: 0x4 1x1 0x4 1x20 }
+    alert_rule_test:
+      - { alertname: HauloutPeriodicJobOverdue, eval_time: 6m, exp_alerts: [] }
+      - alertname: HauloutPeriodicJobOverdue
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: j, scope: s, severity: warning }
+            exp_annotations: { summary: "A periodic job in s does not keep to its schedule. See `haulout jobs`." }
+      - { alertname: HauloutPeriodicJobLate, eval_time: 69m, exp_alerts: [] }
+      - alertname: HauloutPeriodicJobLate
+        eval_time: 78m
+        exp_alerts:
+          - exp_labels: { job: j, scope: s, child: hung, severity: warning }
+            exp_annotations: { summary: "A tick of hung has been due for over an hour. See `haulout describe`." }

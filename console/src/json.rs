@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 
 use haulout::admin::{
     Activity, BusyChildren, ChildDescription, ChildLoad, ChildSummary, Condition, Counts, Explanation, Failures,
-    FoundChildren, HistoryEntry, LostMember, MemberStatus, Minute, PeriodicStatus, Problem, RateStatus, Report,
-    ScopeStatus,
+    FoundChildren, HistoryEntry, JobAttempt, JobInfo, LostMember, MemberStatus, Minute, PeriodicStatus, Problem,
+    RateStatus, Report, ScopeStatus,
 };
 use haulout::messages::PendingMessage;
 use haulout::proto::wire::json_forms::{NUMBER, PlainNumber, RAW_VALUE};
@@ -262,6 +262,33 @@ fn periodic(job: &PeriodicStatus) -> Value {
         "failed_attempts": job.failed_attempts,
         "last_error": job.last_error,
         "is_failing": job.is_failing(),
+        "succeeded_at": job.succeeded_at.map(time),
+        "skipped_ticks": job.skipped_ticks,
+        "manual_runs": job.manual_runs,
+        "attempts": Vec::from_iter(job.attempts.iter().map(attempt)),
+    })
+}
+
+fn attempt(attempt: &JobAttempt) -> Value {
+    json!({
+        "tick": time(attempt.tick),
+        "is_manual": attempt.is_manual,
+        "node": attempt.node,
+        "started": time(attempt.started),
+        "duration_seconds": attempt.duration.map(|duration| duration.as_secs_f64()),
+        "outcome": attempt.outcome,
+        "error": attempt.error,
+    })
+}
+
+pub fn job(job: &JobInfo) -> Value {
+    json!({
+        "id": id_text(&job.id),
+        "schedule": job.schedule,
+        "node": job.node,
+        "is_suspended": job.is_suspended,
+        "periodic": job.progress.as_ref().map(periodic),
+        "problem": job.problem,
     })
 }
 

@@ -106,6 +106,24 @@ groups:
         annotations:
           summary: "The ticks of a periodic job in {{ $labels.scope }} fail. See `haulout status`."
 
+      - alert: HauloutPeriodicJobOverdue
+        expr: sum by (job, scope) (haulout_scope_periodic_jobs_overdue) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A periodic job in {{ $labels.scope }} does not keep to its schedule. See `haulout jobs`."
+
+      # This finds a nightly tick that hangs long before the next one is due. Raise the hour if your ticks take longer. A job that is
+      # catching up has had a recent success.
+      - alert: HauloutPeriodicJobLate
+        expr: >-
+          time() - max by (job, scope, child) (haulout_job_next_tick_timestamp_seconds) > 3600
+          unless time() - max by (job, scope, child) (haulout_job_last_success_timestamp_seconds) < 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A tick of {{ $labels.child }} has been due for over an hour. See `haulout describe`."
+
       - alert: HauloutChildrenRestarting
         expr: sum by (job, scope) (haulout_scope_children_crash_looping) > 0
         for: 5m

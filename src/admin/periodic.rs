@@ -1,31 +1,142 @@
-//! How far a periodic job has come.
+//! How far a periodic job has come, and what became of its attempts.
 
+use std::fmt;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-/// The ticks of a [periodic job](crate::manual::schedules), as its run knows them. `describe` returns this.
+use crate::spec::ChildId;
+
+/// The [periodic jobs](crate::manual::schedules) of a scope. `jobs` returns this.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Jobs {
+    /// The jobs that the members declare, ordered by id.
+    pub jobs: Vec<JobInfo>,
+    /// The members that have not answered or run an older haulout. Their jobs may be missing, or lack their progress.
+    pub missing: Vec<Arc<str>>,
+}
+
+/// One periodic job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobInfo {
+    /// Its name.
+    pub id: ChildId,
+    /// Its schedule, for people to read, such as `every 5s` or `0 3 * * * in Europe/Berlin`.
+    pub schedule: Arc<str>,
+    /// The node that runs it. `None` if it runs nowhere.
+    pub node: Option<Arc<str>>,
+    /// Whether it is suspended.
+    pub is_suspended: bool,
+    /// Its progress, with only the last two attempts. `describe` has the others. `None` if no member knows the progress.
+    pub progress: Option<PeriodicStatus>,
+    /// What the status reports about it, as the rest of a sentence that begins with its id.
+    pub problem: Option<Arc<str>>,
+}
+
+/// The progress of a [periodic job](crate::manual::schedules). `describe` returns this.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PeriodicStatus {
     /// The tick that is running, waits for a retry, or is due next. `None` if the schedule has no further tick.
     pub next_tick: Option<SystemTime>,
-    /// Whether the closure is running for `next_tick`.
+    /// Whether the closure is running for `next_tick`. A manual run shows only in `attempts`.
     pub is_running: bool,
     /// The last tick that has succeeded.
     pub finished_tick: Option<SystemTime>,
-    /// The last tick of which an attempt has failed. It stays when a retry or a later tick succeeds.
+    /// The last tick or manual run of which an attempt has failed. It stays when a retry or a later tick succeeds.
     pub failed_tick: Option<SystemTime>,
     /// How many attempts at `failed_tick` have failed.
     pub failed_attempts: u32,
-    /// The error of the last of those attempts, cut to 256 bytes.
+    /// The error of the last of those attempts. The middle of an error that is longer than 2,048 bytes is left out.
     pub last_error: Option<Arc<str>>,
+    /// When the last successful attempt has ended, which may have been a manual run.
+    #[serde(default)]
+    pub succeeded_at: Option<SystemTime>,
+    /// How many ticks never finished because a later tick was due, since the job was first started.
+    #[serde(default)]
+    pub skipped_ticks: u64,
+    /// How many manual runs have been requested, and have neither finished nor been given up.
+    #[serde(default)]
+    pub manual_runs: usize,
+    /// The latest 20 attempts, the oldest first. The last one may be running.
+    #[serde(default)]
+    pub attempts: Vec<JobAttempt>,
+    /// `None` if the job has never ended an attempt on a node that records this.
+    #[serde(default)]
+    pub(crate) has_failed_last: Option<bool>,
 }
 
 impl PeriodicStatus {
-    /// Whether the last attempt that has ended was a failure.
+    /// Whether the last attempt that has ended was a failure. One that a stop or a single crash has cut off does not count.
     pub fn is_failing(&self) -> bool {
-        self.failed_tick > self.finished_tick
+        self.has_failed_last.unwrap_or(self.failed_tick > self.finished_tick)
+    }
+
+    /// Returns the attempt that is running.
+    pub fn running(&self) -> Option<&JobAttempt> {
+        self.attempts.last().filter(|attempt| attempt.outcome == AttemptOutcome::Running)
+    }
+}
+
+/// One call of the closure of a periodic job.
+// The names of the fields and of the outcomes are a stored format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobAttempt {
+    /// The time that the closure got.
+    pub tick: SystemTime,
+    /// Whether an operator or the program has requested it.
+    pub is_manual: bool,
+    /// The name of its node.
+    pub node: Arc<str>,
+    /// When it began.
+    pub started: SystemTime,
+    /// How long it took. `None` while it runs, and if its node could not record the end.
+    pub duration: Option<Duration>,
+    /// How it has ended.
+    pub outcome: AttemptOutcome,
+    /// Why it has failed. The middle of an error that is longer than 256 bytes is left out.
+    pub error: Option<Arc<str>>,
+}
+
+/// How an attempt of a periodic job has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AttemptOutcome {
+    /// It has not ended.
+    Running,
+    /// The closure has returned `Ok`.
+    Succeeded,
+    /// The closure has returned an error, or has panicked.
+    Failed,
+    /// It has exceeded its timeout. That counts as a failure.
+    TimedOut,
+    /// An operator has aborted it. That counts as a failure.
+    Aborted,
+    /// A stop of the job has cut it off, as in a deploy or an outage of the store. That uses up no retry.
+    Interrupted,
+    /// Its node has vanished, for example because the process has ended. That uses up no retry.
+    Crashed,
+    /// An outcome that a later version of haulout has recorded.
+    #[serde(other)]
+    Unknown,
+}
+
+impl fmt::Display for AttemptOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            AttemptOutcome::Running => "running",
+            AttemptOutcome::Succeeded => "succeeded",
+            AttemptOutcome::Failed => "failed",
+            AttemptOutcome::TimedOut => "timed out",
+            AttemptOutcome::Aborted => "aborted",
+            AttemptOutcome::Interrupted => "interrupted",
+            AttemptOutcome::Crashed => "crashed",
+            AttemptOutcome::Unknown => "unknown",
+        })
     }
 }

@@ -232,9 +232,11 @@ impl ScopeStatus {
     /// Names each problem once, although every member that declares a singleton may report it.
     fn singleton_problems(&self) -> Vec<Problem> {
         let mut reported = Vec::from_iter(self.observations().flat_map(|seen| &seen.singleton_problems));
-        sort_by(&mut reported, |a, b| (&a.id, &a.text).cmp(&(&b.id, &b.text)));
-        reported.dedup_by_key(|problem| (&problem.id, &problem.text));
-        let problem = |SingletonProblem { id, text, since }: &SingletonProblem| {
+        sort_by(&mut reported, |a, b| {
+            (&a.id, a.is_of_ticks, a.since, &a.text).cmp(&(&b.id, b.is_of_ticks, b.since, &b.text))
+        });
+        reported.dedup_by(|next, first| next.id == first.id && (first.is_of_ticks || next.text == first.text));
+        let problem = |SingletonProblem { id, text, since, .. }: &SingletonProblem| {
             let problem = Problem::new(ProblemKind::Child, format!("{id} {text}"));
             Problem { child: Some(id.clone()), since: *since, ..problem }
         };

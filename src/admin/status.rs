@@ -155,6 +155,9 @@ pub(crate) struct SingletonProblem {
     /// The rest of a sentence that begins with the id.
     pub(crate) text: Arc<str>,
     pub(crate) since: Option<SystemTime>,
+    /// Whether it is about the ticks of a periodic job. Several members may report that in different words.
+    #[serde(default)]
+    pub(crate) is_of_ticks: bool,
 }
 
 /// What was wrong with the last listing of rows.

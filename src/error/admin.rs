@@ -31,7 +31,8 @@ pub enum AdminError {
         /// The name of the node.
         node: Arc<str>,
     },
-    /// A node did not answer in time, or died. It may have carried out the request. Only a restart has an effect if it is repeated.
+    /// A node did not answer in time, or died. It may have carried out the request. Only a restart and a manual run have an effect if they
+    /// are repeated.
     #[error("{node} did not answer, and may have carried out the request: try again")]
     Unanswered {
         /// The name of the node.

@@ -65,6 +65,14 @@ pub(crate) fn commits_on_any_server(protocol: Protocol) -> bool {
     protocol.is_previous()
 }
 
+/// Returns why a manual run of a periodic job is refused while this member could run the job. It would drop the request from the job's state.
+#[cfg(feature = "runtime")]
+pub(crate) fn refusal_of_manual_run(member: &str) -> String {
+    format!(
+        "{member} runs haulout {RELEASE}, and would lose the request if the job moved there: finish the upgrade first"
+    )
+}
+
 /// Returns the arguments that a client of 0.1.9 has sent in two parts: as many bytes of `reduced` as `shared` says, and then `rest`.
 #[cfg(feature = "runtime")]
 pub(crate) fn join_arguments(reduced: &[u8], shared: usize, rest: &[u8]) -> Vec<u8> {

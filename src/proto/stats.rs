@@ -562,6 +562,9 @@ metrics_table! {
     lists_failing,
     /// Periodic jobs on this node whose last attempt at a tick has failed.
     periodic_jobs_failing,
+    /// Periodic jobs that are overdue, have no next tick or have progress in the future. Each node that declares a job counts it while it
+    /// runs nowhere.
+    periodic_jobs_overdue,
     /// Children on this node for which at least 10 requests wait, the first for a second or longer.
     inboxes_behind,
     /// Requests in the largest inbox on this node, or 0 if all have fewer than 10.

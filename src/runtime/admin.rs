@@ -12,6 +12,7 @@ mod handle;
 mod handlers;
 mod history;
 mod holds;
+mod jobs;
 mod overrides;
 mod requests;
 mod send_attempt;

@@ -1,16 +1,20 @@
 //! The operators' methods, which supervisors and clients share.
 
+use std::time::SystemTime;
+
 use serde::Serialize;
 
 use super::admin::{ChildDescription, History, write_arguments};
 use super::api::supervisor::Supervisor;
 use super::client::Client;
 use crate::admin::{
-    Activity, BusyChildren, ChildFilter, DrainProgress, Explanation, FoundChildren, Handlers, Plan, PlannedMove,
+    Activity, BusyChildren, ChildFilter, DrainProgress, Explanation, FoundChildren, Handlers, Jobs, Plan, PlannedMove,
     ScopeStatus,
 };
 use crate::error::{AdminError, SpecError};
 use crate::proto::Override;
+use crate::runtime::job_orders::JobChange;
+use crate::runtime::observe::jobs::moment;
 use crate::runtime::observe::operator_log::OperatorChange;
 use crate::runtime::rpc::actor_requests::TaskChange;
 use crate::runtime::rpc::clients::recording::Recording;
@@ -311,6 +315,106 @@ macro_rules! admin_methods {
                 let id = id.try_into().map_err(SpecError::from)?;
                 let admin = self.admin();
                 admin.access.record("suspend", id.clone(), admin.override_child(id, Override::Suspend)).await
+            }
+
+            /// Lists the [periodic jobs](crate::manual::schedules) with their schedules, their progress and their problems. It asks every
+            /// member, and waits up to 1 s for each 200 jobs of a member.
+            ///
+            /// # Errors
+            /// [`AdminError`] if no node answers.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// for job in scope.jobs().await?.jobs {
+            ///     println!("{} runs {}: {}", job.id, job.schedule, job.problem.as_deref().unwrap_or("fine"));
+            /// }
+            /// # Ok(()) }
+            /// ```
+            pub async fn jobs(&self) -> Result<Jobs, AdminError> {
+                self.admin().jobs().await
+            }
+
+            /// Requests a manual run of a [periodic job](crate::manual::schedules#running-a-job-now), and returns without waiting for it.
+            ///
+            /// The run begins as soon as no other attempt of the job is running, and its closure gets the time of the request. It has the
+            /// timeout and the retries of a tick, and does not shift the schedule. Requests share a run that has not begun yet. With a
+            /// store, `Ok` means that the request is saved, so it survives a crash. If the job is moving, this call waits up to 15 s for it.
+            ///
+            /// # Errors
+            /// - [`AdminError::NotFound`] if there is no such child, as after a terminate.
+            /// - [`AdminError::Refused`] if the child is no periodic job, is suspended or runs nowhere, if its store is away, or if a node
+            ///   with an older haulout could run it. Nothing was requested.
+            /// - [`AdminError::Unanswered`] if the node or the store has not confirmed the request. The job may still run.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// scope.run_job("report").await?;
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "trigger", alias = "run_now")]
+            pub async fn run_job<I>(&self, id: I) -> Result<(), AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                let admin = self.admin();
+                admin.access.record("run", id.clone(), admin.order_job(id, JobChange::Run)).await
+            }
+
+            /// Like [`run_job`](Self::run_job), but the closure gets the time of a tick that has failed. It is enough if `tick` is in the
+            /// same second as that tick.
+            ///
+            /// # Errors
+            /// The same as for `run_job`. You also get [`AdminError::Refused`] if the tick is still being retried, if it has succeeded
+            /// since, or if it is neither the last failed tick nor in the job's latest attempts.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// if let Some(tick) = scope.describe("report").await?.periodic.and_then(|job| job.failed_tick) {
+            ///     scope.repeat_tick("report", tick).await?;
+            /// }
+            /// # Ok(()) }
+            /// ```
+            pub async fn repeat_tick<I>(&self, id: I, tick: SystemTime) -> Result<(), AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                let admin = self.admin();
+                let action = format!("repeat the tick of {}", moment(tick));
+                admin.access.record(action, id.clone(), admin.order_job(id, JobChange::Repeat(tick))).await
+            }
+
+            /// Aborts the running attempt of a [periodic job](crate::manual::schedules#timeouts-and-hung-ticks), and returns whether there was
+            /// one. That also works while a restart, a terminate or a shutdown waits for the attempt.
+            ///
+            /// The closure is dropped at its next `await`. The attempt counts as a failure, so its tick is retried if it has retries left.
+            ///
+            /// # Errors
+            /// - [`AdminError::NotFound`] if no member declares such a job.
+            /// - [`AdminError::Unanswered`] if a member that may have the attempt is silent or has an older haulout. You also get this error
+            ///   if the closure blocks its thread. It is then aborted when it next yields.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// scope.abort_attempt("report").await?;
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "cancel", alias = "kill")]
+            pub async fn abort_attempt<I>(&self, id: I) -> Result<bool, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                let admin = self.admin();
+                admin.access.record("abort the attempt", id.clone(), admin.abort_attempt(id)).await
             }
 
             /// Ends the suspension of a child. If the child is [quarantined](crate::manual::failures), this grants it a trial run. Returns

@@ -8,6 +8,7 @@ pub(crate) mod handlers;
 pub(crate) mod health;
 pub(crate) mod histogram;
 pub(crate) mod history;
+pub(crate) mod jobs;
 pub(crate) mod load_names;
 pub(crate) mod loads;
 pub(crate) mod log_writer;

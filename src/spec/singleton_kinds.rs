@@ -7,6 +7,9 @@ use super::Kind;
 pub(crate) const SINGLETON_PREFIX: &str = "haulout:singleton:";
 pub(crate) const LISTER_PREFIX: &str = "haulout:lister:";
 pub(crate) const ROW_PREFIX: &str = "haulout:row:";
+/// The kind of all periodic jobs of a node that has too many to give each a kind of its own.
+#[cfg(feature = "runtime")]
+pub(crate) const JOBS_KIND: &str = "haulout:jobs";
 
 impl Kind {
     /// Returns the name of the singleton or lister that has this kind, which is also its id.

@@ -5,6 +5,8 @@ mod broken_replicas;
 mod faults;
 mod guide;
 mod periodic;
+mod periodic_losses;
+mod periodic_operations;
 mod releases;
 mod roles;
 mod rows;

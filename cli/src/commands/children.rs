@@ -5,13 +5,13 @@ use std::time::SystemTime;
 
 use haulout::ChildId;
 use haulout::admin::{
-    ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures, HistoryEvent,
-    PeriodicStatus, Preference,
+    ChildDescription, ChildFilter, ChildOrder, ChildSummary, Condition, Explanation, Failures, HistoryEvent, Preference,
 };
 use haulout_console::json::{self, id_text};
 
 use super::events::{note_missing, sentence};
 use super::handlers::error_text;
+use super::jobs;
 use super::store::messages;
 use crate::arguments::{Children, Sort};
 use crate::context::Context;
@@ -90,7 +90,7 @@ fn child_row(ChildSummary { info, condition, failures, .. }: &ChildSummary) -> V
     row![id_text(&info.id), info.kind, condition, node, duration, restarts]
 }
 
-fn countdown(until: SystemTime) -> String {
+pub(super) fn countdown(until: SystemTime) -> String {
     until.duration_since(json::now()).map_or("now".into(), |left| format!("in {}", span(left)))
 }
 
@@ -99,23 +99,6 @@ fn failure_times(failures: Option<Failures>) -> Vec<Vec<String>> {
     let mut rows = vec![row!["first failure", moment(first)], row!["last failure", moment(last)]];
     if let Some(at) = next_retry {
         rows.push(row!["next retry", format!("{} UTC, {}", clock(at), countdown(at))]);
-    }
-    rows
-}
-
-fn tick_rows(job: &PeriodicStatus) -> Vec<Vec<String>> {
-    let next = match job.next_tick {
-        Some(tick) if job.is_running => row!["running tick", moment(tick)],
-        Some(tick) if job.failed_tick == Some(tick) => {
-            row!["next tick", format!("{}, waits for a retry", moment(tick))]
-        }
-        Some(tick) => row!["next tick", format!("{} UTC, {}", clock(tick), countdown(tick))],
-        None => row!["next tick", "none"],
-    };
-    let mut rows = vec![next, row!["last finished tick", job.finished_tick.map_or("none".into(), moment)]];
-    if let (Some(tick), Some(error)) = (job.failed_tick, &job.last_error) {
-        let attempt = job.failed_attempts;
-        rows.push(row!["last tick error", format!("{error} (attempt {attempt} of the tick of {})", moment(tick))]);
     }
     rows
 }
@@ -169,6 +152,9 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
     }
     out.table(2, &details(&description))?;
     print_messages(out, &description)?;
+    if let Some(job) = &description.periodic {
+        jobs::print_attempts(out, &job.attempts)?;
+    }
 
     out.text("")?;
     out.text(if description.history.is_empty() { "No member remembers an event." } else { "Events (UTC):" })?;
@@ -250,7 +236,7 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
 
     let mut rows = failure_times(failures);
     if let Some(job) = &description.periodic {
-        rows.extend(tick_rows(job));
+        rows.extend(jobs::tick_rows(job));
     }
     for handler in &description.handlers {
         let name = if handler.is_hung() { "hangs in" } else { "handling" };

@@ -1,4 +1,4 @@
-//! A periodic job in `describe` and `status`.
+//! A periodic job in `describe`, `status`, `jobs`, `run` and `abort`.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,5 +34,21 @@ async fn an_operator_sees_the_ticks_and_the_last_error_of_a_job() -> Result<(), 
     cluster.run("haulout describe report").await.expect(0, &phrases);
     let job = cluster.json("haulout describe report").await["periodic"].take();
     assert!(job["finished_tick"].as_str() < job["failed_tick"].as_str() && job["is_failing"] == true, "{job}");
+
+    cluster.run("haulout jobs").await.expect(1, &["report a function", "failed", "in 23h", problem]);
+    cluster
+        .run("haulout run report --tick 2020-01-01T00:00:00Z")
+        .await
+        .expect(5, &["is not among the latest failed ticks"]);
+    cluster.run("haulout run nothing").await.expect(3, &["no child"]);
+    cluster.run("haulout abort report").await.expect(0, &["has no running attempt"]);
+    HAS_RUN.store(false, Ordering::Relaxed);
+    cluster.run("haulout run report --failed").await.expect(0, &["repeats its tick"]);
+    until("the repeat", async || has(&cluster.run("haulout describe report").await.text, "succeeded (manual)")).await;
+    let job = cluster.json("haulout jobs").await["scopes"][0]["jobs"][0].take();
+    assert!(job["problem"].is_null() && job["periodic"]["finished_tick"] == job["periodic"]["failed_tick"], "{job}");
+
+    cluster.run("haulout run report").await.expect(0, &["report runs as soon as"]);
+    until("the manual run", async || has(&cluster.run("haulout describe report").await.text, "failed (manual)")).await;
     Ok(node.leave().await?)
 }

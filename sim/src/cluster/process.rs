@@ -300,6 +300,11 @@ impl Process {
         self.early.get_mut(&run).map(|(_, simulated)| simulated)
     }
 
+    /// Returns the first run that has not ended, and whose index in the journal passes the test.
+    pub(super) fn find_run(&self, is_wanted: impl Fn(usize) -> bool) -> Option<RunId> {
+        self.runs.iter().find(|(_, (entry, _))| is_wanted(*entry)).map(|(run, _)| *run)
+    }
+
     /// Returns the index of a run in the journal.
     pub(super) fn entry_of(&self, run: RunId) -> Option<usize> {
         self.runs.get(&run).map(|(entry, _)| *entry)

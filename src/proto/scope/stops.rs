@@ -159,6 +159,8 @@ impl Stops<'_> {
             }
             // These need no queue. The owner repeats its ask, and a stage that begins looks for its children.
             Wait::Record | Wait::Stage | Wait::Ask | Wait::OwnersStore => {}
+            // The end of the attempt takes the stop up again.
+            Wait::Attempt => {}
             Wait::OtherSaves | Wait::Lingering | Wait::Successor | Wait::Save | Wait::Exit => {}
         }
     }

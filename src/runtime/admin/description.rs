@@ -40,7 +40,8 @@ pub struct ChildDescription {
     pub handlers: Vec<RunningHandler>,
     /// The latest error, panic or abort of its handlers. A node remembers those of the last 1,000 children that had one.
     pub handler_error: Option<HandlerError>,
-    /// The ticks of a [periodic job](crate::ScopeBuilder::periodic). `None` for other children, and while the job has no run.
+    /// The progress and the latest attempts of a [periodic job](crate::ScopeBuilder::periodic). `None` for other children, and if no
+    /// member knows them.
     pub periodic: Option<PeriodicStatus>,
     /// Up to 100 of an actor's tasks: the failing ones first, and then the oldest.
     pub tasks: Vec<TaskInfo>,

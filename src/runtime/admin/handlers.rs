@@ -2,6 +2,7 @@
 
 use super::answers::{Answer, Answers};
 use super::handle::Admin;
+use super::jobs::advance_of;
 use super::requests::{ChildHandlers, GetChildHandlers, GetHandlers};
 use crate::admin::{HandlerError, HandlerStats, Handlers, RunningHandler};
 use crate::error::AdminError;
@@ -31,7 +32,8 @@ impl Answers<'_> {
         let log = &self.0.handlers;
         let running = log.running.of_child(&reading.node, scope, reading.now, &id);
         let last_error = log.last_error(&reading, scope, id.clone());
-        let periodic = self.0.in_loop(move |access| access.periodic(scope, &id)).await.ok().flatten();
+        let periodic =
+            self.in_loop(move |access| access.with_jobs(scope, |jobs, facts| jobs.status(facts, &id))).await?;
         Ok(ChildHandlers { running, last_error, periodic })
     }
 }
@@ -78,7 +80,7 @@ impl Admin {
         for ChildHandlers { running, last_error, periodic } in answers.into_values() {
             all.running.extend(running);
             all.last_error = later(all.last_error, last_error);
-            all.periodic = all.periodic.or(periodic);
+            all.periodic = all.periodic.into_iter().chain(periodic).max_by_key(advance_of);
         }
         all
     }

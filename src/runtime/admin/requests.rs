@@ -11,11 +11,13 @@ use super::answers::Answers;
 use super::overrides::Overridden;
 use crate::admin::{
     BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HandlerError, Handlers,
-    HistoryEntry, Minute, NodeReport, PeriodicStatus, Plan, PlannedMove, RunningHandler, ScopeStatus, TaskInfo,
+    HistoryEntry, JobInfo, Minute, NodeReport, PeriodicStatus, Plan, PlannedMove, RunningHandler, ScopeStatus,
+    TaskInfo,
 };
 use crate::proto::rpc::{self, Ended};
 use crate::proto::{InstanceId, Override, ScopeId, previous};
 use crate::runtime::codec::values;
+use crate::runtime::job_orders::{JobChange, Ordered};
 use crate::runtime::observe::history::Legacy;
 use crate::runtime::rpc::Request;
 use crate::runtime::rpc::actor_requests::ChangeTasks;
@@ -72,6 +74,9 @@ requests! {
     "activity" GetActivity {} -> Vec<Minute>, by activity;
     "handlers" GetHandlers { scope: ScopeId } -> Handlers, by handlers;
     "child-handlers" GetChildHandlers { scope: ScopeId, id: ChildId } -> ChildHandlers, by child_handlers;
+    /// The periodic jobs that a node declares, in pages.
+    "jobs" GetJobs { scope: ScopeId, after: Option<ChildId> } -> Vec<JobInfo>, by jobs;
+    "order-job" OrderJob { scope: ScopeId, id: ChildId, change: JobChange } -> Ordered, by order_job;
     "tasks" GetTasks { scope: ScopeId, id: ChildId, reads_store: bool } -> Vec<TaskInfo>, by tasks;
     "change-tasks" ChangeActorTasks { scope: ScopeId, id: ChildId, changes: ChangeTasks, by: Option<Arc<str>> } -> usize, by change_tasks;
     "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>, by spec;
@@ -122,7 +127,7 @@ pub(super) struct Member {
 pub(super) struct ChildHandlers {
     pub(super) running: Vec<RunningHandler>,
     pub(super) last_error: Option<HandlerError>,
-    /// Its ticks, if it is a periodic job that runs on this node.
+    /// Its ticks, if it is a periodic job that runs on this node, or nowhere.
     pub(super) periodic: Option<PeriodicStatus>,
 }
 

@@ -10,10 +10,13 @@ use bytes::Bytes;
 use tokio::sync::{broadcast, watch};
 
 use super::node::Node;
+use super::singletons::DeclaredJobs;
 use super::supervisor::Supervisor;
 use super::task_scan;
 use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::base::ordered::OrdMap;
+use crate::proto::crdt::records::{RECORD_BYTES_MAX, record_bytes};
+use crate::proto::crdt::reserved_labels::BYTES_FOR_STORE;
 use crate::proto::store::outside_messages::AcceptedKind;
 use crate::proto::store::request_keys::RETENTION_DEFAULT;
 use crate::proto::{Reply, ScopeId, ScopeSetup};
@@ -54,6 +57,7 @@ pub struct ScopeBuilder {
     actor_kinds: Vec<AcceptedKind>,
     has_outside: bool,
     key_retention: Duration,
+    jobs: DeclaredJobs,
     error: Option<JoinScopeError>,
 }
 
@@ -93,6 +97,7 @@ impl ScopeBuilder {
             actor_kinds: Vec::new(),
             has_outside: false,
             key_retention: RETENTION_DEFAULT,
+            jobs: DeclaredJobs::default(),
             error: None,
         }
     }
@@ -225,7 +230,11 @@ impl ScopeBuilder {
         scope
     }
 
-    pub(super) fn register<T: 'static>(mut self, kind: &str, runner: Runner) -> Self {
+    pub(super) fn register<T: 'static>(self, kind: &str, runner: Runner) -> Self {
+        self.register_as(TypeId::of::<T>(), kind, runner)
+    }
+
+    pub(super) fn register_as(mut self, its_type: TypeId, kind: &str, runner: Runner) -> Self {
         match Kind::new(kind) {
             Err(error) => self.fail(error.into()),
             Ok(kind) if self.runners.contains_key(&kind) => {
@@ -233,11 +242,23 @@ impl ScopeBuilder {
             }
             Ok(kind) => {
                 self.setup.kinds.push(kind.clone());
-                self.types.entry(TypeId::of::<T>()).or_default().push(kind.clone());
+                self.types.entry(its_type).or_default().push(kind.clone());
                 self.runners.insert(kind, runner);
             }
         }
         self
+    }
+
+    /// Whether this node's record is sure to fit with these further kinds.
+    pub(super) fn has_room_for_kinds(&self, names: &[String]) -> bool {
+        let ScopeSetup { version, kinds, labels, .. } = &self.setup;
+        let further = names.iter().filter_map(|name| Kind::new(name).ok());
+        let all = Vec::from_iter(kinds.iter().cloned().chain(further));
+        record_bytes(version, &all, labels) <= RECORD_BYTES_MAX - BYTES_FOR_STORE
+    }
+
+    pub(super) fn jobs_mut(&mut self) -> &mut DeclaredJobs {
+        &mut self.jobs
     }
 
     pub(super) fn node(&self) -> &Node {
@@ -646,6 +667,9 @@ impl ScopeBuilder {
     /// Returns a [`JoinScopeError`] if an argument of this builder was invalid, or if the node can't join the scope. The scope is then not
     /// joined and nothing is changed, except that [shared rates](Self::shared_rate) may stay declared.
     pub async fn join(mut self) -> Result<Supervisor, JoinScopeError> {
+        let jobs = std::mem::take(&mut self.jobs);
+        self = jobs.add_to(self);
+        self.jobs = jobs;
         if let Some(error) = self.error {
             return Err(error);
         }
@@ -719,6 +743,7 @@ impl ScopeBuilder {
                 members.send_replace(infos);
             }),
         };
+        self.jobs.announce(node.dispatcher(), ScopeId::of(&name));
         let scope = match node.dispatcher().join(setup, parts).await? {
             Reply::Joined(result) => result?,
             other => return Err(unexpected(other).into()),
@@ -733,6 +758,7 @@ impl ScopeBuilder {
             }
             is_first
         });
+        self.jobs.watch(node.dispatcher(), scope, has_messages, members_seen.clone());
         task_scan::begin(&node, scope, self.task_kinds, members_seen.clone());
         Ok(Supervisor::new(node, scope, name, Some(first_events), source, members_seen))
     }

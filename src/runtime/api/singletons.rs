@@ -8,12 +8,10 @@ mod options;
 mod panics;
 mod periodic;
 mod row;
-mod schedule;
-mod ticks;
 
 use std::fmt::Display;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,9 +19,9 @@ use serde::de::DeserializeOwned;
 use self::first_listing::FirstListing;
 use self::lister::{List, Refresh, Rows};
 pub use self::options::ChildOptions;
-use self::periodic::Job;
+pub(super) use self::periodic::DeclaredJobs;
+pub use self::periodic::Schedule;
 use self::row::{EncodedRow, Row, RowCode};
-pub use self::schedule::Schedule;
 use super::scope_builder::ScopeBuilder;
 use super::supervisor::Supervisor;
 use crate::error::{BoxError, CallError, JoinScopeError};
@@ -97,65 +95,6 @@ impl ScopeBuilder {
     {
         let kind = format!("{SINGLETON_PREFIX}{name}");
         self.declare(name, &kind, &options).kind_fn(kind, move |ctx, _| until_stopped(run(ctx.clone()), ctx))
-    }
-
-    /// Calls a closure on one node for each tick of a schedule. The closure gets the time of that tick. See
-    /// [`manual::schedules`](crate::manual::schedules).
-    ///
-    /// The job is a [`singleton`](Self::singleton) with the id `NAME`. The closure is first called at the first tick, not when the job
-    /// starts, and ticks never overlap. If several ticks are due, only the latest tick runs, unless the schedule
-    /// [catches up](Schedule::catch_up). A tick that fails or panics is [retried](Schedule::retries), and the status reports the error
-    /// until a tick succeeds.
-    ///
-    /// haulout keeps the job's progress as the child's state. So the closure can't [save](ChildContext::save) or hand over a state of its
-    /// own.
-    ///
-    /// # Crashes
-    /// With a [store](Self::store), each tick runs at least once, unless a later tick is already due. A tick never runs again after its
-    /// completion has been saved. This costs one save for each attempt.
-    ///
-    /// Without a store, a job that moves tells its new node which tick is next. A crash loses the tick that was running, and the ticks that
-    /// become due during the failover.
-    ///
-    /// # Stopping
-    /// When the job gets its stop signal, for example in a deploy, a running tick has 5 s to finish. After that, the tick is aborted and
-    /// runs again on the next node. To allow more time, use [`periodic_with`](Self::periodic_with). If the closure ends early because of
-    /// the stop signal, it must return an error. Otherwise the tick counts as finished.
-    ///
-    /// # Errors
-    /// [`join`](Self::join) fails in the same cases as for [`singleton`](Self::singleton).
-    ///
-    /// # Example
-    /// ```no_run
-    /// # use std::time::{Duration, SystemTime};
-    /// use haulout::singletons::Schedule;
-    ///
-    /// async fn report(tick: SystemTime) -> Result<(), haulout::BoxError> {
-    ///     println!("the report for {tick:?}");
-    ///     Ok(())
-    /// }
-    ///
-    /// # fn example(scope: haulout::ScopeBuilder) {
-    /// let scope = scope.periodic("report", Schedule::every(Duration::from_secs(60)), |tick, _ctx| report(tick));
-    /// # }
-    /// ```
-    #[doc(alias = "cron", alias = "interval", alias = "scheduler")]
-    pub fn periodic<F, Fut>(self, name: &str, schedule: Schedule, run: F) -> Self
-    where
-        F: Fn(SystemTime, ChildContext) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
-    {
-        self.periodic_with(name, schedule, ChildOptions::default(), run)
-    }
-
-    /// Like [`periodic`](Self::periodic), but with options such as the shutdown timeout. [`ChildOptions`] has an example.
-    pub fn periodic_with<F, Fut>(self, name: &str, schedule: Schedule, options: ChildOptions, run: F) -> Self
-    where
-        F: Fn(SystemTime, ChildContext) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
-    {
-        let job = Arc::new(Job { schedule, work: Box::new(move |tick, ctx| Box::pin(run(tick, ctx))) });
-        self.singleton_with(name, options, move |ctx| periodic::run(ctx, job.clone()))
     }
 
     /// Runs one child for each row that `list` returns, spread over the nodes. See [`manual::singletons`](crate::manual::singletons).

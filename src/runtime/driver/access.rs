@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{broadcast, oneshot};
 
 use super::Driver;
-use crate::admin::{Failures, Observations, PeriodicStatus};
+use crate::admin::{Failures, Observations};
 use crate::error::Unavailable;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::load::LoadReport;
@@ -17,6 +17,7 @@ use crate::runtime::child::kinds::{CheckState, Conversions, Runner};
 use crate::runtime::child::state::store_use::SharedStore;
 use crate::runtime::observe::activity::ActivityLog;
 use crate::runtime::observe::history::Histories;
+use crate::runtime::observe::jobs::{JobFacts, JobTable};
 use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::tasks::Clocks;
 use crate::runtime::observe::workers::{DeferredDrop, DeliveryQueue};
@@ -213,14 +214,23 @@ impl<'a> LoopAccess<'a> {
         }
     }
 
-    pub(crate) fn note_periodic(self, scope: ScopeId, job: ChildId, status: Option<PeriodicStatus>) {
-        if let Some(health) = self.0.health.get_mut(&scope) {
-            health.singletons.note_periodic(job, status);
+    /// Sets the periodic jobs of a scope that is about to be joined, each with the text of its schedule. A second join of a scope fails, and
+    /// must leave its jobs alone.
+    pub(crate) fn declare_jobs(self, scope: ScopeId, jobs: Vec<(ChildId, Arc<str>)>) {
+        if !self.0.scopes.contains_key(&scope) {
+            self.0.health.entry(scope).or_default().jobs = JobTable::new(jobs);
         }
     }
 
-    pub(crate) fn periodic(self, scope: ScopeId, job: &ChildId) -> Option<PeriodicStatus> {
-        self.0.health.get(&scope)?.singletons.periodic(job).cloned()
+    /// Lends the periodic jobs of a scope. A scope that this node has not joined has none.
+    pub(crate) fn with_jobs<T>(self, scope: ScopeId, act: impl FnOnce(&mut JobTable, JobFacts<'_>) -> T) -> T {
+        let now = self.0.clocks(scope).store;
+        let node = self.0.node.read();
+        let facts = JobFacts { node: &node, scope, now };
+        match self.0.health.get_mut(&scope) {
+            Some(health) => act(&mut health.jobs, facts),
+            None => act(&mut JobTable::default(), facts),
+        }
     }
 
     pub(crate) fn note_progress(self, run: RunId, progress: Progress) {

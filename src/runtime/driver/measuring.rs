@@ -8,6 +8,7 @@ use crate::proto::store::messages::to_system_time;
 use crate::proto::{RunId, ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::child::kinds::CheckState;
 use crate::runtime::observe::handlers::Reading;
+use crate::runtime::observe::jobs::JobFacts;
 use crate::runtime::observe::series::{self, HEAVIEST_MAX, QUARANTINED_MAX, Series};
 use crate::runtime::observe::snapshot::Snapshot;
 use crate::runtime::observe::tasks::{Clocks, STORED_MAX};
@@ -80,6 +81,13 @@ impl Driver {
             }
             all.push(series::SCOPE_LOAD.series(&[name], report.total));
         }
+        if let Some(health) = self.health.get(&scope) {
+            health.jobs.add_series(
+                JobFacts { node: &self.node.read(), scope, now: self.clocks(scope).store },
+                name,
+                all,
+            );
+        }
         // Each kind has its series from the start, because Prometheus sees no increase in a first sample.
         for kind in self.scopes.get(&scope).into_iter().flat_map(|parts| parts.runners.keys()) {
             let failures = self.health.get(&scope).and_then(|health| health.failed_runs.get(kind));
@@ -98,7 +106,10 @@ impl Driver {
     /// Returns the gauges of a scope, and its inboxes that are behind.
     pub(super) fn measure_scope(&mut self, scope: ScopeId) -> Option<(ScopeStats, Vec<InboxLoad>)> {
         let mut stats = self.node.read().measured_scope(scope)?;
-        self.health.entry(scope).or_default().measure(self.clock.now(), &self.node.read(), scope, &mut stats);
+        let now = self.clocks(scope).store;
+        let health = self.health.entry(scope).or_default();
+        health.measure(self.clock.now(), &self.node.read(), scope, &mut stats);
+        health.jobs.measure(JobFacts { node: &self.node.read(), scope, now }, &mut stats);
 
         let (mut loads, unopened) =
             self.dispatcher.with(|calls, now| (calls.long_inboxes(now, scope), calls.unopened_inboxes(now, scope)));
@@ -181,8 +192,9 @@ impl Driver {
 
         let mut singleton_problems = health.singletons.problems();
         for (id, text) in node.unmet_singletons(clocks.node, scope) {
-            singleton_problems.push(SingletonProblem { id, text: text.into(), since: None });
+            singleton_problems.push(SingletonProblem { id, text: text.into(), since: None, is_of_ticks: false });
         }
+        singleton_problems.extend(health.jobs.problems(JobFacts { node: &node, scope, now: clocks.store }));
 
         let unready = lock(&self.dispatcher.unready_rollouts).get(&scope).cloned();
         let reading = Reading { node: self.name.clone(), now: self.clock.now(), wall: now };

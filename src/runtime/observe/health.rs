@@ -17,6 +17,7 @@ use self::losses::Losses;
 use self::lost_commits::LostCommitsLog;
 use self::singletons::Singletons;
 use self::suspects::Suspects;
+use super::jobs::JobTable;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Node, ScopeId, ScopeStats, Time};
 use crate::spec::Kind;
@@ -28,6 +29,7 @@ pub(crate) struct Health {
     /// How many runs of each kind have failed on this node.
     pub(crate) failed_runs: OrdMap<Kind, u64>,
     pub(crate) singletons: Singletons,
+    pub(crate) jobs: JobTable,
     pub(crate) losses: Losses,
     pub(crate) lost_commits: LostCommitsLog,
     pub(crate) suspects: Suspects,
@@ -62,7 +64,6 @@ impl Health {
         let now = node.wall_time(now);
         stats.members_lost = self.losses.current(now).len() as u64;
         stats.lists_failing = self.singletons.count_failing_lists() as u64;
-        stats.periodic_jobs_failing = self.singletons.count_failing_jobs() as u64;
         stats.store_lost_commits = u64::from(self.lost_commits.current(now).is_some());
         stats.children_crash_looping = self.failures.count_crash_loops(now, |id| node.own_kind(scope, id).is_some());
     }

@@ -64,6 +64,21 @@ pub(crate) const KIND_FAILURES: Family = Family::counter(
     &["scope", "kind"],
     "Runs on this node that have ended with an error or a panic, also in their init.",
 );
+pub(crate) const JOB_LAST_SUCCESS: Family = Family::gauge(
+    "haulout_job_last_success_timestamp_seconds",
+    &["scope", "child"],
+    "When an attempt of a periodic job last succeeded, in seconds since 1970.",
+);
+pub(crate) const JOB_NEXT_TICK: Family = Family::gauge(
+    "haulout_job_next_tick_timestamp_seconds",
+    &["scope", "child"],
+    "The first tick of a periodic job that has not finished, in seconds since 1970. A suspended job has none.",
+);
+pub(crate) const JOB_SKIPPED_TICKS: Family = Family::counter(
+    "haulout_job_skipped_ticks",
+    &["scope", "child"],
+    "Ticks of a periodic job that never finished because a later one was due. The count moves with the job.",
+);
 pub(crate) const RATE_WAITING: Family =
     Family::gauge("haulout_rate_waiting", &["rate"], "How many wait on this node for a permit of a shared rate.");
 pub(crate) const RATE_WAIT_MAX: Family =
@@ -83,13 +98,16 @@ pub(crate) const RATE_BLOCKED: Family = Family::gauge(
     "For how long that hold has blocked waiters on this node.",
 );
 
-pub(crate) const FAMILIES: [Family; 12] = [
+pub(crate) const FAMILIES: [Family; 15] = [
     CHILD_QUARANTINED,
     CHILD_OVERLOADED,
     CHILD_LOAD,
     SCOPE_LOAD,
     KIND_CHILDREN,
     KIND_FAILURES,
+    JOB_LAST_SUCCESS,
+    JOB_NEXT_TICK,
+    JOB_SKIPPED_TICKS,
     RATE_WAITING,
     RATE_WAIT_MAX,
     RATE_PERMITS,

@@ -14,8 +14,8 @@ use super::{ScopeName, Store, export};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
-    AlarmQuery, Content, Edit, MESSAGE_BYTES_MAX, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER, TIME_MAX,
-    to_system_time,
+    AlarmQuery, AlarmRange, Content, Edit, MESSAGE_BYTES_MAX, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER,
+    TIME_MAX, to_system_time,
 };
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::bodies;
@@ -110,6 +110,14 @@ impl PendingMessages {
         let answer = self.store.run(&self.scope, Operation::ListAlarms(query), TIMEOUT).await?;
         let Answer::Messages { now, messages } = answer else { return Err(unexpected_answer()) };
         Ok((messages.into_iter().map(|(row, _)| row).collect(), now))
+    }
+
+    /// Returns the store's time in microseconds. It looks up an alarm that does not exist, because every listing has the time.
+    pub(crate) async fn store_time(&self) -> Result<u64, StoreError> {
+        let nobody = ChildId::try_from("haulout:clock").expect("the id has a valid length");
+        let range = AlarmRange { of: ChildKey::new(nobody), first: "clock".into(), last: "clock".into() };
+        let (_, now) = self.list_alarms(AlarmQuery { ranges: vec![range], count_max: 1 }).await?;
+        Ok(now)
     }
 
     /// Ends the backoff of these messages, so that they are tried again within a second. Returns how many of them exist and are due.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use haulout::admin::AttemptOutcome;
 use haulout::singletons::{ChildOptions, Schedule};
 use haulout::testing::{Cluster, Host};
 use haulout::{BoxError, ChildContext, LoadError, Node, SaveError, Shutdown, StateError, Supervisor};
@@ -13,40 +14,39 @@ use super::app::{any, problems};
 use crate::{millis, secs, seeds};
 
 /// The second at which each run of the kit begins.
-const START: u64 = 1_893_456_000;
+pub(super) const START: u64 = 1_893_456_000;
 
-fn second(time: SystemTime) -> u64 {
+pub(super) fn second(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap().as_secs() - START
 }
 
 #[derive(Default)]
-struct State {
+pub(super) struct State {
     /// The tick of each attempt, in seconds from the start of the run.
     begun: Vec<u64>,
     finished: Vec<u64>,
     /// How many more attempts at a tick fail.
-    failures: BTreeMap<u64, u32>,
+    pub(super) failures: BTreeMap<u64, u32>,
     panics: bool,
     /// How often an attempt has ended after a later one had begun.
     overlaps: usize,
 }
 
 #[derive(Clone, Default)]
-struct Report(Arc<Mutex<State>>);
+pub(super) struct Report(Arc<Mutex<State>>);
 
 #[derive(Clone)]
-struct Release {
-    schedule: Schedule,
-    options: ChildOptions,
-    has_store: bool,
-    /// Whether the job follows the store's clock, which the kit can set.
-    has_messages: bool,
-    work: Duration,
-    is_broken: bool,
-    version: &'static str,
+pub(super) struct Release {
+    pub(super) schedule: Schedule,
+    pub(super) options: ChildOptions,
+    pub(super) has_store: bool,
+    pub(super) has_messages: bool,
+    pub(super) work: Duration,
+    pub(super) is_broken: bool,
+    pub(super) version: &'static str,
 }
 
-fn every(seconds: u64) -> Release {
+pub(super) fn every(seconds: u64) -> Release {
     Release {
         schedule: Schedule::every(secs(seconds)),
         options: ChildOptions::default(),
@@ -59,15 +59,15 @@ fn every(seconds: u64) -> Release {
 }
 
 impl Report {
-    fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap()
     }
 
-    fn finished(&self) -> Vec<u64> {
+    pub(super) fn finished(&self) -> Vec<u64> {
         self.state().finished.clone()
     }
 
-    fn service(&self, release: Release) -> impl AsyncFn(Host) -> Result<Supervisor, BoxError> + use<> {
+    pub(super) fn service(&self, release: Release) -> impl AsyncFn(Host) -> Result<Supervisor, BoxError> + use<> {
         let report = self.clone();
         async move |host| {
             let mut scope = Node::builder(host.config()).start().await?.scope("s").version(release.version);
@@ -106,9 +106,15 @@ impl Report {
     }
 }
 
-async fn advance_to(cluster: &Cluster, target: u64) {
+pub(super) async fn advance_to(cluster: &Cluster, target: u64) {
     let target = UNIX_EPOCH + secs(START + target);
     cluster.advance(target.duration_since(cluster.now()).unwrap()).await;
+}
+
+/// Returns the outcomes in the history of the job.
+pub(super) async fn outcomes(cluster: &Cluster) -> Result<Vec<AttemptOutcome>, BoxError> {
+    let job = any(cluster).describe("report").await?.periodic.ok_or("the job has no progress")?;
+    Ok(job.attempts.iter().map(|attempt| attempt.outcome).collect())
 }
 
 #[test]
@@ -170,8 +176,9 @@ fn a_tick_runs_again_if_and_only_if_its_end_was_not_saved() {
     for (is_saved, finished) in [(false, vec![30, 30]), (true, vec![30])] {
         seeds(3, async |cluster| {
             let report = Report::default();
-            cluster.start(2, report.service(every(30))).await?;
-            advance_to(&cluster, 10).await;
+            cluster.start(2, report.service(Release { work: secs(2), ..every(30) })).await?;
+            // The start of the attempt has been saved by then.
+            advance_to(&cluster, 31).await;
             if is_saved {
                 cluster.store().crash_after_next_save("report");
             } else {
@@ -386,8 +393,14 @@ fn a_job_does_not_overwrite_the_state_of_a_singleton_with_its_name() {
         cluster.advance(secs(1)).await;
         cluster.deploy(Report::default().service(every(5))).await?;
         cluster.advance(secs(5)).await;
-        assert!(problems(&cluster).await?.contains("the saved state of another child"));
+        let advice = "the saved state of another child: use haulout delete report and then haulout restart report";
+        assert!(problems(&cluster).await?.contains(advice));
         assert_eq!(cluster.store().saved::<u32>("report")?, Some(7));
+
+        any(&cluster).delete_child("report").await?;
+        any(&cluster).restart_child("report").await?;
+        cluster.advance(secs(6)).await;
+        assert_eq!(outcomes(&cluster).await?[0], AttemptOutcome::Succeeded);
         Ok(())
     });
 }
@@ -435,7 +448,7 @@ fn a_job_that_is_not_exclusive_keeps_its_pace_while_the_store_is_away() {
 #[test]
 #[ignore = "slow"]
 fn a_release_whose_first_ticks_fail_halts_the_rollout() {
-    seeds(5, async |cluster| {
+    seeds(8, async |cluster| {
         let report = Report::default();
         let new = Release { version: "2", is_broken: true, ..every(5) };
         cluster.start(3, report.service(Release { version: "1", ..every(5) })).await?;

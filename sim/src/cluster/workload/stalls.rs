@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use haulout::ChildId;
 use haulout::proto::{ChildEvent, Progress, StartChild, Time};
 
 use crate::NodeIdx;
@@ -15,6 +16,16 @@ impl Cluster {
     /// Whether the run that began on a node at this time had failing attempts.
     pub(crate) fn has_stalled(&self, node: NodeIdx, began: Time) -> bool {
         self.stalls.contains(&(node, began))
+    }
+
+    /// Lets the run of a child on a node report its progress.
+    ///
+    /// # Panics
+    /// If the node has no run of that child.
+    pub fn report_progress(&mut self, node: NodeIdx, id: &ChildId, progress: Progress) {
+        let process = self.slots[node.0].process.as_ref().expect("the node is up");
+        let run = process.find_run(|entry| self.journal.runs()[entry].id == *id).expect("the node runs the child");
+        self.queue.push(self.now, Scheduled::Report(node, process.boot, run, ChildEvent::Progress(progress)));
     }
 
     /// The node ignores the reports that follow the end of the run.

@@ -76,9 +76,15 @@ fn runs_its_kind<'a>(facts: &Facts<'a>, failed: &[&Run]) -> Option<&'a Run> {
     let to = last.began;
     // One failure finds a working run, the next sees that it has stayed up, and only the run after that is one too many.
     let may_have_searched_again = failed.iter().rev().nth(2).is_some_and(|run| run.began >= from + SEARCH_INTERVAL);
+    // The node searches once for all children of a kind, so the failure of a sibling may have taken the turn of the first one.
+    let is_sibling =
+        |run: &&Run| run.instance == first.instance && run.spec.kind == first.spec.kind && run.failed_to_start();
+    let siblings = facts.journal.runs().iter().filter(is_sibling).map(|run| run.began);
+    let searched = siblings.filter(|began| *began + SEARCH_INTERVAL > from).fold(from, Time::min);
     facts.journal.runs().iter().find(|run| {
         let is_alike = run.spec.kind == first.spec.kind && run.spec.node_selector == first.spec.node_selector;
-        let was_found = |started: Time| started + CLAIMED_WITHIN <= from || started <= from && may_have_searched_again;
+        let was_found =
+            |started: Time| started + CLAIMED_WITHIN <= searched || started <= from && may_have_searched_again;
         let ran = run.started.is_some_and(was_found)
             && run.signalled.is_none_or(|signalled| signalled > to)
             && run.ended.is_none_or(|ended| ended > to);

@@ -2,7 +2,7 @@
 
 use haulout::proto::{Command, Rule, Rules};
 use haulout::{Config, Key, Security};
-use haulout_sim::{Class, Cluster, NodeIdx, Options, Treatment};
+use haulout_sim::{Cluster, NodeIdx, Options, PacketClass, Treatment};
 
 use super::delivery::{ask, results, with_child};
 use crate::support::*;
@@ -136,7 +136,7 @@ fn a_reply_that_arrives_after_its_node_has_left_is_used() {
     let (mut cluster, id) = with_child(Rules::default(), &["a", "b", "c"]);
     ask(&mut cluster, A, &id, secs(5));
     cluster.run_for(SOON);
-    cluster.cut_class(B, A, Class::Streams);
+    cluster.cut_class(B, A, PacketClass::Streams);
     ask(&mut cluster, A, &id, secs(15));
     cluster.run_for(millis(20));
     let _ = cluster.leave(B);

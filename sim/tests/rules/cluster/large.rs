@@ -162,7 +162,8 @@ fn children_that_come_and_go_need_no_gossip() {
     assert!(bytes < 1_000, "{bytes} bytes");
 }
 
-/// Goal: a claim whose gossip was lost reaches all members sooner than a pull would. Method: a child restarts while its node is cut off.
+/// Goal: a claim whose gossip was lost reaches all members without a pull. Method: a child restarts while its node is cut off, and
+/// nothing passes over TCP afterwards.
 #[test]
 fn a_restart_during_a_short_cut_is_gossiped_afterwards() {
     needs(Rule::UnheardRumoursAreRepeated, |rules| {
@@ -175,12 +176,13 @@ fn a_restart_during_a_short_cut_is_gossiped_afterwards() {
 
         cluster.split(&[B]);
         let _ = cluster.send(B, Command::Restart { scope: cluster.scope(), id: child(&id) });
-        cluster.run_for(millis(800));
+        cluster.run_for(millis(1_100));
         cluster.heal();
-        cluster.run_for(millis(450));
+        cluster.drop_if(|packet| packet.is_stream);
+        cluster.run_for(secs(1));
         let [_, restarted] = &runs(&cluster, &id)[..] else { panic!("the child has not restarted once") };
         for node in cluster.up() {
-            let epoch = cluster.listing(node).and_then(|children| children.first()?.epoch);
+            let epoch = cluster.listing(node).and_then(|children| Some(children.first()?.epoch));
             if epoch != Some(restarted.epoch) {
                 return Err(format!("{} lists the epoch {epoch:?}", cluster.name(node)));
             }

@@ -119,3 +119,32 @@ fn a_child_whose_state_a_new_version_cannot_read_falls_back() {
         if nodes == [B, A] { Ok(()) } else { Err(format!("it ran on {nodes:?}")) }
     });
 }
+
+/// Goal: a member that joins gets a child between two attempts, even if the second follows the first at once. A leave does not wait.
+#[test]
+fn a_join_waits_for_the_end_of_an_attempt_and_a_leave_does_not() {
+    use haulout::proto::Progress;
+
+    needs(Rule::MovesAwaitAttempts, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        let id = ids_owned(&["a", "b"], "b", 1).remove(0);
+        run_child(&mut cluster, A, spec(&id, ""));
+        cluster.report_progress(A, &child(&id), Progress::Began);
+        cluster.add_node("b");
+        cluster.run_for(secs(600));
+        if runs(&cluster, &id).len() > 1 {
+            return Err("the child has moved during its attempt".into());
+        }
+
+        cluster.report_progress(A, &child(&id), Progress::Made);
+        cluster.report_progress(A, &child(&id), Progress::Began);
+        cluster.run_for(millis(100));
+        assert!(runs_on(&cluster, &id, B));
+        cluster.report_progress(B, &child(&id), Progress::Began);
+        cluster.run_for(millis(100));
+        let _ = cluster.leave(B);
+        cluster.run_for(secs(1));
+        assert!(runs_on(&cluster, &id, A));
+        no_overlap(&cluster)
+    });
+}

@@ -69,3 +69,34 @@ fn a_child_leaves_a_node_without_a_lease() {
 fn only_the_owner_waits_for_a_held_lock() {
     scenario_needs(Rule::OnlyOwnersAwaitHeldLocks, "lock-is-awaited-beside-a-failing-owner");
 }
+
+/// Goal: a delete waits for a holder whose session its node has not heard of. Method: a's renewals are held while b joins, takes the child
+/// over and is cut off.
+#[test]
+fn a_delete_waits_for_a_holder_with_an_unknown_session() {
+    use haulout::proto::Command;
+    use haulout::proto::store::Operation;
+
+    use crate::support::{child, id_owned, millis, spec};
+
+    needs(Rule::DeletesAwaitUnreachedHolders, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        let id = id_owned(&["a", "b"], &[(2, "b")]);
+        cluster.on_store_message(|message| match message.operation {
+            Operation::Renew(_) if message.node == A && message.answer.is_some() => Treatment::Hold,
+            _ => Treatment::Pass,
+        });
+        cluster.add_node("b");
+        cluster.expect(secs(4), "b settles", |cluster| {
+            cluster.members(A).iter().filter(|member| member.settled).count() == 2
+        });
+        run_child(&mut cluster, A, spec(&id, "").exclusive().expect("a spec"));
+        cluster.run_for(millis(50));
+        assert!(runs_on(&cluster, &id, B));
+
+        cluster.cut(A, B);
+        let _ = cluster.send(A, Command::Delete { scope: cluster.scope(), id: child(&id), with_keys: false });
+        cluster.run_for(secs(3));
+        holds(&cluster, "deletes-stop-exclusive-runs")
+    });
+}

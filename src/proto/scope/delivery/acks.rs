@@ -54,6 +54,10 @@ impl Acks {
         self.pending.contains(member)
     }
 
+    pub(crate) fn pending(&self) -> &InstanceSet {
+        &self.pending
+    }
+
     pub(crate) fn is_complete(&self) -> bool {
         self.pending.is_empty()
     }

@@ -23,7 +23,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{Channel, Journal, REQUEST_TIMEOUT};
 use crate::proto::scope::waiters::Lookup;
 use crate::proto::store::{Answer, Difference, Operation};
-use crate::proto::{Command, Dot, Reply, RequestId, Rule, ScopeId, Time};
+use crate::proto::{Command, Dot, InstanceId, Reply, RequestId, Rule, ScopeId, Time};
 use crate::spec::Kind;
 use crate::status::Event;
 
@@ -86,8 +86,8 @@ pub(super) struct Deletion {
     pub(super) began: Time,
     /// Whether the state is erased, so that its terminate is the second one.
     pub(super) is_erased: bool,
-    /// The sessions whose nodes may have missed one of its terminates.
-    pub(super) unreached: Vec<u64>,
+    /// The members that have acknowledged each of its terminates so far. `None` before the first has ended.
+    pub(super) reached: Option<Vec<InstanceId>>,
 }
 
 impl Commands {
@@ -227,7 +227,7 @@ impl Durability<'_> {
                     with_keys: *with_keys,
                     began: cx.now(),
                     is_erased: false,
-                    unreached: Vec::new(),
+                    reached: None,
                 };
                 commands.deleting.insert(request, deletion);
             }

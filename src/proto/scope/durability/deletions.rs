@@ -150,7 +150,7 @@ impl Durability<'_> {
     /// Takes over the commands whose child has been terminated, and fails those whose states could not be erased in time.
     pub(super) fn advance_deletions(&mut self, cx: &mut Context) {
         for (request, mut deletion) in self.state.commands.take_terminated() {
-            self.note_unreached(cx, &mut deletion);
+            self.note_reached(cx, &mut deletion);
             if deletion.is_erased {
                 self.end_delete(cx, request, deletion);
             } else {

@@ -71,26 +71,37 @@ impl LockWaits {
 }
 
 impl Durability<'_> {
-    /// Adds the sessions whose nodes may have missed the terminate that has just ended.
-    pub(super) fn note_unreached(&mut self, cx: &Context, deletion: &mut Deletion) {
-        let silence = &*self.delivery.silence();
-        for session in self.store.lease.sessions() {
-            let is_silent = cx.is_silent(silence, session.instance);
-            let is_reached = !is_silent && cx.has_been_active_since(session.instance, deletion.began);
-            if !is_reached && session.lease <= LEASE_MAX && cx.obeys(Rule::DeletesAwaitUnreachedHolders) {
-                deletion.unreached.push(session.id);
-            }
-        }
+    /// Keeps only those members as reached that have acknowledged the terminate that has just ended.
+    pub(super) fn note_reached(&mut self, cx: &Context, deletion: &mut Deletion) {
+        let began = deletion.began;
+        let reached = deletion.reached.get_or_insert_with(|| cx.membership().active().keys().copied().collect());
+        reached.retain(|member| {
+            let is_silent = cx.is_silent(self.delivery.silence(), *member);
+            !is_silent && !self.delivery.has_passed_over(*member, began) && cx.has_been_active_since(*member, began)
+        });
     }
 
-    /// Answers a delete that has taken all its steps, or lets it wait for the child's lock.
+    /// Lets a delete that has taken all its steps wait for the child's lock. Its holder may be a node that this one has not heard of yet,
+    /// so the lock is read even if all members were reached.
     pub(super) fn end_delete(&mut self, cx: &mut Context, request: RequestId, deletion: Deletion) {
-        if deletion.unreached.is_empty() {
+        if cx.lacks(Rule::DeletesAwaitUnreachedHolders) {
             self.state.commands.answer(cx, request, Reply::Terminated(Ok(())));
-        } else {
-            let wait = LockWait { request, deletion, since: cx.now(), next_read: cx.now() };
-            self.state.lock_waits.unread.push_back(wait);
+            return;
         }
+        let wait = LockWait { request, deletion, since: cx.now(), next_read: cx.now() };
+        self.state.lock_waits.unread.push_back(wait);
+    }
+
+    /// Returns why a delete has to wait for the session that holds the child's lock.
+    fn objection_of(&self, holder: u64, deletion: &Deletion) -> Option<StoreError> {
+        let lease = &self.store.lease;
+        let Some(session) = lease.peer(holder) else {
+            // The last renewal lacks the sessions that have expired, but also those that were opened after it.
+            let may_be_new = lease.id() != Some(holder) && !lease.has_renewed_since(deletion.began);
+            return may_be_new.then_some(StoreError::Timeout);
+        };
+        let is_reached = deletion.reached.iter().flatten().any(|member| *member == session.instance);
+        (!is_reached && session.lease <= LEASE_MAX).then(|| StoreError::LockHeld(session.name.clone()))
     }
 
     pub(super) fn handle_holders(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
@@ -109,13 +120,8 @@ impl Durability<'_> {
         };
 
         for (wait, holder) in sent.into_iter().zip(holders) {
-            let unreached = holder.filter(|holder| wait.deletion.unreached.contains(holder));
-            // A session that has expired is no longer among those of the last renewal.
-            match unreached.and_then(|holder| self.store.lease.peer(holder)) {
-                Some(session) => {
-                    let error = StoreError::LockHeld(session.name.clone());
-                    self.wait_longer(cx, wait, error);
-                }
+            match holder.and_then(|holder| self.objection_of(holder, &wait.deletion)) {
+                Some(error) => self.wait_longer(cx, wait, error),
                 None => self.state.commands.answer(cx, wait.request, Reply::Terminated(Ok(()))),
             }
         }

@@ -307,11 +307,13 @@ impl Runner<'_> {
     /// Stops a run that another member may have taken over, because this node was declared down at some time after `since`.
     ///
     /// Temporary children stay, because no member starts them a second time. So do children for which no other member is eligible. A
-    /// member that had declined a child may have withdrawn that meanwhile.
+    /// member that had declined a child may have withdrawn that meanwhile, and one that was settling may have settled.
     pub(crate) fn stop_taken_over(&mut self, cx: &mut Context, key: &ChildKey, id: RunId, since: Time) {
         let Some(run) = self.table.run_mut(key).filter(|run| run.id() == id) else { return };
         let is_stale = run.phase() != Phase::Stopping && run.spec().restart != Restart::Temporary;
-        if !is_stale || self.roster.eligible_others(run.spec()).next().is_none() {
+        let may_run_elsewhere =
+            self.roster.eligible_others(run.spec()).next().is_some() || self.roster.is_any_settling();
+        if !is_stale || !may_run_elsewhere {
             return;
         }
         // The run can't have had a duplicate before it began.

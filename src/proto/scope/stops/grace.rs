@@ -13,7 +13,7 @@ use super::{Due, Purpose, Stops, StopsState, Wait};
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
-use crate::proto::{Output, Rule, RunId, Time, Wakeup, Workload};
+use crate::proto::{Output, Progress, Rule, RunId, Time, Wakeup, Workload};
 
 /// The interval at which the grace periods are checked. One timer serves all of them.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -28,6 +28,8 @@ pub(super) struct Work {
     /// The runs that have work, and the ones among them whose work is [active](Workload::Active).
     with_work: OrdSet<RunId>,
     active: OrdSet<RunId>,
+    /// The runs that are in an [attempt](Progress::Began).
+    pub(super) attempting: OrdSet<RunId>,
     has_timer: bool,
 }
 
@@ -57,9 +59,22 @@ impl StopsState {
         }
     }
 
+    /// Records whether a run is in an attempt. Returns whether one has ended.
+    pub(crate) fn note_progress(&mut self, run: RunId, progress: &Progress) -> bool {
+        match progress {
+            Progress::Began => {
+                self.work.attempting.insert(run);
+                false
+            }
+            Progress::Made | Progress::Failed(_) => self.work.attempting.remove(&run),
+            Progress::Scheduled { .. } | Progress::Unproven => false,
+        }
+    }
+
     /// Forgets the work and the grace period of a run that gets its stop signal, or has ended.
     pub(crate) fn forget_work(&mut self, run: RunId) {
         self.work.periods.remove(&run);
+        self.work.attempting.remove(&run);
         self.set_workload(run, Workload::None);
         self.apply(run, Input::GraceCancelled);
     }

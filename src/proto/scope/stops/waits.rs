@@ -33,6 +33,8 @@ pub(crate) enum Wait {
     Ask,
     /// The loads and saves of the owner fail, so the next run could not load.
     OwnersStore,
+    /// The run is in an attempt, such as the tick of a periodic job, and its node stays. The next run would begin that attempt again.
+    Attempt,
     /// The run has a grace period, and has not reported the end of its work. The next run would repeat that work.
     Work,
     /// Too many other stops are saving. The child would be down while its save waits behind theirs.
@@ -59,6 +61,7 @@ impl Wait {
             Wait::Stage => "its stage of the leave",
             Wait::Ask => "its new owner to ask for it",
             Wait::OwnersStore => "the loads and saves of its new owner to work",
+            Wait::Attempt => "its running attempt to end",
             Wait::Work => "its tasks to end",
             Wait::OtherSaves => "the saves of other children that are stopping",
             Wait::Store => "the store to confirm that it takes saves",
@@ -81,11 +84,11 @@ impl Purpose {
     ///
     /// What takes long comes first. A turn to save is good for milliseconds, and would be wasted on a run that still has work.
     pub(super) fn waits(self) -> &'static [Wait] {
-        use Wait::{Ask, Link, OtherSaves, OwnersStore, Record, Stage, Store, Work};
+        use Wait::{Ask, Attempt, Link, OtherSaves, OwnersStore, Record, Stage, Store, Work};
         match self {
             // A run with work is neither idle nor unused.
             Purpose::Idle(_) | Purpose::Unused => &[OtherSaves, Store],
-            Purpose::Move(_) => &[Record, Stage, Ask, OwnersStore, Work, OtherSaves, Store, Link],
+            Purpose::Move(_) => &[Record, Stage, Ask, OwnersStore, Attempt, Work, OtherSaves, Store, Link],
             Purpose::Leave => &[Work, OtherSaves, Store],
         }
     }
@@ -159,6 +162,11 @@ impl Waits<'_> {
             Wait::Stage => self.awaits_stage(cx, key),
             Wait::Ask => run.asker().is_none(),
             Wait::OwnersStore => self.owner_cannot_load(cx, key, run),
+            Wait::Attempt => {
+                self.state.work.attempting.contains(&run.id())
+                    && !cx.is_draining()
+                    && cx.obeys(Rule::MovesAwaitAttempts)
+            }
             Wait::Work => self.grace_period(cx, run).is_some() && !matches!(stop(), Some(Stop::Finished { .. })),
             Wait::OtherSaves | Wait::Store => {
                 self.needs_turn(cx, run, purpose) && self.wait_for_turn(cx, run.id(), purpose) == Some(wait)

@@ -408,6 +408,11 @@ impl Lease {
         self.peers.values().filter(|peer| peer.session.instance == instance).filter_map(|peer| peer.renewed).max()
     }
 
+    /// Whether the other sessions are known from a request that was sent at this time or later.
+    pub(crate) fn has_renewed_since(&self, time: Time) -> bool {
+        self.renewed >= time
+    }
+
     pub(crate) fn peer(&self, id: u64) -> Option<&Session> {
         self.peers.get(&id).map(|peer| &peer.session)
     }

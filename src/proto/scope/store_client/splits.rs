@@ -52,6 +52,11 @@ impl Splits {
         }
     }
 
+    /// Notes that a member has appeared that has been running apart from this node.
+    pub(crate) fn note_reunion(&mut self, now: Time) {
+        self.over_at = Some(now + self.lease);
+    }
+
     /// Notes that other members had declared this node down. They have probably taken its children over, so a pass is due at once.
     pub(crate) fn note_rejoin(&mut self, now: Time) {
         self.has_rejoined = true;

@@ -79,6 +79,17 @@ subject! {
     /// - Profile: `singletons`
     StalledChildrenMove,
 
+    /// A child that is in an attempt, such as the tick of a periodic job, moves only when that has ended, unless its node leaves.
+    ///
+    /// Without it: Each replica that joins aborts long ticks, so under an autoscaler some never finish.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/stops/waits.rs` `holds`
+    /// - Test: `sim/tests/rules/moves/singletons.rs` `a_join_waits_for_the_end_of_an_attempt_and_a_leave_does_not`
+    /// - Profile: `singletons`
+    /// - Unnoticed in random runs: their children report no beginning of an attempt
+    MovesAwaitAttempts,
+
     /// A node of a new version keeps declining the children that it can't test itself with, for as long as an older version runs them.
     ///
     /// Without it: A rolling update that an exclusive child has halted goes on after some minutes, until no node can run that child.

@@ -387,7 +387,7 @@ subject! {
     /// Without it: An exclusive child on a node that is cut off answers from its state after the delete has returned.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/durability/lock_waits.rs` `note_unreached`
+    /// - Code: `src/proto/scope/durability/lock_waits.rs` `note_reached`
     /// - Scenario: `sim/regressions/store-exclusive-child-is-deleted-beyond-a-partition.toml`
     /// - Invariant: `deletes-stop-exclusive-runs`
     /// - Profile: `on-demand`

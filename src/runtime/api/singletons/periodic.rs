@@ -1,185 +1,199 @@
-//! The singleton that calls a closure for each tick of a schedule. `ticks` decides which tick runs, and this file keeps that state safe.
+//! Periodic jobs: singletons that call a closure for each tick of a schedule. This file declares them.
+//!
+//! | file | subject |
+//! |---|---|
+//! | `schedule`, `cron` | when ticks are due |
+//! | `ticks` | the progress of a job, and what runs next |
+//! | `keeper` | saving and handing over that progress |
+//! | `run` | one run of a job |
+//! | `watcher` | the store's clock, and the jobs that run nowhere |
 
+#[cfg(feature = "cron")]
+mod cron;
+mod keeper;
+mod run;
+mod schedule;
+mod ticks;
+mod watcher;
+
+use std::any::TypeId;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use tokio::task::coop::consume_budget;
-use tracing::warn;
+use tokio::sync::watch;
 
-use super::panics::caught;
-use super::schedule::Schedule;
-use super::ticks::{Step, Ticks};
-use crate::admin::PeriodicStatus;
-use crate::error::{BoxError, LoadError, SaveError};
-use crate::logging::{Escaped, target};
-use crate::proto::{ChildEvent, Progress};
+pub use self::schedule::Schedule;
+use self::watcher::Watcher;
+use super::ChildOptions;
+use crate::error::BoxError;
+use crate::proto::ScopeId;
+use crate::proto::base::ordered::OrdMap;
+use crate::runtime::api::scope_builder::ScopeBuilder;
 use crate::runtime::child::context::ChildContext;
-use crate::runtime::child::monitoring::handler_monitor::with_sources;
-use crate::runtime::child::runs::shortened;
-use crate::runtime::child::state::reserved::ReservedState;
-use crate::runtime::sync::BoxCall;
-
-/// The longest sleep, so that the job notices when the wall clock is set, and repeats a save that has failed.
-const SLEEP_MAX: Duration = Duration::from_secs(5);
+use crate::runtime::child::kinds;
+use crate::runtime::rpc::Dispatcher;
+use crate::runtime::sync::{BoxCall, erased};
+use crate::spec::ChildId;
+use crate::spec::singleton_kinds::{JOBS_KIND, SINGLETON_PREFIX};
+use crate::status::MemberInfo;
 
 /// The service's closure, which gets the time of a tick.
 type Work = dyn Fn(SystemTime, ChildContext) -> BoxCall<Result<(), BoxError>> + Send + Sync;
 
+/// What the runs of a periodic job need.
+struct Job {
+    schedule: Schedule,
+    work: Box<Work>,
+}
+
 /// A periodic job, as the service has declared it.
-pub(super) struct Job {
-    pub(super) schedule: Schedule,
-    pub(super) work: Box<Work>,
-}
-
-/// One run of a job on this node.
-struct JobRun {
-    ctx: ChildContext,
+struct Declaration {
+    name: String,
+    options: ChildOptions,
+    closure: TypeId,
     job: Arc<Job>,
-    state: ReservedState,
-    ticks: Ticks,
-    /// Whether the store has `ticks`, apart from any that were skipped since.
-    is_saved: bool,
-    /// Whether the last save that has ended was a failure of the store.
-    is_store_away: bool,
 }
 
-/// One run of a periodic job.
-pub(super) async fn run(ctx: ChildContext, job: Arc<Job>) -> Result<(), BoxError> {
-    let mut run = JobRun::new(ctx, job).await?;
-    while let Some(tick) = run.next_tick().await? {
-        run.attempt(tick).await?;
-    }
-    Ok(())
-}
+/// The periodic jobs of a scope that has not been joined yet.
+#[derive(Default)]
+pub(in crate::runtime::api) struct DeclaredJobs(Vec<Declaration>);
 
-impl JobRun {
-    async fn new(ctx: ChildContext, job: Arc<Job>) -> Result<Self, BoxError> {
-        ctx.send_event(ChildEvent::Progress(Progress::Scheduled { has_retries: job.schedule.retries > 0 }));
-        let state = ctx.reserve_state();
-        let handed_over: Option<Ticks> = state.inherited();
-        // A run that fails to load must pass on what it was given.
-        state.hand_over(handed_over.as_ref())?;
-        let saved = match state.load::<Ticks>().await {
-            Err(LoadError::NoStore) => None,
-            Err(LoadError::Deserialize { .. } | LoadError::NewerVersion { .. }) => {
-                return Err(
-                    "its id has the saved state of another child: use haulout state delete, or rename the job".into()
-                );
+impl DeclaredJobs {
+    fn by_id(&self) -> OrdMap<ChildId, Arc<Job>> {
+        // An invalid name fails the join.
+        self.0
+            .iter()
+            .filter_map(|declared| Some((declared.name.as_str().try_into().ok()?, declared.job.clone())))
+            .collect()
+    }
+
+    /// Adds the kinds and the start-up children of the jobs to their scope.
+    ///
+    /// Each job has a kind of its own, so that only the nodes which declare it own it, and a rollout judges it alone. But all kinds must fit
+    /// into the record of a member. If they do not, the jobs share one kind, and a node declines a job that it does not have.
+    pub(in crate::runtime::api) fn add_to(&self, mut scope: ScopeBuilder) -> ScopeBuilder {
+        let own_kinds = Vec::from_iter(self.0.iter().map(|declared| format!("{SINGLETON_PREFIX}{}", declared.name)));
+        if self.0.is_empty() || scope.has_room_for_kinds(&own_kinds) {
+            for (Declaration { name, options, closure, job }, kind) in self.0.iter().zip(own_kinds) {
+                let job = job.clone();
+                let runner = kinds::closure(move |ctx, _| run::run(ctx, job.clone()));
+                scope = scope.declare(name, &kind, options).register_as(*closure, &kind, runner);
             }
-            saved => saved?,
-        };
-
-        let mut ticks = match Ticks::later(saved.clone(), handed_over) {
-            Some(ticks) => ticks,
-            None => Ticks::new(&job.schedule, ctx.now())?,
-        };
-        ticks.adopt(&job.schedule, ctx.now())?;
-        if ticks.awaits_retry() {
-            // Until the retry has succeeded, this run must not count as proof that the job works on this node.
-            ctx.send_event(ChildEvent::Progress(Progress::Unproven));
+            return scope;
         }
 
-        let is_saved = saved.as_ref() == Some(&ticks);
-        let mut run = JobRun { ctx, job, state, ticks, is_saved, is_store_away: false };
-        run.keep().await?;
-        Ok(run)
-    }
-
-    /// Waits until a tick should be attempted. Returns `None` after the stop signal.
-    async fn next_tick(&mut self) -> Result<Option<SystemTime>, BoxError> {
-        loop {
-            // A job that is far behind, and whose closure never waits, would otherwise block its thread.
-            consume_budget().await;
-            if self.ctx.is_stopping() {
-                return Ok(None);
-            }
-            let now = self.ctx.now();
-            let until = match self.ticks.step(&self.job.schedule, now)? {
-                Step::Run(tick) => return Ok(Some(tick)),
-                Step::Skipped => continue,
-                Step::WaitUntil(until) => until,
-            };
-
-            let left = until.map_or(SLEEP_MAX, |until| until.duration_since(now).unwrap_or_default());
-            _ = self.ctx.dispatcher().timers.timeout(left.min(SLEEP_MAX), self.ctx.stopping()).await;
-            if self.is_store_away {
-                self.keep().await?;
-            }
+        for Declaration { name, options, .. } in &self.0 {
+            scope = scope.declare(name, JOBS_KIND, options);
         }
+        let jobs = self.by_id();
+        let find = move |id: &ChildId| jobs.get(id).cloned().ok_or("this node does not declare that periodic job");
+        scope.register::<Job>(JOBS_KIND, kinds::by_id(find, run::run))
     }
 
-    async fn attempt(&mut self, tick: SystemTime) -> Result<(), BoxError> {
-        self.publish(Some(self.ticks.status(true)));
-        let work = async { (self.job.work)(tick, self.ctx.clone()).await.map_err(|error| with_sources(&*error)) };
-        let result = caught(work).await;
-
-        let (advanced, progress) = match result {
-            Ok(()) => (self.ticks.finish(&self.job.schedule, tick), Progress::Made),
-            // The closure has given up because of the stop signal, so the tick is left to the next run, as if it had been aborted.
-            Err(_) if self.ctx.is_stopping() => return Ok(()),
-            Err(error) => {
-                let error = shortened(&error);
-                (self.fail(tick, &error), Progress::Failed(error))
-            }
-        };
-        // The end of the tick is saved even if the schedule has failed, or every restart would run that tick again.
-        self.is_saved = false;
-        self.keep().await?;
-        self.ctx.send_event(ChildEvent::Progress(progress));
-        Ok(advanced?)
-    }
-
-    fn fail(&mut self, tick: SystemTime, error: &Arc<str>) -> Result<(), &'static str> {
-        let attempt = self.ticks.fail(&self.job.schedule, tick, self.ctx.now(), error.clone())?;
-        let job = Escaped(self.ctx.id());
-        let error = Escaped(error);
-        warn!(target: target::SCOPE, %job, attempt, %error, "a tick of a periodic job has failed; see the error");
-        Ok(())
-    }
-
-    /// Makes the state available to operators and to the next run. What is not in the store is handed over.
-    async fn keep(&mut self) -> Result<(), BoxError> {
-        self.publish(Some(self.ticks.status(false)));
-        if !self.is_saved {
-            self.state.hand_over(Some(&self.ticks))?;
-            self.is_saved = self.save().await?;
+    /// Enters the jobs into the node's table. That must come before the join, because their runs report to that table.
+    pub(in crate::runtime::api) fn announce(&self, dispatcher: &Dispatcher, scope: ScopeId) {
+        if self.0.is_empty() {
+            return;
         }
-        if !self.is_saved {
-            return Ok(());
-        }
-        // A state that is handed over is reported as lost when the last node leaves, which would be false now.
-        Ok(self.state.hand_over(None::<&Ticks>)?)
+        let schedules =
+            Vec::from_iter(self.by_id().into_iter().map(|(id, job)| (id, job.schedule.description.clone())));
+        dispatcher.tell_loop(move |access| access.declare_jobs(scope, schedules));
     }
 
-    /// Returns whether the store has the state.
-    async fn save(&mut self) -> Result<bool, SaveError> {
-        let save = self.state.save(&self.ticks);
-        // A save fails only after the length of the lease. Once one has failed, no further tick should have to wait for that.
-        let result = if self.is_store_away {
-            let time_left = self.ticks.time_left(self.ctx.now());
-            let Ok(result) = self.ctx.dispatcher().timers.timeout(time_left, save).await else { return Ok(false) };
-            result
-        } else {
-            save.await
-        };
-        self.is_store_away = matches!(result, Err(SaveError::Store { .. }));
-        match result {
-            Ok(()) => Ok(true),
-            // A job that is not exclusive goes on while the database is away. An exclusive one is stopped by its lease.
-            Err(SaveError::NoStore | SaveError::Store { .. }) => Ok(false),
-            Err(error) => Err(error),
+    /// Starts the task that watches the jobs of a scope which has been joined.
+    pub(in crate::runtime::api) fn watch(
+        &self,
+        dispatcher: &Arc<Dispatcher>,
+        scope: ScopeId,
+        has_messages: bool,
+        members: watch::Receiver<Vec<MemberInfo>>,
+    ) {
+        if !self.0.is_empty() {
+            let watcher = Watcher { dispatcher: dispatcher.clone(), scope, jobs: self.by_id(), has_messages };
+            dispatcher.user.spawn(erased(watcher.run(members)));
         }
-    }
-
-    fn publish(&self, status: Option<PeriodicStatus>) {
-        let scope = self.ctx.scope_id();
-        let id = self.ctx.id().clone();
-        self.ctx.dispatcher().tell_loop(move |access| access.note_periodic(scope, id, status));
     }
 }
 
-impl Drop for JobRun {
-    fn drop(&mut self) {
-        self.publish(None);
+/// # Periodic jobs
+impl ScopeBuilder {
+    /// Calls a closure on one node for each tick of a schedule. The closure gets the time of that tick. See
+    /// [`manual::schedules`](crate::manual::schedules).
+    ///
+    /// The job is a [`singleton`](Self::singleton) with the id `NAME`. The closure is first called at the first tick, not when the job
+    /// starts, and ticks never overlap. If several ticks are due, only the latest tick runs, unless the schedule
+    /// [catches up](Schedule::catch_up). A tick that fails or panics is [retried](Schedule::retries), and the status reports the error
+    /// until a tick succeeds. The status also names a job whose tick has not finished when the next one falls due.
+    ///
+    /// haulout keeps the job's progress as the child's state. So the closure can't [save](ChildContext::save) or hand over a state of its
+    /// own.
+    ///
+    /// # Crashes
+    /// With a [store](Self::store), each tick runs at least once, unless a later tick is already due. A tick never runs again after its
+    /// completion has been saved. A tick that was running in three crashes is given up. This costs two saves for each attempt, and each
+    /// node reads the store's clock every 5 s, because the jobs follow that clock.
+    ///
+    /// Without a store, a job that moves tells its new node which tick is next. A crash loses the tick that was running, and the ticks that
+    /// become due during the failover.
+    ///
+    /// # Stopping
+    /// A job moves to a node that has joined only between its attempts. When the job gets its stop signal, for example because its node
+    /// leaves, a running tick has 5 s to finish. After that, the tick is aborted and runs again on the next node. To allow more time, use
+    /// [`periodic_with`](Self::periodic_with).
+    ///
+    /// A tick also runs again if its closure has seen the stop signal, whatever the closure returns. Taking the cancellation token counts
+    /// as seeing a signal that comes later.
+    ///
+    /// # Errors
+    /// [`join`](Self::join) fails in the same cases as for [`singleton`](Self::singleton).
+    ///
+    /// # Example
+    /// ```no_run
+    /// # use std::time::{Duration, SystemTime};
+    /// use haulout::singletons::Schedule;
+    ///
+    /// async fn report(tick: SystemTime) -> Result<(), haulout::BoxError> {
+    ///     println!("the report for {tick:?}");
+    ///     Ok(())
+    /// }
+    ///
+    /// # fn example(scope: haulout::ScopeBuilder) {
+    /// let scope = scope.periodic("report", Schedule::every(Duration::from_secs(60)), |tick, _ctx| report(tick));
+    /// # }
+    /// ```
+    #[doc(alias = "cron", alias = "interval", alias = "scheduler")]
+    pub fn periodic<F, Fut>(self, name: &str, schedule: Schedule, run: F) -> Self
+    where
+        F: Fn(SystemTime, ChildContext) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        self.periodic_with(name, schedule, ChildOptions::default(), run)
+    }
+
+    /// Like [`periodic`](Self::periodic), but with options such as the shutdown timeout. [`ChildOptions`] has an example.
+    pub fn periodic_with<F, Fut>(mut self, name: &str, schedule: Schedule, options: ChildOptions, run: F) -> Self
+    where
+        F: Fn(SystemTime, ChildContext) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        let job = Arc::new(Job { schedule, work: Box::new(move |tick, ctx| Box::pin(run(tick, ctx))) });
+        self.jobs_mut().0.push(Declaration { name: name.into(), options, closure: TypeId::of::<F>(), job });
+        self
+    }
+}
+
+/// # Periodic jobs
+impl ChildContext {
+    /// Whether this attempt of a [periodic job](ScopeBuilder::periodic) was requested with [`run_job`](crate::Supervisor::run_job) or
+    /// [`repeat_tick`](crate::Supervisor::repeat_tick). It is `false` for a tick of the schedule, and in other children.
+    ///
+    /// # Example
+    /// ```
+    /// # fn example(ctx: haulout::ChildContext) {
+    /// let title = if ctx.is_manual_run() { "Report on request" } else { "Nightly report" };
+    /// # }
+    /// ```
+    pub fn is_manual_run(&self) -> bool {
+        self.signal().is_manual_run()
     }
 }

@@ -91,8 +91,9 @@ impl ChildContext {
     /// This method costs no database statement. The result is accurate to one round trip to the store. If the store's clock is set forward
     /// or back, the result follows within about a second.
     ///
-    /// If [durable messages](crate::ScopeBuilder::durable_messages) are off, this method returns the time of this machine. It may also
-    /// return the time of this machine until the run has loaded its state.
+    /// This method returns the time of this machine, unless the scope has [durable messages](crate::ScopeBuilder::durable_messages), or a
+    /// store and [periodic jobs](crate::ScopeBuilder::periodic). With only the latter, a change of the store's clock takes up to 5 s to
+    /// show. The method may also return the time of this machine until the run has loaded its state.
     ///
     /// # Example
     /// ```

@@ -249,10 +249,15 @@ pub(crate) fn with_sources(error: &(dyn Error + 'static)) -> String {
 
 /// Cuts the middle out of a long text, because the root cause is at its end.
 pub(crate) fn abridged(text: &str) -> Arc<str> {
-    if text.len() <= TEXT_BYTES_MAX {
+    abridged_to(text, TEXT_BYTES_MAX)
+}
+
+/// Like [`abridged`], with another limit.
+pub(crate) fn abridged_to(text: &str, bytes_max: usize) -> Arc<str> {
+    if text.len() <= bytes_max {
         return text.into();
     }
-    let half = TEXT_BYTES_MAX / 2 - 3;
+    let half = bytes_max / 2 - 3;
     let head = text.floor_char_boundary(half);
     let tail = text.ceil_char_boundary(text.len() - half);
     format!("{} ... {}", &text[..head], &text[tail..]).into()

@@ -16,6 +16,7 @@ use crate::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use crate::proto::store::messages::Changes;
 use crate::proto::store::{SAVED_BYTES_MAX, state_header};
 use crate::runtime::child::context::ChildContext;
+use crate::runtime::child::stop_signal::StopLevel;
 use crate::runtime::codec::{shapes, values};
 
 /// A serialized state, from [`ChildContext::encode`]. Cheap to clone. Two are equal if their bytes are.
@@ -282,7 +283,7 @@ impl ChildContext {
         let mut may_be_saved = false;
         let send = || {
             let deletes = state.is_none();
-            let may_fetch = !self.is_stopping();
+            let may_fetch = self.stop_level() == StopLevel::Run;
             let exchange = store.with_mailbox(|mailbox| match commit {
                 Some(commit) => {
                     let OpenCommit { generation, changes, state_change } = *commit;

@@ -177,11 +177,19 @@ impl Kinds<'_> {
     /// Takes a child back that works on another member.
     fn move_for_test(&mut self, cx: &mut Context, kind: &Kind) {
         let now = cx.now();
-        if self.review_stalled(cx, kind) {
+        // The retry comes first. A decline that was merely withdrawn for a stalled child would never return if that child then worked on
+        // the older version, and the update would go on.
+        let halts_rollout = self.halts_rollout(kind) && cx.obeys(Rule::DeclinesOutlastRollouts);
+        if halts_rollout && self.retry_for_rollout(cx, kind) {
             return;
         }
-        if self.halts_rollout(kind) && cx.obeys(Rule::DeclinesOutlastRollouts) {
-            self.retry_for_rollout(cx, kind);
+        if self.review_stalled(cx, kind, halts_rollout) {
+            return;
+        }
+        if halts_rollout {
+            let tests = &mut self.state.fitness.of(kind).tests;
+            tests.end_in_vain(now);
+            tests.lacks_subject = true;
             return;
         }
         self.withdraw_untestable(cx, kind);

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use super::record::{WORKS_AFTER, never_moves_back};
-use super::witnesses::Witness;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, names_unreadable_state, retry_reason};
 use crate::proto::scope::runner::{Kinds, Runner};
@@ -85,21 +84,18 @@ impl Kinds<'_> {
     }
 
     /// Takes one of the children back whose declines [halt a rollout](Self::halts_rollout), although that interrupts the child.
-    pub(super) fn retry_for_rollout(&mut self, cx: &mut Context, kind: &Kind) {
+    /// Returns `false` if none may move.
+    pub(super) fn retry_for_rollout(&mut self, cx: &mut Context, kind: &Kind) -> bool {
         let now = cx.now();
         let record = self.state.fitness.of(kind);
         let may_move = |key: &&ChildKey| {
             let is_movable = self.table.live(key).is_some_and(|desired| !never_moves_back(&desired.value.spec));
-            let is_working = Witness::find(now, self.table, key).is_some();
-            is_movable && is_working && !record.lacks_retries && cx.obeys(Rule::NewVersionsTryAgain)
+            let is_up = self.table.up_elsewhere(key).is_some();
+            is_movable && is_up && !record.lacks_retries && cx.obeys(Rule::NewVersionsTryAgain)
         };
         let movable = Vec::from_iter(record.declined.iter().filter(may_move).cloned());
         // Each test takes another child, in case one of them fails here for a reason of its own.
-        let Some(key) = movable.get(record.tests.failed as usize % movable.len().max(1)) else {
-            record.tests.end_in_vain(now);
-            record.tests.lacks_subject = true;
-            return;
-        };
+        let Some(key) = movable.get(record.tests.failed as usize % movable.len().max(1)) else { return false };
 
         let decline = self.table.claim(key, self.table.me()).and_then(|claim| claim.value.claim());
         record.tests.begin(now, key);
@@ -107,5 +103,6 @@ impl Kinds<'_> {
         record.cases.remove(key);
         self.withdraw_decline(cx, key);
         self.table.mark(key);
+        true
     }
 }

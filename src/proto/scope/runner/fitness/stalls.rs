@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use super::record::{Attribution, FAILURES_MAX};
 use crate::proto::context::Context;
-use crate::proto::crdt::ChildKey;
+use crate::proto::crdt::{ChildKey, Claim, ClaimWait};
 use crate::proto::scope::runner::{Kinds, Runner};
+use crate::proto::scope::stops::{Due, Purpose};
 use crate::proto::scope::table::{Phase, Stall};
 use crate::proto::{Progress, Rule};
 use crate::spec::Kind;
@@ -22,7 +23,9 @@ impl Runner<'_> {
     pub(in super::super) fn handle_progress(&mut self, cx: &mut Context, key: &ChildKey, progress: Progress) {
         let Some(run) = self.table.run_mut(key).filter(|run| run.phase() == Phase::Running) else { return };
         self.state.fitness.of(&run.spec().kind).reports_progress = true;
+        let has_attempt_ended = self.stops.note_progress(run.id(), &progress);
         match progress {
+            Progress::Began => {}
             Progress::Scheduled { has_retries } => self.state.fitness.of(&run.spec().kind).lacks_retries = !has_retries,
             Progress::Made => {
                 run.end_failures();
@@ -36,6 +39,10 @@ impl Runner<'_> {
                 self.claims().set_stall(cx, key, Some(Stall::Failed(error.clone())));
                 self.give_up_if_failing(cx, key, error);
             }
+        }
+        // The next attempt may begin at once, so a move that has waited can't wait for the next ask.
+        if has_attempt_ended {
+            self.continue_stop(cx, Due { key: key.clone(), purpose: Purpose::Move(cx.now()) });
         }
     }
 
@@ -86,10 +93,13 @@ impl Kinds<'_> {
     /// Takes the place of a test if a child that this node has declined is stalled on another member, and returns whether one is.
     ///
     /// This node may have declined the child in an outage of all nodes, and may be the only one that has recovered. So it withdraws its
-    /// decline after a while, and the other member passes the child on at its next failure.
-    pub(super) fn review_stalled(&mut self, cx: &mut Context, kind: &Kind) -> bool {
+    /// decline after a while, and the other member passes the child on at its next failure. If the decline `halts_rollout`, a run that
+    /// has merely not proved itself yet is no reason for that.
+    pub(super) fn review_stalled(&mut self, cx: &mut Context, kind: &Kind, halts_rollout: bool) -> bool {
         let record = self.state.fitness.of(kind);
-        let is_stalled = |key: &&ChildKey| self.table.foreign_claims(key).any(|(_, claim)| claim.is_stalled());
+        let counts =
+            |claim: &Claim| claim.is_stalled() && (!halts_rollout || claim.wait() != Some(ClaimWait::FirstAttempt));
+        let is_stalled = |key: &&ChildKey| self.table.foreign_claims(key).any(|(_, claim)| counts(claim));
         let stalled: Vec<ChildKey> = record.declined.iter().filter(is_stalled).cloned().collect();
         if stalled.is_empty() {
             return false;

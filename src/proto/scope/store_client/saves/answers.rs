@@ -14,6 +14,7 @@ use super::verification::{self, Slots};
 use super::{Action, DoneCommit, Findings, Pending, Saves};
 use crate::error::{LoadError, SaveError, StoreError};
 use crate::proto::context::Context;
+use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::health::Class;
 use crate::proto::scope::store_client::unexpected;
 use crate::proto::scope::table::Table;
@@ -68,7 +69,7 @@ impl Saves {
         let Some((began, answer)) = lane.channel.finish(cx, result) else {
             let error = lane.channel.error(cx.now());
             for (key, token) in unused_slots {
-                self.unused.entry(key).or_insert(token);
+                self.note_unused(key, token);
             }
             // The store may have committed the batch although the request failed, so its saves are in doubt from now on.
             for pending in batch.into_iter().rev() {
@@ -255,6 +256,12 @@ impl Saves {
         }
     }
 
+    /// Queues an empty slot to be deleted. That needs the slot's present token, which is the highest.
+    fn note_unused(&mut self, key: ChildKey, token: u64) {
+        let queued = self.unused.entry(key).or_insert(token);
+        *queued = token.max(*queued);
+    }
+
     fn repeat_at(&mut self, due: Time, pending: Pending) {
         let position = self.delayed.partition_point(|(other, _)| *other <= due);
         self.delayed.insert(position, (due, pending));
@@ -305,7 +312,7 @@ impl Saves {
         let Some(user) = self.users.get_mut(&run) else {
             // The run has ended meanwhile, and its load has left an empty slot behind.
             if let Loaded::State(token, None) = loaded {
-                self.unused.entry(key).or_insert(token);
+                self.note_unused(key, token);
             }
             return;
         };
@@ -370,7 +377,7 @@ impl Saves {
                 && pending.state().is_none()
                 && let Some(token) = pending.token
             {
-                self.unused.entry(pending.key).or_insert(token);
+                self.note_unused(pending.key, token);
             }
             return;
         };

@@ -1,0 +1,144 @@
+//! Keeps the progress of a periodic job safe: in the store if there is one, and otherwise by handing it to the next run.
+
+use std::time::Duration;
+
+use super::ticks::Ticks;
+use crate::error::{BoxError, LoadError, SaveError};
+use crate::runtime::child::context::ChildContext;
+use crate::runtime::child::state::reserved::ReservedState;
+
+/// How long a job that could go on without the store waits for a load or a save, before an attempt.
+pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(1);
+
+/// The store and the handed-over state of one run. All its futures may be dropped, and their work is then repeated.
+pub(super) struct Keeper {
+    ctx: ChildContext,
+    state: ReservedState,
+    /// Whether the run has loaded, without which it can't save.
+    is_loaded: bool,
+    /// The revision of the progress that the store has.
+    saved: Option<u64>,
+    /// Whether the last load or save has failed or was too slow. Only a job that is not exclusive goes on then.
+    is_store_away: bool,
+}
+
+impl Keeper {
+    /// Returns the progress of the earlier runs too, if there is any.
+    pub(super) async fn open(ctx: ChildContext) -> Result<(Keeper, Option<Ticks>), BoxError> {
+        let state = ctx.reserve_state();
+        let mut ticks: Option<Ticks> = state.inherited();
+        // A run that fails to load must pass on what it was given.
+        state.hand_over(ticks.as_ref())?;
+        let mut keeper = Keeper { ctx: ctx.clone(), state, is_loaded: false, saved: None, is_store_away: false };
+        if !keeper.has_store() {
+            return Ok((keeper, ticks));
+        }
+
+        let saved = if ticks.is_some() && !keeper.is_exclusive() {
+            let load = ctx.dispatcher().timers.timeout(BRIEF_WAIT, keeper.load()).await;
+            keeper.unless_away(load.ok())?
+        } else {
+            keeper.load().await?
+        };
+        ticks = Ticks::later(saved.clone(), ticks);
+        // Two runs may have counted up to the same revision.
+        if ticks != saved {
+            keeper.saved = None;
+        }
+        Ok((keeper, ticks))
+    }
+
+    pub(super) fn has_store(&self) -> bool {
+        self.ctx.store_use().is_some()
+    }
+
+    pub(super) fn is_exclusive(&self) -> bool {
+        self.ctx.store_use().is_some_and(|store| store.is_exclusive())
+    }
+
+    pub(super) fn is_loaded(&self) -> bool {
+        self.is_loaded
+    }
+
+    pub(super) fn is_store_away(&self) -> bool {
+        self.is_store_away
+    }
+
+    /// Whether the store has this progress.
+    pub(super) fn has(&self, ticks: &Ticks) -> bool {
+        self.saved == Some(ticks.revision())
+    }
+
+    /// Whether there is a store, which lacks this progress.
+    pub(super) fn lacks(&self, ticks: &Ticks) -> bool {
+        self.has_store() && !self.has(ticks)
+    }
+
+    async fn load(&mut self) -> Result<Option<Ticks>, BoxError> {
+        let saved = match self.state.load::<Ticks>().await {
+            Err(LoadError::Deserialize { .. } | LoadError::NewerVersion { .. }) => {
+                let id = self.ctx.id();
+                let advice = format!("use haulout delete {id} and then haulout restart {id}, or rename the job");
+                return Err(format!("its id has the saved state of another child: {advice}").into());
+            }
+            saved => saved?,
+        };
+        self.is_loaded = true;
+        self.is_store_away = false;
+        self.saved = saved.as_ref().map(Ticks::revision);
+        Ok(saved)
+    }
+
+    /// Returns the result of a load, except that one which the store has failed, or which has not ended, counts as finding nothing.
+    fn unless_away(&mut self, load: Option<Result<Option<Ticks>, BoxError>>) -> Result<Option<Ticks>, BoxError> {
+        match load {
+            Some(Err(error)) if !matches!(error.downcast_ref(), Some(LoadError::Store(_))) => Err(error),
+            Some(Ok(saved)) => Ok(saved),
+            Some(Err(_)) | None => {
+                self.is_store_away = true;
+                Ok(None)
+            }
+        }
+    }
+
+    /// Makes up for the load of a run that has begun in an outage, and returns what the store has.
+    pub(super) async fn load_late(&mut self, within: Duration) -> Result<Option<Ticks>, BoxError> {
+        let ctx = self.ctx.clone();
+        let load = ctx.dispatcher().timers.timeout(within, self.load()).await;
+        // The revision in the store may be of other progress than that of this run.
+        self.saved = None;
+        self.unless_away(load.ok())
+    }
+
+    /// Saves the progress, unless the store has it or can't take it. A failure of the store is no error: a job that is not exclusive goes
+    /// on, and an exclusive one is stopped by its lease.
+    pub(super) async fn save(&mut self, ticks: &Ticks) -> Result<(), SaveError> {
+        if !self.is_loaded || self.has(ticks) {
+            return Ok(());
+        }
+        let result = self.state.save(ticks).await;
+        self.is_store_away = matches!(result, Err(SaveError::Store { .. }));
+        match result {
+            Ok(()) => self.saved = Some(ticks.revision()),
+            Err(SaveError::Store { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Like [`save`](Self::save), but gives up after a time. The save itself goes on.
+    pub(super) async fn save_within(&mut self, ticks: &Ticks, within: Duration) -> Result<(), SaveError> {
+        let ctx = self.ctx.clone();
+        let Ok(result) = ctx.dispatcher().timers.timeout(within, self.save(ticks)).await else {
+            self.is_store_away |= !self.is_exclusive();
+            return Ok(());
+        };
+        result
+    }
+
+    /// Sets what the next run inherits.
+    pub(super) fn hand_over(&self, ticks: Option<&Ticks>) {
+        // Progress consists of times, numbers and texts, which always encode.
+        _ = self.state.hand_over(ticks);
+    }
+}
