@@ -369,7 +369,7 @@ macro_rules! admin_methods {
             ///
             /// # Errors
             /// The same as for `run_job`. You also get [`AdminError::Refused`] if the tick is still being retried, if it has succeeded
-            /// since, or if it is neither the last failed tick nor in the job's latest attempts.
+            /// since, or if it is not among the last 20 ticks that have failed.
             ///
             /// # Example
             /// ```no_run
@@ -398,7 +398,7 @@ macro_rules! admin_methods {
             /// # Errors
             /// - [`AdminError::NotFound`] if no member declares such a job.
             /// - [`AdminError::Unanswered`] if a member that may have the attempt is silent or has an older haulout. You also get this error
-            ///   if the closure blocks its thread. It is then aborted when it next yields.
+            ///   if the closure blocks its thread. The attempt may then still be aborted.
             ///
             /// # Example
             /// ```no_run

@@ -56,6 +56,8 @@ struct DeclaredJob {
     progress: Option<(JobProgress, Source)>,
     /// Whether the job ran nowhere at the last review.
     was_absent: bool,
+    /// Whether the store has been asked since the job last ran.
+    is_read: bool,
 }
 
 /// Where a job is, as far as this node knows.
@@ -71,8 +73,8 @@ enum Place {
 /// A job that runs nowhere, and whose progress this node should find out.
 pub(crate) struct AbsentJob {
     pub(crate) id: ChildId,
-    /// Whether that has lasted for longer than a move, so that it is worth reading the store.
-    pub(crate) has_lasted: bool,
+    /// Whether that has lasted for longer than a move, and the store has not been asked.
+    pub(crate) needs_read: bool,
     /// Whether its ticks fall due, and this node knows none of them.
     pub(crate) lacks_ticks: bool,
 }
@@ -94,7 +96,8 @@ pub(crate) struct JobTable {
 impl JobTable {
     /// Takes the ids of the jobs, each with the text of its schedule.
     pub(crate) fn new(jobs: Vec<(ChildId, Arc<str>)>) -> Self {
-        let declared = |(id, schedule)| (id, DeclaredJob { schedule, progress: None, was_absent: false });
+        let declared =
+            |(id, schedule)| (id, DeclaredJob { schedule, progress: None, was_absent: false, is_read: false });
         JobTable { jobs: jobs.into_iter().map(declared).collect() }
     }
 
@@ -112,11 +115,13 @@ impl JobTable {
         };
         if is_accepted {
             job.progress = Some((progress, source));
-        } else if matches!(source, Source::Store)
-            && let Some((_, known @ Source::Memory)) = &mut job.progress
-        {
-            // The store has nothing later, so it need not be read again.
-            *known = Source::Store;
+        }
+    }
+
+    /// Notes that the store has answered for a job, whether or not it has a state.
+    pub(crate) fn note_read(&mut self, id: &ChildId) {
+        if let Some(job) = self.jobs.get_mut(id) {
+            job.is_read = true;
         }
     }
 
@@ -128,7 +133,7 @@ impl JobTable {
         }
     }
 
-    /// Forgets the progress of the jobs that run on other nodes, and returns those that run nowhere and were not read from the store.
+    /// Forgets the progress of the jobs that run on other nodes, and returns those that run nowhere and lack something.
     pub(crate) fn review(&mut self, facts: JobFacts<'_>) -> Vec<AbsentJob> {
         let mut absent = Vec::new();
         for (id, job) in self.jobs.iter_mut() {
@@ -143,9 +148,11 @@ impl JobTable {
             if is_outdated {
                 job.progress = None;
             }
-            if is_absent && !matches!(job.progress, Some((_, Source::Store))) {
-                let lacks_ticks = job.progress.is_none() && !matches!(place, Place::Suspended);
-                absent.push(AbsentJob { id: id.clone(), has_lasted, lacks_ticks });
+            job.is_read &= is_absent;
+            let needs_read = has_lasted && !job.is_read;
+            let lacks_ticks = job.progress.is_none() && !matches!(place, Place::Suspended);
+            if is_absent && (needs_read || lacks_ticks) {
+                absent.push(AbsentJob { id: id.clone(), needs_read, lacks_ticks });
             }
         }
         absent

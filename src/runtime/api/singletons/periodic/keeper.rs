@@ -4,11 +4,15 @@ use std::time::Duration;
 
 use super::ticks::Ticks;
 use crate::error::{BoxError, LoadError, SaveError};
+use crate::proto::Time;
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::state::reserved::ReservedState;
 
 /// How long a job that could go on without the store waits for a load or a save, before an attempt.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(1);
+/// A run that has yet to load gives the store at least this long at that interval, even if a tick is due.
+const LATE_LOAD_WAIT: Duration = Duration::from_millis(250);
+const LATE_LOAD_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The store and the handed-over state of one run. All its futures may be dropped, and their work is then repeated.
 pub(super) struct Keeper {
@@ -20,6 +24,8 @@ pub(super) struct Keeper {
     saved: Option<u64>,
     /// Whether the last load or save has failed or was too slow. Only a job that is not exclusive goes on then.
     is_store_away: bool,
+    /// When a late load may next delay a tick.
+    next_late_load: Time,
 }
 
 impl Keeper {
@@ -29,7 +35,14 @@ impl Keeper {
         let mut ticks: Option<Ticks> = state.inherited();
         // A run that fails to load must pass on what it was given.
         state.hand_over(ticks.as_ref())?;
-        let mut keeper = Keeper { ctx: ctx.clone(), state, is_loaded: false, saved: None, is_store_away: false };
+        let mut keeper = Keeper {
+            ctx: ctx.clone(),
+            state,
+            is_loaded: false,
+            saved: None,
+            is_store_away: false,
+            next_late_load: Time::ZERO,
+        };
         if !keeper.has_store() {
             return Ok((keeper, ticks));
         }
@@ -102,8 +115,12 @@ impl Keeper {
     }
 
     /// Makes up for the load of a run that has begun in an outage, and returns what the store has.
-    pub(super) async fn load_late(&mut self, within: Duration) -> Result<Option<Ticks>, BoxError> {
+    pub(super) async fn load_late(&mut self, mut within: Duration) -> Result<Option<Ticks>, BoxError> {
         let ctx = self.ctx.clone();
+        if ctx.monotonic_now() >= self.next_late_load {
+            self.next_late_load = ctx.monotonic_now() + LATE_LOAD_INTERVAL;
+            within = within.max(LATE_LOAD_WAIT);
+        }
         let load = ctx.dispatcher().timers.timeout(within, self.load()).await;
         // The revision in the store may be of other progress than that of this run.
         self.saved = None;

@@ -149,6 +149,10 @@ impl JobRun {
             if is_stopping(&self.ctx) {
                 return Ok(None);
             }
+            // An abort that has waited was meant for the last attempt, and must not hit the next.
+            while let Ok(order) = self.orders.try_recv() {
+                self.take_order(order);
+            }
             let now = self.ctx.now();
             let left = match self.ticks.step(&self.job.schedule, now)? {
                 Step::Skipped => continue,
@@ -160,6 +164,8 @@ impl JobRun {
                 }
             };
 
+            // A request that has changed nothing needs no save.
+            self.confirm_orders();
             let order = tokio::select! {
                 biased;
                 () = self.ctx.signal().stopping() => continue,
@@ -194,6 +200,7 @@ impl JobRun {
         // attempt also begins if the store is slow or away.
         let wait = if self.keeper.is_store_away() { Duration::ZERO } else { BRIEF_WAIT };
         self.keeper.save_within(&self.ticks, wait).await?;
+        self.confirm_orders();
 
         let began = self.ctx.monotonic_now();
         let ending = if is_stopping(&self.ctx) { Ending::Interruption } else { self.supervise(due).await };
@@ -223,7 +230,7 @@ impl JobRun {
     async fn supervise(&mut self, due: Due) -> Ending {
         self.ctx.signal().set_manual_run(due.is_manual);
         let mut work = pin!(call(self.job.clone(), self.ctx.clone(), due.tick));
-        let mut wants_save = self.keeper.lacks(&self.ticks);
+        let mut wants_save = self.keeper.is_store_away() || !self.unconfirmed.is_empty();
         loop {
             tokio::select! {
                 biased;
@@ -236,7 +243,8 @@ impl JobRun {
                     wants_save = true;
                 }
                 Some(order) = self.orders.recv() => {
-                    if order.change == JobChange::Abort {
+                    // A closure that blocks its thread delays an abort, whose caller may have given up since.
+                    if order.change == JobChange::Abort && !order.receipt.is_closed() {
                         _ = order.receipt.send(Ok(Ordered::Done));
                         return Ending::Failure(AttemptOutcome::Aborted, "it was aborted on request".into());
                     }

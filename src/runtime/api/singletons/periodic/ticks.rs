@@ -21,7 +21,7 @@ const RETRY_FACTOR: u32 = 4;
 const RETRY_MAX: Duration = Duration::from_secs(300);
 /// A tick that was running in this many crashes is given up, because it probably causes them.
 const CRASHES_MAX: u32 = 3;
-/// How many attempts the history has, and how many requested runs may wait. Both are in every save.
+/// How many attempts and failed ticks are remembered, and how many requested runs may wait. All are in every save.
 const ATTEMPTS_MAX: usize = 20;
 const REQUESTS_MAX: usize = 20;
 
@@ -72,11 +72,16 @@ pub(super) struct Ticks {
     /// Whether the running attempt has had the stop signal.
     #[serde(default)]
     is_stopping: bool,
+    /// The latest ticks that have failed and have not succeeded since, which an operator may repeat.
+    #[serde(default)]
+    failed_ticks: Vec<SystemTime>,
+    /// The last `twin` whose work a tick of the old schedule has done. `done_until` has then advanced to it, even if it is in the future.
+    #[serde(default)]
+    covered_tick: Option<SystemTime>,
 
-    /// Whether `next_tick` is from another schedule. It then counts as one with the first tick of the present schedule that follows it, if
-    /// that falls due before it has finished.
+    /// If `next_tick` is from an old schedule, the tick of the present schedule that stands for the same work. Only one of the two runs.
     #[serde(skip)]
-    is_carried: bool,
+    twin: Option<SystemTime>,
 }
 
 /// The last attempt that has failed.
@@ -137,6 +142,17 @@ fn retry_time(failed_at: SystemTime, attempts: u32) -> SystemTime {
     failed_at.checked_add(delay).unwrap_or(failed_at)
 }
 
+fn distance(one: SystemTime, other: SystemTime) -> Duration {
+    one.duration_since(other).unwrap_or_else(|error| error.duration())
+}
+
+/// Returns the first tick after a time, if it follows that time by less than half of the schedule's period.
+fn twin_of(schedule: &Schedule, time: SystemTime) -> Result<Option<SystemTime>, Invalid> {
+    let Some(next) = schedule.after(time)? else { return Ok(None) };
+    let is_close = schedule.after(next)?.is_some_and(|later| distance(time, next) < distance(next, later) / 2);
+    Ok(is_close.then_some(next))
+}
+
 impl Request {
     fn new(tick: SystemTime, is_manual: bool, is_scheduled: bool) -> Self {
         Request { tick, is_manual, is_scheduled, has_begun: false, failed_attempts: 0, crashes: 0, retry_at: None }
@@ -167,7 +183,9 @@ impl Ticks {
             request_failure: None,
             attempts: Vec::new(),
             is_stopping: false,
-            is_carried: false,
+            failed_ticks: Vec::new(),
+            covered_tick: None,
+            twin: None,
         })
     }
 
@@ -221,22 +239,23 @@ impl Ticks {
     /// Changes to the schedule of this release, if an earlier run had another.
     ///
     /// The change must not cost the work of a tick. So the next tick of the old schedule stays if it is due, and also if the new schedule
-    /// would run that work earlier than now and then later than that tick.
+    /// has moved that tick to a time that has passed.
     pub(super) fn adopt(&mut self, schedule: &Schedule, now: SystemTime) -> Result<(), Invalid> {
         let first = schedule.after(self.done_until)?;
         if first == self.next_tick {
             return Ok(());
         }
-        let has_passed = first.is_some_and(|first| first <= now);
-        if let Some(old) = self.next_tick
-            && (old <= now || has_passed && schedule.after(now)?.is_none_or(|next| next > old))
-        {
-            self.is_carried = true;
-            return Ok(());
+        let passed = first.filter(|first| *first <= now);
+        if let Some(old) = self.next_tick {
+            let is_moved = passed.is_some_and(|first| distance(first, old) < distance(self.done_until, first));
+            if old <= now || is_moved {
+                self.twin = twin_of(schedule, old)?;
+                return Ok(());
+            }
         }
         // Unless it has to, the job does not count from now. A function with a random delay looks changed at every start, and each start
         // would postpone its tick.
-        self.pass(schedule, if has_passed { now } else { self.done_until })
+        self.pass(schedule, if passed.is_some() { now } else { self.done_until })
     }
 
     /// Stops counting the ticks up to now as overdue.
@@ -248,12 +267,14 @@ impl Ticks {
 
 // Deciding what runs.
 impl Ticks {
-    /// Decides what to do now, and passes over a tick that must not run any more. A requested run goes first.
+    /// Decides what to do now, and passes over a tick that must not run any more. Requested runs and due ticks take turns.
     pub(super) fn step(&mut self, schedule: &Schedule, now: SystemTime) -> Result<Step, Invalid> {
         let step = self.step_in_schedule(schedule, now)?;
         let ready = self.requests.iter().find(|request| request.retry_at.is_none_or(|at| at <= now));
+        let was_manual = self.attempts.last().is_some_and(|attempt| attempt.is_manual);
         Ok(match (step, ready) {
             (Step::Skipped, _) => Step::Skipped,
+            (Step::Run(due), _) if was_manual => Step::Run(due),
             (_, Some(request)) => Step::Run(request.due()),
             (Step::WaitUntil(until), None) => {
                 Step::WaitUntil(self.requests.iter().filter_map(|request| request.retry_at).chain(until).min())
@@ -266,7 +287,7 @@ impl Ticks {
         let Some(tick) = self.next_tick.filter(|tick| *tick <= now) else { return Ok(Step::WaitUntil(self.next_tick)) };
         let following = schedule.after(tick)?;
         let is_overtaken = following.is_some_and(|following| following <= now);
-        if is_overtaken && self.is_carried {
+        if is_overtaken && self.twin.is_some() {
             self.pass(schedule, tick)?;
             return Ok(Step::Skipped);
         }
@@ -314,7 +335,7 @@ impl Ticks {
     fn pass(&mut self, schedule: &Schedule, time: SystemTime) -> Result<(), Invalid> {
         self.revision += 1;
         self.crashes = 0;
-        self.is_carried = false;
+        self.twin = None;
         self.done_until = time;
         self.next_tick = None;
         self.next_tick = schedule.after(time)?;
@@ -398,6 +419,7 @@ impl Ticks {
         let tick = due.tick;
         self.succeeded_at = Some(now);
         self.has_failed_last = Some(false);
+        self.failed_ticks.retain(|failed| *failed != tick);
         if let Some(index) = self.request_index(due) {
             let request = self.requests.remove(index);
             if request.is_scheduled {
@@ -407,11 +429,8 @@ impl Ticks {
         }
 
         self.finished_tick = Some(tick);
-        let was_carried = self.is_carried;
-        self.pass(schedule, tick)?;
-        if let Some(same_work) = self.next_tick.filter(|next| was_carried && *next <= now) {
-            self.pass(schedule, same_work)?;
-        }
+        self.covered_tick = self.twin;
+        self.pass(schedule, self.twin.unwrap_or(tick))?;
         let is_late = self.next_tick.is_some_and(|next| next <= now);
         self.late_tick = is_late.then(|| self.late_tick.unwrap_or(tick));
         Ok(())
@@ -428,6 +447,10 @@ impl Ticks {
     ) -> Result<(), Invalid> {
         let tick = due.tick;
         self.has_failed_last = Some(true);
+        if !self.failed_ticks.contains(&tick) {
+            self.failed_ticks.drain(..(self.failed_ticks.len() + 1).saturating_sub(ATTEMPTS_MAX));
+            self.failed_ticks.push(tick);
+        }
         if let Some(index) = self.request_index(due) {
             let request = &mut self.requests[index];
             let attempts = request.failed_attempts.saturating_add(1);
@@ -487,7 +510,7 @@ impl Ticks {
     /// Requests a manual run for a tick that has failed. Operators see whole seconds, so the time need only be in the second of the tick.
     pub(super) fn request_repeat(&mut self, time: SystemTime) -> Result<(), String> {
         let second = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let failed = self.failed_ticks();
+        let failed = self.repeatable_ticks();
         let exact = failed.iter().find(|tick| **tick == time);
         let Some(&tick) = exact.or_else(|| failed.iter().rfind(|tick| second(**tick) == second(time))) else {
             let known = Vec::from_iter(failed.into_iter().map(moment)).join(", ");
@@ -505,13 +528,13 @@ impl Ticks {
         self.add_request(Request::new(tick, true, !is_manual_run))
     }
 
-    /// Returns the ticks that were attempted and have not succeeded, as far as the history has them, the oldest first.
-    fn failed_ticks(&self) -> Vec<SystemTime> {
-        let recorded = self.failure.iter().chain(&self.request_failure).map(|failure| failure.tick);
+    /// Returns the latest ticks that were attempted and have not succeeded, the oldest first.
+    fn repeatable_ticks(&self) -> Vec<SystemTime> {
         let ended = self.attempts.iter().filter(|attempt| attempt.outcome != AttemptOutcome::Running);
         let mut ticks = Vec::from_iter(ended.map(|attempt| attempt.tick));
-        // A failure that is older than the history may have been followed by a success, unless nothing has succeeded since.
-        ticks.extend(recorded.filter(|tick| Some(*tick) > self.finished_tick));
+        ticks.extend(&self.failed_ticks);
+        // A state without a history has only its last failure.
+        ticks.extend(self.failure.as_ref().map(|failure| failure.tick).filter(|tick| Some(*tick) > self.finished_tick));
         let has_succeeded = |tick: &SystemTime| {
             self.attempts.iter().any(|attempt| attempt.tick == *tick && attempt.outcome == AttemptOutcome::Succeeded)
         };
@@ -550,8 +573,9 @@ impl Ticks {
 
         // This also runs while a panic of the schedule ends the run.
         let after = |tick| guarded(|| Ok(schedule.after(tick)?)).ok().flatten();
-        let following = self.next_tick.and_then(after);
-        let overdue_at = if self.is_carried { following.and_then(after) } else { following };
-        JobProgress { status, done_until: self.done_until, overdue_at, late_tick: self.late_tick, stop: None }
+        let overdue_at = self.twin.or(self.next_tick).and_then(after);
+        let covering_tick = self.finished_tick.filter(|_| self.covered_tick == Some(self.done_until));
+        let done_until = covering_tick.unwrap_or(self.done_until);
+        JobProgress { status, done_until, overdue_at, late_tick: self.late_tick, stop: None }
     }
 }

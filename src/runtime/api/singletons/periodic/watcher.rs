@@ -101,13 +101,17 @@ impl Watcher {
             .in_loop(move |access| access.with_jobs(scope, |jobs, facts| (jobs.review(facts), facts.now)));
         let (absent, now) = review.await.ok()?;
         let mut reads = 0;
-        for AbsentJob { id, has_lasted, lacks_ticks } in absent {
+        for AbsentJob { id, needs_read, lacks_ticks } in absent {
             let job = &self.jobs[&id];
             let mut found = None;
-            if let Some(store) = states.filter(|_| has_lasted && reads < READS_MAX) {
+            if let Some(store) = states.filter(|_| needs_read && reads < READS_MAX) {
                 reads += 1;
                 match self.dispatcher.timers.timeout(READ_TIMEOUT, store.get(id.as_bytes())).await {
-                    Ok(Ok(state)) => found = state.and_then(|state| stored_progress(job, state.bytes(), now)),
+                    Ok(Ok(state)) => {
+                        found = state.and_then(|state| stored_progress(job, state.bytes(), now));
+                        let id = id.clone();
+                        self.dispatcher.tell_loop(move |access| access.with_jobs(scope, |jobs, _| jobs.note_read(&id)));
+                    }
                     Ok(Err(_)) | Err(_) => states = None,
                 }
             }

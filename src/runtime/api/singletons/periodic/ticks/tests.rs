@@ -88,8 +88,8 @@ fn retries_wait_longer_each_time_and_end_with_the_next_tick_unless_the_job_catch
     assert_eq!(attempts(every(60).retries(0), 60), [0]);
 }
 
-/// Goal: a change of the schedule neither loses nor doubles the work of a tick. Method: the old schedule has a tick at 2,000, each attempt
-/// takes 100 s, and the table has the ticks that finish up to 2,900.
+/// Goal: a change of the schedule neither loses nor doubles the work of a tick. Method: the old schedule has a tick at 2,000, the one
+/// at 1,000 has finished, an attempt takes 10 s or 100 s, and the table has the ticks that finish up to 2,900.
 #[test]
 fn the_work_of_a_tick_finishes_once_when_the_schedule_changes() {
     let earlier = || {
@@ -98,6 +98,7 @@ fn the_work_of_a_tick_finishes_once_when_the_schedule_changes() {
         })
     };
     for (name, schedule, changed_at, expected) in [
+        ("later, long before both", shifted(1_000, 60), 1_400, vec![2_060]),
         ("later, before both", shifted(1_000, 60), 1_900, vec![2_060]),
         ("later, between both", shifted(1_000, 60), 2_030, vec![2_000]),
         ("later, after both", shifted(1_000, 60), 2_120, vec![2_060]),
@@ -107,17 +108,19 @@ fn the_work_of_a_tick_finishes_once_when_the_schedule_changes() {
         ("more often", every(400), 1_900, vec![2_000, 2_400, 2_800]),
         ("less often", every(7_000), 1_900, vec![]),
     ] {
-        for catches_up in [false, true] {
+        for (catches_up, work) in [(false, 10), (false, 100), (true, 10), (true, 100)] {
             let schedule = schedule.clone().catch_up(catches_up);
-            let mut ticks = Ticks::new(&every(1_000), at(1_100)).unwrap();
+            let mut ticks = Ticks::new(&every(1_000), at(0)).unwrap();
+            run_due(&mut ticks, &every(1_000), 1_000);
             ticks.adopt(&schedule, at(changed_at)).unwrap();
             let mut finished = Vec::new();
             let mut now = changed_at;
             while now < 2_900 {
                 if let Some(due) = begin(&mut ticks, &schedule, now) {
-                    now += 100;
+                    now += work;
                     assert!(ticks.progress(&schedule).overdue_at > Some(at(now)), "{name}");
                     end(&mut ticks, &schedule, now, Ending::Success);
+                    assert!(ticks.progress(&schedule).done_until <= at(now), "{name}");
                     finished.push(second(due.tick));
                 }
                 now += 1;
@@ -142,6 +145,20 @@ fn restarts_do_not_postpone_a_tick_with_a_random_delay() {
 }
 
 #[test]
+fn a_job_with_a_random_delay_is_late_if_restarts_keep_cutting_its_ticks_off() {
+    let calls = std::sync::atomic::AtomicU64::new(0);
+    let delay = move || calls.fetch_add(17, std::sync::atomic::Ordering::Relaxed) % 30;
+    let schedule = Schedule::from_fn(move |after| Some(after + Duration::from_secs(600 + delay())));
+    let mut ticks = Ticks::new(&schedule, at(0)).unwrap();
+    for now in (0..1_400).step_by(50) {
+        ticks.adopt(&schedule, at(now)).unwrap();
+        begin(&mut ticks, &schedule, now);
+        end(&mut ticks, &schedule, now, Ending::Interruption);
+    }
+    assert!(ticks.late_tick.is_some() && ticks.skipped_ticks == 1);
+}
+
+#[test]
 fn a_tick_is_given_up_in_its_third_crash_and_neither_crashes_nor_stops_use_up_retries() {
     let schedule = every(1_000).retries(0);
     let mut ticks = Ticks::new(&schedule, at(0)).unwrap();
@@ -159,7 +176,7 @@ fn a_tick_is_given_up_in_its_third_crash_and_neither_crashes_nor_stops_use_up_re
 }
 
 #[test]
-fn manual_runs_go_first_and_shift_no_tick() {
+fn manual_runs_take_turns_with_ticks_and_shift_none() {
     let schedule = every(100);
     let mut ticks = Ticks::new(&schedule, at(0)).unwrap();
     ticks.request_run(at(90)).unwrap();
@@ -168,7 +185,7 @@ fn manual_runs_go_first_and_shift_no_tick() {
     // The run that has begun may have read its input already, so it does not serve a later request.
     ticks.request_run(at(101)).unwrap();
     end(&mut ticks, &schedule, 102, failure());
-    assert_eq!(run_due(&mut ticks, &schedule, 102), [101, 100]);
+    assert_eq!(run_due(&mut ticks, &schedule, 102), [100, 101]);
     assert_eq!(run_due(&mut ticks, &schedule, 103), [90]);
     assert_eq!((ticks.finished_tick, ticks.next_tick), (Some(at(100)), Some(at(200))));
 }
@@ -184,11 +201,16 @@ fn only_a_tick_that_was_given_up_can_be_repeated() {
     begin(&mut ticks, &schedule, 101);
     end(&mut ticks, &schedule, 101, failure());
     assert_eq!(run_due(&mut ticks, &schedule, 200), [200]);
+    // The history moves on.
+    for now in 201..231 {
+        ticks.request_run(at(now)).unwrap();
+        run_due(&mut ticks, &schedule, now);
+    }
 
     assert!(ticks.request_repeat(at(200)).unwrap_err().ends_with("those are 1970-01-01T00:01:40Z"));
     ticks.request_repeat(at(100) + Duration::from_millis(300)).unwrap();
     ticks.request_repeat(at(100)).unwrap();
-    assert_eq!(run_due(&mut ticks, &schedule, 210), [100]);
+    assert_eq!(run_due(&mut ticks, &schedule, 240), [100]);
     assert!(ticks.request_repeat(at(100)).is_err());
     assert_eq!((ticks.finished_tick, ticks.next_tick), (Some(at(200)), Some(at(300))));
 }
@@ -245,7 +267,7 @@ fn the_stored_forms_are_readable() {
             "tick": time(121), "is_manual": true, "node": "a", "started": time(121), "duration": {"secs": 0, "nanos": 0},
             "outcome": "timed_out", "error": "slow",
         }],
-        "is_stopping": false,
+        "is_stopping": false, "failed_ticks": [time(121)], "covered_tick": null,
     });
     let mut second = first;
     second.as_object_mut().unwrap().extend(added.as_object().unwrap().clone());
