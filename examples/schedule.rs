@@ -2,8 +2,8 @@
 //! them.
 //!
 //! `cargo run --features cron --example schedule` prints a line every five seconds. In another terminal, try `haulout jobs`,
-//! `haulout run report` and `haulout describe report`. `cargo test --features cron,testing --example schedule` takes the nightly job through
-//! both changes of daylight saving time.
+//! `haulout run report` and `haulout describe report`. `cargo test --features cron,testing --example schedule` takes the nightly job
+//! through both changes of daylight saving time.
 
 use std::time::{Duration, SystemTime};
 

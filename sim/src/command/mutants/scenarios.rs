@@ -61,7 +61,6 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "node-crashes-without-the-quarantined-child.toml",
     "node-is-declared-down-again-and-again.toml",
     "node-joins-during-a-trial.toml",
-    "node-joins-while-declined-children-wait.toml",
     "node-keeps-crashing.toml",
     "node-learns-late-of-its-downs.toml",
     "node-restarts-at-once-in-a-large-cluster.toml",

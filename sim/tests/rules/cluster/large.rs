@@ -176,7 +176,9 @@ fn a_restart_during_a_short_cut_is_gossiped_afterwards() {
 
         cluster.split(&[B]);
         let _ = cluster.send(B, Command::Restart { scope: cluster.scope(), id: child(&id) });
-        cluster.run_for(millis(1_100));
+        cluster.expect(secs(2), "it has restarted", |cluster| runs(cluster, &id).len() == 2);
+        // This is longer than the gossip of a rumour lasts.
+        cluster.run_for(millis(700));
         cluster.heal();
         cluster.drop_if(|packet| packet.is_stream);
         cluster.run_for(secs(1));

@@ -155,7 +155,9 @@ fn answers_report_earlier_runs() {
 fn an_answer_counts_only_in_the_round_that_it_answers() {
     needs(Rule::AnswersBoundToRound, |rules| {
         let config = Config { confirm_timeout: None, ..Config::default() };
-        let mut cluster = cluster_with(Options { sabotage: rules, config, ..Options::default() }, &["a"]);
+        // That rule refuses the old answer too, but only if the claim of c has arrived.
+        let sabotage = rules.and(Rule::OvertakenFreesAreIgnored);
+        let mut cluster = cluster_with(Options { sabotage, config, ..Options::default() }, &["a"]);
         cluster.children().plan(stopping_in(secs(1)));
         let mut options = cluster.node_options();
         options.joins = false;
@@ -540,7 +542,26 @@ fn a_node_that_goes_during_a_join_is_awaited() {
 /// such children wait.
 #[test]
 fn an_old_decline_does_not_end_a_wait() {
-    scenario_needs(Rule::LastRunIsAwaited, "node-joins-while-declined-children-wait");
+    assert_eq!(run_scenario("node-joins-while-declined-children-wait", Rules::default()), Ok(()));
+}
+
+/// Goal: a child waits for the node of its last run, although its next owner has seen only an earlier run. Method: the child moves from a
+/// to b, whose claims never reach a. Then b leaves.
+#[test]
+fn a_child_waits_for_a_run_that_its_next_owner_has_missed() {
+    needs(Rule::LastRunIsAwaited, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        let id = id_owned(&["a", "b"], &[(2, "b")]);
+        run_child(&mut cluster, A, spec(&id, "").wait_for_node(secs(60)).expect("room for it"));
+        let about = id.clone();
+        cluster.drop_if(move |packet| packet.from == B && has_message(packet, |message| claims(message, &about)));
+        cluster.add_node("b");
+        cluster.expect(secs(10), "it runs on b", |cluster| runs_on(cluster, &id, B));
+        let left = cluster.leave(B);
+        let _ = cluster.wait(left);
+        cluster.run_for(secs(5));
+        runs_were(&cluster, &id, 2)
+    });
 }
 
 /// Goal: a completed child never runs again. Method: a Transient child succeeds.

@@ -58,9 +58,9 @@ subject! {
     ///
     /// - Protects: safety
     /// - Code: `src/proto/scope/placement/node_wait.rs` `awaited`
-    /// - Test: `sim/tests/rules/starts/start_permission.rs` `an_old_decline_does_not_end_a_wait`
-    /// - Scenario: `sim/regressions/node-joins-while-declined-children-wait.toml`
+    /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_child_waits_for_a_run_that_its_next_owner_has_missed`
     /// - Profile: `swarm`
+    /// - Unnoticed in random runs: only a fault hides a run from the next owner, and the invariant excuses that
     LastRunIsAwaited,
 
     // Groups

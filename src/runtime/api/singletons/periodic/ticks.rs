@@ -258,7 +258,7 @@ impl Ticks {
         self.pass(schedule, if passed.is_some() { now } else { self.done_until })
     }
 
-    /// Stops counting the ticks up to now as overdue.
+    /// Stops counting the earlier ticks as overdue.
     pub(super) fn forget_lateness(&mut self) {
         self.late_tick = None;
         self.revision += 1;
