@@ -82,7 +82,7 @@ fn job_row(job: &JobInfo) -> Vec<String> {
     let next = match progress.next_tick {
         _ if job.is_suspended => "suspended".into(),
         Some(tick) if progress.is_running => format!("{}, running", clock(tick)),
-        Some(tick) if tick <= SystemTime::now() => format!("{}, due", clock(tick)),
+        Some(tick) if tick <= json::now() => format!("{}, due", clock(tick)),
         Some(tick) => format!("{}, {}", clock(tick), countdown(tick)),
         None => "none".into(),
     };
@@ -96,7 +96,7 @@ pub(super) fn tick_rows(job: &PeriodicStatus) -> Vec<Vec<String>> {
         Some(tick) if job.failed_tick == Some(tick) => {
             row!["next tick", format!("{}, waits for a retry", moment(tick))]
         }
-        Some(tick) if tick <= SystemTime::now() => row!["next tick", moment(tick)],
+        Some(tick) if tick <= json::now() => row!["next tick", moment(tick)],
         Some(tick) => row!["next tick", format!("{} UTC, {}", clock(tick), countdown(tick))],
         None => row!["next tick", "none"],
     };
