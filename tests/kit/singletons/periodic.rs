@@ -334,7 +334,8 @@ fn an_outage_of_the_store_repeats_no_tick_and_stops_only_an_exclusive_job() {
     }
 }
 
-/// Goal: with a store, no tick is missed or overlaps another, and ticks never go back.
+/// Goal: with a store, ticks never go back, and none is missed unless it was running in three crashes. The closure never fails here, so
+/// only such a tick can be repeated on request.
 #[test]
 #[ignore = "slow"]
 fn a_job_that_catches_up_runs_every_tick_through_chaos() {
@@ -347,8 +348,15 @@ fn a_job_that_catches_up_runs_every_tick_through_chaos() {
         cluster.advance(secs(90)).await;
         let mut finished = report.finished();
         finished.dedup();
-        assert!(finished.windows(2).all(|pair| pair[1] == pair[0] + 5), "{finished:?}");
-        assert!(finished[finished.len() - 1] + 7 >= second(cluster.now()));
+        assert!(finished.is_sorted(), "{finished:?}");
+        let last = finished[finished.len() - 1];
+        assert!(last + 7 >= second(cluster.now()));
+
+        for tick in (finished[0]..last).step_by(5).filter(|tick| !finished.contains(tick)) {
+            any(&cluster).repeat_tick("report", UNIX_EPOCH + secs(START + tick)).await?;
+            cluster.advance(secs(5)).await;
+            assert!(report.finished().contains(&tick), "the tick {tick} has not finished");
+        }
         Ok(())
     });
 }

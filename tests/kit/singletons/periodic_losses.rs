@@ -246,7 +246,7 @@ async fn skip_to(cluster: &Cluster, target: u64) {
 /// Injects a random fault, which may last until the tick after the next is due.
 async fn disturb(cluster: &Cluster, report: &Report, release: &Release, night: u64) -> Result<(), BoxError> {
     match cluster.random(0..6) {
-        0 => _ = cluster.deploy(report.service(release.clone())).await?,
+        0 => cluster.deploy(report.service(release.clone())).await?,
         1 | 2 => {
             let running = Vec::from_iter(cluster.nodes().into_iter().filter(|node| node.is_running()));
             running[cluster.random(0..running.len() as u64) as usize].crash();
