@@ -13,6 +13,9 @@ impl Story<'_> {
         self.check_status(revision)?;
         self.check_children(revision)?;
         self.check_descriptions(revision)?;
+        if revision == Revision::Todays {
+            self.check_manual_run()?;
+        }
         // The ledger is read first, so that the export is not older than any of its lines.
         self.ledger.read()?;
         let export = self.cluster.operate(revision, "store export")?;
@@ -62,6 +65,19 @@ impl Story<'_> {
             return Err(format!("describe shows no finished tick: {job}"));
         }
         Ok(())
+    }
+
+    /// A released node would lose a manual run, so the request must be refused, whichever node runs the job.
+    fn check_manual_run(&mut self) -> Result<(), String> {
+        if !self.cluster.nodes().iter().any(|node| node.revision == Revision::Released) {
+            return Ok(());
+        }
+        match self.cluster.operate(Revision::Todays, "run interest") {
+            Err(refusal) if refusal.contains("finish the upgrade first") => Ok(()),
+            // The job runs on a released node, which does not know the request.
+            Err(refusal) if refusal.contains("deploy a later haulout there") => Ok(()),
+            answer => Err(format!("a manual run beside a released node has the answer {answer:?}")),
+        }
     }
 }
 
