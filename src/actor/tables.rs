@@ -245,8 +245,8 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
 
     /// Removes the first rows whose keys are in a range, and returns how many, and whether more remain.
     ///
-    /// Each row counts as a write. It stops when the handler has made 9,000, which leaves 1,000 for its other writes, or when it has read
-    /// 16 MiB. The rows are read first, at the cost of a [`range`](Self::range), and need not be a `V`.
+    /// Each row counts as a write. It stops when the handler has made 9,000, which leaves 1,000 for its other writes. It
+    /// reads the keys first, with a statement for each 1,000. It does not read the values, so they need not be a `V`.
     ///
     /// # Errors
     /// [`TableError::Forbidden`] if the role may not read rows.

@@ -4,6 +4,7 @@ mod backlogs;
 mod control;
 mod crashes;
 mod deliveries;
+mod distant;
 mod failure_handlers;
 mod foreman;
 mod interference;

@@ -85,12 +85,20 @@ pub(crate) struct Fate {
     pub(crate) deliveries: Vec<Delivery>,
     /// When its handler first failed.
     pub(crate) failed: Option<Time>,
-    /// When it first ended a run that had fetched it.
+    /// When it first ended a run in an attempt that the store had counted.
     pub(crate) ended_run: Option<Time>,
     /// When the store first confirmed a request that reports its failure, and how many fetches it had had then.
     pub(crate) reported: Option<(Time, usize)>,
     /// When the store last confirmed a request that cancels it.
     pub(crate) cancelled: Option<Time>,
+}
+
+impl Fate {
+    /// Returns whether an uncounted fetch of the run with this token explains a delivery. Each such fetch explains only one.
+    pub(crate) fn take_uncounted_fetch(&mut self, token: Option<u64>) -> bool {
+        let last_of_run = self.fetches.iter_mut().rfind(|fetch| Some(fetch.request.0) == token);
+        last_of_run.is_some_and(|fetch| std::mem::take(&mut fetch.awaits_uncounted_delivery))
+    }
 }
 
 /// A request that has fetched a message.
@@ -104,6 +112,8 @@ pub(crate) struct Fetch {
     pub(crate) is_alone: bool,
     /// The attempt that the store has counted for it.
     pub(crate) attempt: u32,
+    /// Whether the fetch has counted no attempt, and its run has not delivered the message yet.
+    pub(crate) awaits_uncounted_delivery: bool,
     /// Whether the store has since heard that the run gives the message back.
     pub(crate) is_returned: bool,
 }
@@ -138,6 +148,8 @@ pub(crate) struct Delivery {
     pub(crate) is_superseded: bool,
     /// Whether it has come in a wake call, without a fetch.
     pub(crate) is_carried: bool,
+    /// Whether the store has counted this attempt before it began.
+    pub(crate) is_counted: bool,
 }
 
 /// A transaction that may have changed accounts or messages.

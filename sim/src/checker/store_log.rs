@@ -221,8 +221,10 @@ pub struct StoreLog {
     /// When a write first removed each version.
     pub(crate) removals: BTreeMap<(ScopeId, Dot), Time>,
     pub(crate) sessions: BTreeMap<u64, SessionLog>,
-    /// When each instance sent a request other than for saved state.
+    /// When each instance sent a request other than for saved state, and other than a check for messages from outside.
     pub(crate) requests: BTreeMap<(ScopeId, InstanceId), Vec<Time>>,
+    /// When any instance sent such a check.
+    pub(crate) outside_checks: Vec<Time>,
 
     pub(crate) foundings: Vec<Founding>,
     pub(crate) faults: Vec<StoreFault>,

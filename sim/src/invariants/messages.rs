@@ -287,6 +287,26 @@ pub(super) fn poison_is_isolated(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Checks that a handler gets a message at most once without the store counting the attempt first. A message that ends its run therefore
+/// does so only once before it is isolated. A clock that is set back can make a message become due twice.
+pub(super) fn one_attempt_is_uncounted(evidence: &Evidence<'_>) -> Checked {
+    let log = &evidence.view.cluster.messages;
+    let store = evidence.view.cluster.store_log();
+    let mut cases = Cases::default();
+    for (index, sent) in log.sent.iter().enumerate() {
+        let mut uncounted = 0;
+        for delivery in &sent.fate.deliveries {
+            uncounted += usize::from(!delivery.is_counted);
+            let is_clock_set_back = store.clock_steps_back.iter().any(|at| (sent.at..=delivery.at).contains(at));
+            if cases.judges(is_clock_set_back || store.may_be_lost(sent.at, delivery.at)) && uncounted > 1 {
+                let what = "has had two attempts that the store has not counted";
+                return violation("one-attempt-is-uncounted", delivery.at, log, index, what);
+            }
+        }
+    }
+    Ok(cases)
+}
+
 /// Checks that a stop costs a message no attempt. The attempt that the store counts for a fetch must not exceed the number of earlier
 /// fetches that were not given back, plus one.
 pub(super) fn stops_count_no_attempt(evidence: &Evidence<'_>) -> Checked {

@@ -676,7 +676,7 @@ pub(super) const ROWS: &[Row] = &[
         "store-rests",
         liveness::store_rests,
         "an idle node sends only its renewals to the store: one a second with the default lease, and with durable messages one claim a \
-         second and an occasional sweep",
+         second and an occasional sweep; only one node checks for messages from outside",
     ),
     row!(
         Liveness,
@@ -1005,6 +1005,13 @@ pub(super) const ROWS: &[Row] = &[
         "failures-count",
         messages::failures_count,
         "the attempt after a reported failure is at least the second"
+    ),
+    row!(
+        Safety,
+        "messages",
+        "one-attempt-is-uncounted",
+        messages::one_attempt_is_uncounted,
+        "a handler gets a message at most once without the store counting the attempt first"
     ),
     row!(
         Safety,

@@ -18,7 +18,7 @@ use crate::actor::execution::kind::KindState;
 use crate::for_actors::request_keys::{KeyDeletion, RecordedCall, RequestKey};
 use crate::for_actors::rows::{
     COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, Found, KEY_BYTES_MAX, PAGE_ROWS_MAX, Query, Range, RowChanges,
-    TableChanges, VALUE_BYTES_MAX,
+    TableChanges, VALUE_BYTES_MAX, successor,
 };
 use crate::for_actors::{from_system_time, store_only};
 use crate::{ChildContext, LoadError, StoreError};
@@ -305,18 +305,20 @@ impl Tables {
         range: Range,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, TableError> {
-        let (rows, bytes) = self.read_up_to_limits(table, range, limit).await?;
+        let (rows, bytes) = self.read_up_to_limits(table, range, limit, true).await?;
         if bytes > RANGE_BYTES_MAX { Err(TableError::TooLarge { table }) } else { Ok(rows) }
     }
 
-    /// Returns the first rows of a range and their size. The list ends with the row that exceeds [`RANGE_BYTES_MAX`].
+    /// Returns the first rows of a range and their size. The list ends with the row that exceeds [`RANGE_BYTES_MAX`]. Without
+    /// `has_values`, the values of the stored rows are empty.
     async fn read_up_to_limits(
         &self,
         table: &str,
         range: Range,
         limit: usize,
+        has_values: bool,
     ) -> Result<(Vec<(Bytes, Bytes)>, usize), TableError> {
-        let TableChanges { clears, rows } = self.uncommitted(table, &range);
+        let TableChanges { clears, rows, .. } = self.uncommitted(table, &range);
         // The store need not be asked if its rows are all hidden, if the range is empty, or if it is one key that has just been written.
         let is_known = clears
             || range.from >= range.to
@@ -325,7 +327,8 @@ impl Tables {
         let mut merge = Merge::new(rows.into_iter().collect(), range, limit);
         let mut has_more = !is_known;
         while has_more && !merge.is_full() {
-            let query = Query::Rows { table: table.into(), range: merge.rest.clone(), count_max: merge.wanted() };
+            let query =
+                Query::Rows { table: table.into(), range: merge.rest.clone(), count_max: merge.wanted(), has_values };
             let found = self.ask_for_rows(vec![query]).await?.pop();
             let Some(Found::Rows { rows, has_more: is_cut }) = found else { break };
             for (key, value) in rows {
@@ -346,7 +349,7 @@ impl Tables {
         let mut unknown = Vec::new();
         let mut bytes = 0;
         for (index, key) in keys.iter().enumerate() {
-            let TableChanges { clears, mut rows } = self.uncommitted(table, &Range::only(key.clone()));
+            let TableChanges { clears, mut rows, .. } = self.uncommitted(table, &Range::only(key.clone()));
             match rows.remove(key) {
                 Some(value) => {
                     // The bytes are shared here, but the caller decodes each of them.
@@ -368,6 +371,7 @@ impl Tables {
                 table: name.clone(),
                 range: Range::only(keys[*index].clone()),
                 count_max: 1,
+                has_values: true,
             };
             let answers = self.ask_for_rows(asked.iter().map(query).collect()).await?;
             for (index, found) in asked.into_iter().zip(answers) {
@@ -393,7 +397,7 @@ impl Tables {
     pub(super) async fn delete_range(&self, table: &'static str, range: Range) -> Result<DeletedRows, TableError> {
         let room = self.lock().draft.as_ref().map_or(RANGE_DELETES_MAX, |draft| draft.room_for_deletes());
         // One more row shows whether any remain.
-        let (rows, bytes) = self.read_up_to_limits(table, range, room + 1).await?;
+        let (rows, bytes) = self.read_up_to_limits(table, range.clone(), room + 1, false).await?;
 
         let mut inner = self.lock();
         let mut count = 0;
@@ -407,6 +411,11 @@ impl Tables {
             }
             inner.read_rows.remove(table, key);
             count += 1;
+        }
+        if let Some((last, _)) = rows[..count].last()
+            && let Some(changes) = inner.draft.as_mut().and_then(|draft| draft.changes.tables.get_mut(table))
+        {
+            changes.emptied.push(Range { to: successor(last), ..range });
         }
         Ok(DeletedRows { count, has_more: count < rows.len() || bytes > RANGE_BYTES_MAX })
     }

@@ -11,7 +11,9 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::for_actors::BoxCall;
-use crate::for_actors::task_rows::{ACTORS_PER_LISTING_MAX, INPUTS_PER_READ_MAX, InputKey, StoredTasks, TaskPages};
+use crate::for_actors::task_rows::{
+    ACTORS_PER_LISTING_MAX, INPUTS_PER_READ_MAX, InputKey, LeftOut, StoredTasks, TaskPages,
+};
 use crate::messages::PendingMessages;
 use crate::{BoxError, ChildContext, ChildId, StoreError};
 
@@ -42,18 +44,28 @@ impl Listings {
         }
     }
 
-    /// Returns the stored tasks of a run that has loaded. Their large inputs may be missing.
-    pub(super) async fn read(&self, child: &ChildContext) -> StoredTasks {
+    /// Returns the stored tasks of a run that has loaded, and the names among which it has left out tasks that are not needed until this
+    /// time. The large inputs of the tasks may be missing.
+    pub(super) async fn read(&self, child: &ChildContext, needed_until: u64) -> (StoredTasks, Option<LeftOut>) {
         if let Some(tasks) = self.small.read(child, || child.id().clone()).await {
-            return tasks;
+            return (tasks, None);
         }
-        let mut pages = TaskPages::of(child.id());
+        let pages = self.read_pages(child, TaskPages::needed_until(child.id(), needed_until)).await;
+        (pages.tasks, pages.left_out)
+    }
+
+    /// Returns all stored tasks with these names.
+    pub(super) async fn read_left_out(&self, child: &ChildContext, names: LeftOut) -> StoredTasks {
+        self.read_pages(child, TaskPages::all_in(names)).await.tasks
+    }
+
+    async fn read_pages(&self, child: &ChildContext, mut pages: TaskPages) -> TaskPages {
         while !pages.is_complete() {
             if self.read_page(child, &mut pages).await.is_err() {
                 child.sleep(RETRY_PAUSE).await;
             }
         }
-        pages.tasks
+        pages
     }
 
     async fn read_page(&self, child: &ChildContext, pages: &mut TaskPages) -> Result<(), BoxError> {

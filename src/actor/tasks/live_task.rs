@@ -19,7 +19,7 @@ use super::past_usages::PastUsages;
 use super::{TaskError, TaskLimits, TaskOptions};
 use crate::actor::ActorOptions;
 use crate::actor::api::streams::Subscribers;
-use crate::for_actors::task_rows::{self, Head, InputKey, Row, Serial, StoredTask, Value};
+use crate::for_actors::task_rows::{self, Head, InputKey, LeftOut, Row, Serial, StoredTask, Value};
 use crate::for_actors::{
     Metadata, NodeLimits, Pace, TaskMonitor, TaskWait, Timetable, depth, from_system_time, micros, store_only,
 };
@@ -134,6 +134,12 @@ pub(super) enum Note {
     /// A part of the stored tasks, the oldest first. The table drops the sender when it has taken them over, and the reader then sends the
     /// next part. The last part has no sender.
     Listed(Vec<(Arc<str>, StoredTask)>, Option<oneshot::Sender<()>>),
+    /// The listing has left distant tasks with these names in the store, and has all that are needed until this time (K19).
+    LeftOut(LeftOut, u64),
+    /// The first of the distant tasks may be due soon.
+    DistantDue,
+    /// Like `Listed`, for the second listing, which brings the distant tasks.
+    ListedDistant(Vec<(Arc<str>, StoredTask)>, Option<oneshot::Sender<()>>),
     /// A new task is committed, or a limit has room. The note only wakes the actor, which then polls its queues.
     Changed,
     /// The time has come that the schedule was waiting for.

@@ -9,10 +9,11 @@
 //! [`TaskTable::apply`] changes the table once the handler is certain to be kept. Only after the commit are the workers of ended tasks
 //! aborted, and new tasks allowed to begin.
 //!
-//! `resuming` takes over the tasks in the store, and `stopping` leaves them there. `holds` keeps the store from starting an actor whose
+//! `resuming` takes over the tasks in the store, except for the `distant` ones, and `stopping` leaves them there. `holds` keeps the store from starting an actor whose
 //! tasks can't begin. `pending` has the calls that need the actor's state. `requests` answers waiting callers and operators, and `sweeps`
 //! changes all tasks in slices. `rate_records` keeps the usage of long rates in the store.
 
+mod distant;
 mod holds;
 mod pending;
 mod rate_records;
@@ -42,6 +43,7 @@ use crate::actor::execution::panics::guarded;
 use crate::for_actors::task_rows::{Head, INLINE_BYTES_MAX, Part, Row, Serial, Value};
 use crate::for_actors::{Metadata, TaskMonitor, store_only};
 use crate::{ChildContext, Received};
+use distant::Distant;
 use pending::{CurrentHandler, Pending};
 pub(in crate::actor) use pending::{Finished, TaskStep};
 pub(in crate::actor) use requests::TaskRequest;
@@ -117,6 +119,8 @@ pub(in crate::actor) struct TaskTable {
     schedule: Schedule,
     /// The read of the stored tasks, while it is under way. `entries` is incomplete until then.
     listing: Option<Listing>,
+    /// `None` unless the listing has left tasks in the store. `entries` lacks those.
+    distant: Option<Box<Distant>>,
     notes: mpsc::UnboundedReceiver<Box<Note>>,
     /// The calls that workers have asked for, and that have to wait until no handler is running.
     pending: VecDeque<Pending>,
@@ -154,6 +158,7 @@ impl TaskTable {
         TaskTable {
             schedule,
             listing,
+            distant: None,
             shared,
             kind,
             entries: BTreeMap::new(),
@@ -173,10 +178,15 @@ impl TaskTable {
     /// A parked actor has room for only 32 bits, so a run that has started more keeps its table.
     pub(in crate::actor) fn started_if_unused(&self) -> Option<u32> {
         let has_sweeps = self.sweeps.as_ref().is_some_and(|sweeps| !sweeps.is_unused());
-        if self.listing.is_some() || !self.entries.is_empty() || has_sweeps || !self.schedule.is_unused() {
+        if !self.knows_all_tasks() || !self.entries.is_empty() || has_sweeps || !self.schedule.is_unused() {
             return None;
         }
         self.started.try_into().ok()
+    }
+
+    /// Whether every task in the store has an entry.
+    fn knows_all_tasks(&self) -> bool {
+        self.listing.is_none() && self.distant.is_none()
     }
 
     /// Notes a request that the actor has taken, which may show that an attempt is waiting for its tasks.
@@ -228,10 +238,10 @@ impl TaskTable {
         let mut rooms = BTreeMap::new();
         let mut changes = Vec::new();
         for (name, new) in asked {
-            // Remove the rows of the task that has this name. During the listing, the store may have any row of a task that is not in the
-            // table yet. Afterwards the head is still removed for an unknown name, to force a commit. That fails if this run has been
+            // Remove the rows of the task that has this name. Until all tasks are known, the store may have any row of one that is not in the
+            // table. Afterwards the head is still removed for an unknown name, to force a commit. That fails if this run has been
             // replaced by one that has such a task, so the caller is not told that it was cancelled.
-            let may_be_stored = self.listing.is_some();
+            let may_be_stored = !self.knows_all_tasks();
             let rows = self.entries.get(&name).map_or([true, may_be_stored, may_be_stored], |entry| entry.rows);
             for part in Part::ALL.into_iter().filter(|part| rows[*part as usize]) {
                 effects.remove_task_row(&name, part);
@@ -399,6 +409,9 @@ impl TaskTable {
 
     /// Takes a task out of the table. Its work goes on until the entry is dropped.
     fn remove(&mut self, name: &str) -> Option<Entry> {
+        if let Some(distant) = &mut self.distant {
+            distant.note_ended(name);
+        }
         let entry = self.entries.remove(name)?;
         if let Some(task) = &entry.task {
             self.dequeue(task);
@@ -426,6 +439,13 @@ impl TaskTable {
         let mut to_commit = Vec::new();
         match *note {
             Note::Listed(stored, more) => to_commit = self.resume_listed(stored, more.is_none()),
+            Note::LeftOut(names, needed_from) => {
+                if let Some(listing) = &mut self.listing {
+                    listing.left_out = Some((names, needed_from));
+                }
+            }
+            Note::DistantDue => to_commit = self.list_distant(None),
+            Note::ListedDistant(stored, more) => to_commit = self.resume_distant(stored, more.is_none()),
             Note::Changed => {}
             Note::TimerFired => self.schedule.note_timer(),
             Note::SliceCommitted => self.sweeps.get_or_insert_default().end_slice(&mut to_commit),
@@ -464,10 +484,15 @@ impl TaskTable {
     pub(in crate::actor) fn advance(&mut self, cx: &mut Context<'_>) -> Vec<Effects> {
         // New tasks wait for the listing, so that they don't overtake stored ones (K11). A run that is stopping can begin nothing. Its
         // queues are not polled either, because `stop` needs to know what they were waiting for before.
-        if self.listing.is_some() || self.shared.child.is_stopping() {
+        let lacks_due_tasks = self.distant.as_ref().is_some_and(|distant| distant.may_be_due(self.shared.now()));
+        if self.listing.is_some() || lacks_due_tasks || self.shared.child.is_stopping() {
             return Vec::new();
         }
         let mut to_commit = self.advance_sweeps();
+        // A change of all tasks waits for the distant ones, and no task may begin that it is about to cancel (K16).
+        if self.does_change_need_distant() {
+            return to_commit;
+        }
         for (task, turn) in self.schedule.take_turns(cx) {
             let awake = self.shared.child.keep_awake();
             if let Some(entry) = self.entry_of(&task) {

@@ -225,6 +225,8 @@ impl Durability<'_> {
             self.handle_polled(cx, result);
         } else if self.store.outside.as_ref().is_some_and(|outside| outside.channel.awaits(ticket)) {
             self.handle_moved(cx, result);
+        } else if self.store.outside.as_ref().is_some_and(|outside| outside.checks.channel.awaits(ticket)) {
+            self.handle_checked(cx, result);
         } else if let Some(sweeps) = self.store.sweeps.as_mut().filter(|sweeps| sweeps.channel.awaits(ticket)) {
             sweeps.handle(cx, result);
         } else if self.store.token_checks.channel.awaits(ticket) {

@@ -28,6 +28,7 @@ mod lease;
 mod locks;
 mod message_mover;
 mod notices;
+mod outside_checks;
 mod reads;
 mod saves;
 mod splits;
@@ -95,6 +96,7 @@ impl StoreState {
             self.wakes.as_ref().map(|wakes| &wakes.channel),
             self.sweeps.as_ref().map(|sweeps| &sweeps.channel),
             self.outside.as_ref().map(|outside| &outside.channel),
+            self.outside.as_ref().map(|outside| &outside.checks.channel),
         ];
         let single =
             [&self.lease.channel, &self.journal.channel, &self.token_checks.channel, &self.notices.channel].into_iter();
@@ -102,10 +104,13 @@ impl StoreState {
     }
 
     pub(super) fn channels_mut(&mut self) -> impl Iterator<Item = &mut Channel> {
+        let (of_moves, of_checks) =
+            self.outside.as_mut().map(|outside| (&mut outside.channel, &mut outside.checks.channel)).unzip();
         let optional = [
             self.wakes.as_mut().map(|wakes| &mut wakes.channel),
             self.sweeps.as_mut().map(|sweeps| &mut sweeps.channel),
-            self.outside.as_mut().map(|outside| &mut outside.channel),
+            of_moves,
+            of_checks,
         ];
         let single = [
             &mut self.lease.channel,

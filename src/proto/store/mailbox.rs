@@ -1,10 +1,11 @@
 //! The durable messages that one run holds: when it fetches, what it delivers, which commits it may make, and what it gives back (A3, A5,
-//! A15, A19).
+//! A15, A19, A20).
 //!
 //! This is not part of the node, because it has to change in step with the child's own code. The driver keeps one for each run, and
 //! has at most one load, save or fetch of that run in progress.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use super::carried::Carried;
@@ -127,6 +128,9 @@ pub struct Mailbox {
     /// The number of requests that have passed the cursor on.
     cursor_uses: u32,
     lookaheads: Option<Box<Lookaheads>>,
+    /// The store's time of the first request since the last load or failed request. No handler has had a message that became due later,
+    /// unless the run still holds it or has reported its result (A20).
+    uncounted_after: Option<NonZeroU64>,
     stop: Option<Stop>,
     open: Open,
     sent: Option<Sent>,
@@ -209,6 +213,7 @@ impl Mailbox {
         self.cursor = 0;
         self.cursor_uses = 0;
         self.lookaheads = None;
+        self.uncounted_after = None;
         if self.token != 0 {
             self.last_handling = None;
         }
@@ -379,6 +384,9 @@ impl Mailbox {
         if may_fetch && self.wants_fetch(done) {
             exchange.fetch = Some(self.held.keys().copied().filter(|id| !done.contains(id)).collect());
             self.is_woken = false;
+            // An older message may have ended an earlier run. If no fetch counted it, it would end every run without a backoff.
+            let counts_none = self.lacks(Rule::OlderMessagesAreCounted);
+            exchange.uncounted_after = if counts_none { Some(0) } else { self.uncounted_after.map(NonZeroU64::get) };
         }
         if let Some(lookaheads) = &mut self.lookaheads {
             lookaheads.prepare(&mut exchange);
@@ -426,12 +434,14 @@ impl Mailbox {
             self.has_more = false;
             self.cursor = 0;
             self.lookaheads = None;
+            self.uncounted_after = None;
             self.last_handling = None;
             return;
         };
         if exchange.handles_messages() {
             self.last_handling = Some(fetched.number);
         }
+        self.uncounted_after = self.uncounted_after.or(fetched.now.and_then(NonZeroU64::new));
         let has_had_backlog = self.lookaheads.is_some() || fetched.has_more == Some(true);
         if exchange.fetch.is_some() && has_had_backlog && self.obeys(Rule::FetchesLookAhead) {
             self.lookaheads.get_or_insert_default().note_fetched(exchange.lookahead, &fetched);
@@ -477,7 +487,7 @@ mod tests {
     fn carried(token: u64, number: u64) -> Carried {
         let content = Content { alarm: None, name: "Pay".into(), body: Default::default() };
         let to = ChildKey::new("a".try_into().unwrap());
-        let send = Outgoing { to, spec: None, due: None, deferred_until: None, content };
+        let send = Outgoing { to, spec: None, due: None, deferred_until: None, is_only_scheduled: false, content };
         Carried::new(MessageId::new(1, 1, 0), &send, 0, token, number)
     }
 

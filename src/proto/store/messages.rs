@@ -80,6 +80,8 @@ impl MessageId {
 
     /// This bit of the position marks a message that a child has sent to itself. No commit has that many messages.
     const OWN: u32 = 1 << 30;
+    /// This bit of the position marks a deferred row that is [only scheduled](Outgoing::is_only_scheduled).
+    const ONLY_SCHEDULED: u32 = 1 << 29;
 
     /// Creates an id from the sender's token, the number of its commit, and the position in that (A4). It is public for the simulator.
     #[doc(hidden)]
@@ -103,11 +105,15 @@ impl MessageId {
     }
 
     /// Returns the second since 1970 until which the row with this id is deferred, or `None` for any other id.
-    #[cfg(any(test, feature = "runtime"))]
     pub(crate) fn deferred_second(self) -> Option<u64> {
         let [first, b, c, d, e, ..] = self.0;
         let is_deferred = first & 0x80 != 0;
         is_deferred.then(|| u64::from_be_bytes([0, 0, 0, first & 0x7f, b, c, d, e]))
+    }
+
+    /// Whether the row with this id is [only scheduled](Outgoing::is_only_scheduled), for a later second than this one (K19).
+    pub(crate) fn is_scheduled_after(self, second: u64) -> bool {
+        self.deferred_second().is_some_and(|own| own > second) && self.position() & Self::ONLY_SCHEDULED != 0
     }
 
     /// Whether a child has sent this message to itself, so that it goes when that is erased (O11). Before 0.1.6 none was marked.
@@ -170,6 +176,8 @@ pub struct Outgoing {
     pub due: Option<u64>,
     /// A time that becomes part of its id, so that a listing can stop before the rows that it does not need yet (K10).
     pub deferred_until: Option<u64>,
+    /// Whether nobody needs the row before that time, so that even the run of its own child may leave it out of a listing (K19).
+    pub is_only_scheduled: bool,
     /// What it says.
     pub content: Content,
 }
@@ -187,11 +195,11 @@ pub struct MessageRow {
     pub due: u64,
     /// From when it may be fetched: its due time, or that of its next retry.
     pub next_at: u64,
-    /// How often it was fetched.
+    /// How many of its attempts are counted. In the answer to a fetch, that includes the attempt which follows.
     pub attempts: u32,
     /// The last failure that was reported.
     pub error: Option<Arc<str>>,
-    /// The token and the number of the last fetch, unless that attempt was reported as failed.
+    /// The token and the number of the last fetch that was counted, unless that attempt was reported as failed.
     pub fetched: Option<(u64, u64)>,
 }
 
@@ -299,6 +307,8 @@ pub struct Exchange {
     pub cursor: u64,
     /// What its fetch looks for first, if anything.
     pub lookahead: Option<Lookahead>,
+    /// A time since which no other run can have fetched. A fetch of messages that have all become due later counts no attempt (A20).
+    pub uncounted_after: Option<u64>,
 }
 
 impl Exchange {
@@ -360,7 +370,10 @@ impl Commit {
         (0..).zip(&self.exchange.changes.sends).map(move |(position, send)| {
             let is_own = send.to == self.save.key && send.content.alarm.is_none();
             let id = match send.deferred_until {
-                Some(time) => MessageId::deferred(second_of(time), token, number, position),
+                Some(time) => {
+                    let mark = if send.is_only_scheduled { MessageId::ONLY_SCHEDULED } else { 0 };
+                    MessageId::deferred(second_of(time), token, number, position | mark)
+                }
                 None if is_own => MessageId::new(token, number, position | MessageId::OWN),
                 None => MessageId::new(token, number, position),
             };
@@ -388,6 +401,8 @@ pub struct Fetched {
     pub lookahead_from: Option<QueuePosition>,
     /// The number of the request. The node sets it, and the store leaves it at 0.
     pub number: u64,
+    /// The store's time of the request. The node sets it, and the store leaves it empty.
+    pub now: Option<u64>,
 }
 
 /// The result of a commit.
@@ -477,6 +492,8 @@ pub struct AlarmQuery {
     pub ranges: Vec<AlarmRange>,
     /// The most alarms in a page. It is at least 1.
     pub count_max: usize,
+    /// Leaves out the alarms that are [only scheduled](Outgoing::is_only_scheduled), for a later second than this one.
+    pub last_scheduled_second: Option<u64>,
 }
 
 /// The alarms of one child whose names are between two others, inclusive.

@@ -13,10 +13,16 @@ use crate::spec::Spec;
 
 /// How a body in JSON begins (O6). MessagePack never uses the first byte, so no other body begins like this.
 pub const JSON_PREFIX: &[u8] = b"\xc1\x00j";
-/// The most messages in one move. The kinds that have any share this equally, and the size below.
-pub const MOVED_MAX: usize = 1_000;
+/// The most messages in one move. The kinds that have any share this equally, and the size below. A larger move gives each receiver more
+/// messages for one fetch, and makes the next message of another kind wait longer.
+pub const MOVED_MAX: usize = 10_000;
 /// A move ends at this size of their bodies.
 pub const MOVED_BYTES_TARGET: usize = 4 << 20;
+/// The most receivers in the answer to a move. A node has no room for more wake calls, and PostgreSQL would keep its locks until the node
+/// had read a larger answer.
+pub const MOVED_RECEIVERS_MAX: usize = 1_000;
+/// With this time between two checks, an idle scope handles a message within 30 ms, for under 1 % of a core of the database.
+pub const CHECK_INTERVAL_DEFAULT: Duration = Duration::from_millis(25);
 /// A message that has waited this long to be moved is reported.
 pub const UNMOVED_TOO_LONG: Duration = Duration::from_secs(10);
 
@@ -57,6 +63,17 @@ pub struct AcceptedKind {
     pub spec: Arc<Spec>,
     /// The names of its requests.
     pub requests: Vec<Arc<str>>,
+}
+
+/// How a node takes part in the messages from outside of a scope.
+#[derive(Clone, Debug)]
+pub struct OutsideSetup {
+    /// The kinds that it opts in with.
+    pub kinds: Vec<AcceptedKind>,
+    /// How long the keys of the messages that it moves are kept.
+    pub retention: Duration,
+    /// The time between two checks for messages, if it is the node that makes them (O12).
+    pub check_interval: Duration,
 }
 
 /// What a send needs of its scope.
@@ -108,8 +125,13 @@ pub struct Unmoved {
 pub struct Moved {
     /// The time.
     pub now: u64,
-    /// The receiver, its spec and the due time of each new message, in the order in which they were sent.
-    pub messages: Vec<(ChildKey, Option<Arc<Spec>>, u64)>,
+    /// The number of new messages.
+    pub count: usize,
+    /// Their receivers in the order of their last messages, each with its spec and its earliest due time. It has only the last
+    /// [`MOVED_RECEIVERS_MAX`].
+    pub receivers: Vec<(ChildKey, Option<Arc<Spec>>, u64)>,
+    /// The earliest due time of the receivers that are left out, if there are any.
+    pub others_due: Option<u64>,
     /// How many were dropped, because their key was known.
     pub repeats: usize,
     /// The receivers and the keys of those among them whose request was another than the first (O5).

@@ -36,6 +36,8 @@ pub struct TableChanges {
     pub clears: bool,
     /// The rows to write, or with `None` to delete.
     pub rows: BTreeMap<Bytes, Option<Bytes>>,
+    /// Ranges in which `rows` has the key of every stored row. A store may delete such a range first, and then skip the deletes in it.
+    pub emptied: Vec<Range>,
 }
 
 /// What a commit does to the tables of its actor, and the calls that it records.
@@ -60,7 +62,7 @@ impl TableChanges {
     pub fn extend(&mut self, later: &TableChanges, Range { from, to, .. }: &Range) {
         store_only!();
         if later.clears {
-            *self = TableChanges { clears: true, rows: BTreeMap::new() };
+            *self = TableChanges { clears: true, ..TableChanges::default() };
         }
         let rows = later.rows.range(from.clone()..to.max(from).clone());
         self.rows.extend(rows.map(|(key, value)| (key.clone(), value.clone())));
@@ -77,7 +79,9 @@ impl RowChanges {
         }
         for (name, table) in &later.tables {
             self.kind.clone_from(&later.kind);
-            self.tables.entry(name.clone()).or_default().extend(table, &Range::all());
+            let own = self.tables.entry(name.clone()).or_default();
+            own.extend(table, &Range::all());
+            own.emptied.extend_from_slice(&table.emptied);
         }
         if later.key_deletion.is_some() {
             self.key_deletion.clone_from(&later.key_deletion);
@@ -167,6 +171,8 @@ pub enum Query {
         range: Range,
         /// The most rows, from 1 to [`PAGE_ROWS_MAX`].
         count_max: usize,
+        /// Whether it needs the values. Otherwise they are empty in the answer, and the range must not be reversed.
+        has_values: bool,
     },
     /// The call with this key, unless its record has expired.
     Call(RequestKey),

@@ -156,10 +156,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::ReadHolders(keys) => transaction.read_holders(keys),
         Operation::Probe => tables.probe().map(|()| Answer::Done),
         Operation::Erase { floor, slots, with_keys } => transaction.erase_all(slots, *floor, *with_keys),
-        Operation::Get(key) => {
-            let found = tables.state(key)?.map(|state| (key.clone(), state));
-            Ok(Answer::States(Vec::from_iter(found)))
-        }
+        Operation::Get(keys) => transaction.read_states(keys),
         Operation::List(after) => tables.states_after(after.as_ref()).map(Answer::States),
         Operation::Commit(commits) => transaction.commit_all(commits),
         Operation::Poll { count_max, counts_overdue, reports_outside, scan } => {
@@ -184,6 +181,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::DeleteKeys { of, keys } => transaction.delete_named_keys(of, keys),
         Operation::Accept(kinds) => transaction.accept(kinds),
         Operation::Send { messages, admission } => transaction.send(messages, admission),
+        Operation::CheckOutside => Ok(Answer::Checked(transaction.has_outside()?)),
         Operation::Move { retention } => transaction.move_outside(*retention),
         Operation::ListOutside(after) => transaction.list_outside(*after).map(Answer::Outside),
     }
@@ -546,6 +544,20 @@ impl<T: Tables> Transaction<'_, T> {
             self.tables.delete_empty_slot(key)?;
         }
         Ok(Erased::Done)
+    }
+
+    fn read_states(&mut self, keys: &[ChildKey]) -> Result<Answer> {
+        let mut states = Vec::new();
+        let mut bytes = 0;
+        for key in keys {
+            let state = self.tables.state(key)?;
+            bytes += state.as_ref().map_or(0, Bytes::len);
+            states.push(state);
+            if bytes > ANSWER_BYTES_TARGET {
+                break;
+            }
+        }
+        Ok(Answer::Got(states))
     }
 
     fn read_slots(&mut self, keys: &[ChildKey]) -> Result<Answer> {

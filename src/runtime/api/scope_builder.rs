@@ -17,7 +17,7 @@ use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::records::{RECORD_BYTES_MAX, record_bytes};
 use crate::proto::crdt::reserved_labels::BYTES_FOR_STORE;
-use crate::proto::store::outside_messages::AcceptedKind;
+use crate::proto::store::outside_messages::{AcceptedKind, CHECK_INTERVAL_DEFAULT, OutsideSetup};
 use crate::proto::store::request_keys::RETENTION_DEFAULT;
 use crate::proto::{Reply, ScopeId, ScopeSetup};
 use crate::runtime::actor_tasks::TaskKind;
@@ -56,6 +56,7 @@ pub struct ScopeBuilder {
     paces: Vec<Arc<Pace>>,
     actor_kinds: Vec<AcceptedKind>,
     has_outside: bool,
+    outside_check_interval: Duration,
     key_retention: Duration,
     jobs: DeclaredJobs,
     error: Option<JoinScopeError>,
@@ -96,6 +97,7 @@ impl ScopeBuilder {
             paces: Vec::new(),
             actor_kinds: Vec::new(),
             has_outside: false,
+            outside_check_interval: CHECK_INTERVAL_DEFAULT,
             key_retention: RETENTION_DEFAULT,
             jobs: DeclaredJobs::default(),
             error: None,
@@ -407,8 +409,8 @@ impl ScopeBuilder {
     /// [durable messages](Self::durable_messages) on.
     ///
     /// Before the node is [ready](Supervisor::ready), it records its kinds of actors and their requests in the store. From then on, SQL can
-    /// send those requests. In an idle scope this costs no further statements, except for one a minute while the scope has idempotency
-    /// keys.
+    /// send those requests. In an idle scope, one node checks for such messages with about 40 small statements a second, which
+    /// [`outside_check_interval`](Self::outside_check_interval) changes.
     ///
     /// # Errors
     /// [`join`](Self::join) fails if the scope has no [store](Self::store).
@@ -423,6 +425,25 @@ impl ScopeBuilder {
     pub fn outside_messages(mut self) -> Self {
         self.has_outside = true;
         self.durable_messages()
+    }
+
+    /// Sets how often an idle scope checks for [messages from outside](Self::outside_messages). Default: every 25 ms.
+    ///
+    /// A message from SQL waits for half of this time on average. Each check is one statement that only reads, and only one node of the
+    /// scope makes the checks. Choose a longer time if your database is billed by use. Each node also finds the messages with its usual
+    /// poll once a second, so a longer time than that only saves the checks. A time below 1 ms counts as 1 ms, and one above an hour as
+    /// an hour. Use the same value on every node.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(scope: haulout::ScopeBuilder) -> Result<(), haulout::BoxError> {
+    /// let supervisor = scope.outside_messages().outside_check_interval(std::time::Duration::from_millis(500)).join().await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "poll_interval", alias = "latency")]
+    pub fn outside_check_interval(mut self, interval: Duration) -> Self {
+        self.outside_check_interval = interval.clamp(Duration::from_millis(1), Duration::from_secs(3_600));
+        self
     }
 
     /// Sets how long the idempotency keys of [calls](crate::CallChild::key) and [messages](crate::actor::SendToActor::key) are kept.
@@ -737,7 +758,11 @@ impl ScopeBuilder {
             actor_specs: self.actor_specs,
             sweeps: self.has_outside || !self.actor_kinds.is_empty(),
             key_retention: self.key_retention,
-            accepted: self.has_outside.then_some(self.actor_kinds),
+            outside: self.has_outside.then_some(OutsideSetup {
+                kinds: self.actor_kinds,
+                retention: self.key_retention,
+                check_interval: self.outside_check_interval,
+            }),
             events,
             members: workers.queue(move |infos| {
                 members.send_replace(infos);

@@ -11,7 +11,7 @@ use crate::admin::{Failures, Observations};
 use crate::error::Unavailable;
 use crate::proto::base::ordered::OrdMap;
 use crate::proto::load::LoadReport;
-use crate::proto::store::outside_messages::AcceptedKind;
+use crate::proto::store::outside_messages::OutsideSetup;
 use crate::proto::{ChildEvent, Node, Progress, RunId, ScopeId, ScopeSetup, ScopeStats, Stats};
 use crate::runtime::child::kinds::{CheckState, Conversions, Runner};
 use crate::runtime::child::state::store_use::SharedStore;
@@ -46,7 +46,7 @@ pub(crate) struct ScopeParts {
     pub(crate) sweeps: bool,
     pub(crate) key_retention: Duration,
     /// `None` unless the scope accepts messages from outside.
-    pub(crate) accepted: Option<Vec<AcceptedKind>>,
+    pub(crate) outside: Option<OutsideSetup>,
     pub(crate) events: broadcast::Sender<Event>,
     /// Delivers the member list to users' receivers, which may be holding a borrow of it.
     pub(crate) members: DeliveryQueue<Vec<MemberInfo>>,

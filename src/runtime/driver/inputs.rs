@@ -166,7 +166,7 @@ impl Driver {
         let store = parts.store.take();
         let has_messages = new && parts.has_messages;
         let message_starts = std::mem::take(&mut parts.message_starts);
-        let accepted = parts.accepted.take();
+        let outside = parts.outside.take();
         let sweeps = parts.sweeps;
         let retention = parts.key_retention;
         let store_setup = store.as_ref().map(Store::setup);
@@ -174,7 +174,7 @@ impl Driver {
         if new {
             if let Some(store) = store {
                 let name = store.scope_of_node(&self.config.cluster, &setup.name);
-                self.stores.add(name, store, has_messages, accepted.is_some(), retention);
+                self.stores.add(name, store, has_messages, outside.is_some(), retention);
             }
             self.histories.add_scope(parts.name.clone());
             self.node.write().keep_losses();
@@ -194,8 +194,8 @@ impl Driver {
             if sweeps {
                 self.node.write().use_sweeps(scope);
             }
-            if let Some(kinds) = accepted {
-                self.node.write().accept_outside(scope, kinds, retention);
+            if let Some(outside) = outside {
+                self.node.write().accept_outside(scope, outside);
             }
         }
     }

@@ -116,7 +116,8 @@ impl PendingMessages {
     pub(crate) async fn store_time(&self) -> Result<u64, StoreError> {
         let nobody = ChildId::try_from("haulout:clock").expect("the id has a valid length");
         let range = AlarmRange { of: ChildKey::new(nobody), first: "clock".into(), last: "clock".into() };
-        let (_, now) = self.list_alarms(AlarmQuery { ranges: vec![range], count_max: 1 }).await?;
+        let (_, now) =
+            self.list_alarms(AlarmQuery { ranges: vec![range], count_max: 1, last_scheduled_second: None }).await?;
         Ok(now)
     }
 

@@ -32,7 +32,8 @@ pub(super) const UNFINISHED_IMPORT: &[u8] = b"\xc1\x00unfinished import";
 
 /// The saved states of one scope, from [`Store::saved_states`].
 ///
-/// Reading does not disturb running children. Each request times out after 60 s.
+/// Reading does not disturb running children. Concurrent calls of `get`, `put` and `delete` share their statements, so make many at once
+/// to change many states. Each statement times out after 60 s.
 #[derive(Clone, Debug)]
 pub struct SavedStates {
     pub(super) store: Store,
@@ -73,7 +74,10 @@ impl SavedStates {
     /// ```
     pub async fn get(&self, id: impl AsRef<[u8]>) -> Result<Option<SavedState>, StoreError> {
         let Ok(id) = ChildId::new(id) else { return Ok(None) };
-        Ok(self.read(Operation::Get(ChildKey::new(id))).await?.pop())
+        let Answer::Got(mut states) = self.run_in_batch(Operation::Get(vec![ChildKey::new(id.clone())])).await? else {
+            return Err(unexpected_answer());
+        };
+        Ok(states.pop().flatten().map(|bytes| SavedState { id, bytes }))
     }
 
     /// Returns the next states in the order of their ids' bytes: from the beginning, or after this id. An empty page is the last.
@@ -97,7 +101,10 @@ impl SavedStates {
     /// ```
     #[doc(alias = "list", alias = "export")]
     pub async fn page(&self, after: Option<&ChildId>) -> Result<Vec<SavedState>, StoreError> {
-        self.read(Operation::List(after.cloned().map(ChildKey::new))).await
+        let Answer::States(states) = self.run(Operation::List(after.cloned().map(ChildKey::new))).await? else {
+            return Err(unexpected_answer());
+        };
+        Ok(states.into_iter().map(|(key, bytes)| SavedState { id: key.id().clone(), bytes }).collect())
     }
 
     /// Deletes the saved state of a child with its alarms and tables, and returns whether it had one.
@@ -212,7 +219,7 @@ impl SavedStates {
     async fn replace(&self, key: ChildKey, state: Option<Bytes>) -> Result<(), DeleteStateError> {
         let token = self.with_token(&key, async |token| {
             let save = Save { key: key.clone(), token, number: 1, state: state.clone(), kind: None };
-            match self.run(Operation::Save(vec![save])).await? {
+            match self.run_in_batch(Operation::Save(vec![save])).await? {
                 Answer::Saved(saved) => Ok(saved == [Saved::Done]),
                 Answer::SavedOrRejected(mut results) => {
                     let rejection = results.pop().and_then(|result| result.rejection);
@@ -224,7 +231,7 @@ impl SavedStates {
         let token = token.await?;
         if state.is_none() {
             // The state is gone, and an empty row that stays behind does no harm.
-            let _ = self.run(Operation::Forget(vec![(key, token)])).await;
+            let _ = self.run_in_batch(Operation::Forget(vec![(key, token)])).await;
         }
         Ok(())
     }
@@ -248,28 +255,29 @@ impl SavedStates {
         key: &ChildKey,
         save: impl Fn(u64) -> F,
     ) -> Result<u64, DeleteStateError> {
-        let instance = random_instance()?;
-        let notice = notice_key();
-        for run in (1..=DELETE_ATTEMPTS).map(RunId) {
-            // Taking a token supersedes the child's run. The new token of the notice tells the nodes to look for such runs (V7).
-            let load = |key: &ChildKey| Load {
-                key: key.clone(),
-                basis: Basis::First { run, version: None },
-                other_kinds: [].into(),
-                takes_large: true,
-            };
-            let answer =
-                self.run(Operation::Load { instance, floor: 0, loads: vec![load(key), load(&notice)] }).await?;
+        let load = |key: ChildKey| Load {
+            key,
+            basis: Basis::First { run: RunId(1), version: None },
+            other_kinds: [].into(),
+            takes_large: true,
+        };
+        let _turn = self.store.child_turns.take(key).await;
+        for _ in 0..DELETE_ATTEMPTS {
+            // Taking a token supersedes the child's run. The new token of the notice tells the nodes to look for such runs (V7). Each load
+            // has a new instance, because a repetition would get the same tokens again.
+            let loads = vec![load(notice_key()), load(key.clone())];
+            let answer = self.run_in_batch(Operation::Load { instance: random_instance()?, floor: 0, loads }).await?;
             let Answer::Loaded(loaded) = answer else { return Err(unexpected_answer().into()) };
-            let token = match loaded.first() {
+            let token = match loaded.get(1) {
                 Some(Loaded::State(token, _)) => *token,
                 Some(Loaded::Locked) => return Err(DeleteStateError::Locked),
                 // The row is busy.
                 _ => continue,
             };
             // If the notice is busy a second time, another operator is changing it after this token was taken, which does as well.
-            if !matches!(loaded.get(1), Some(Loaded::State(..))) {
-                self.run(Operation::Load { instance, floor: 0, loads: vec![load(&notice)] }).await?;
+            if !matches!(loaded.first(), Some(Loaded::State(..))) {
+                let loads = vec![load(notice_key())];
+                self.run(Operation::Load { instance: random_instance()?, floor: 0, loads }).await?;
             }
             if save(token).await? {
                 return Ok(token);
@@ -278,9 +286,9 @@ impl SavedStates {
         Err(StoreError::Timeout.into())
     }
 
-    async fn read(&self, operation: Operation) -> Result<Vec<SavedState>, StoreError> {
-        let Answer::States(states) = self.run(operation).await? else { return Err(unexpected_answer()) };
-        Ok(states.into_iter().map(|(key, bytes)| SavedState { id: key.id().clone(), bytes }).collect())
+    /// Like [`run`](Self::run), for an operation that may share its statement with those of concurrent calls.
+    pub(super) async fn run_in_batch(&self, operation: Operation) -> Result<Answer, StoreError> {
+        self.store.batches.run(&self.store, &self.scope, operation).await
     }
 
     pub(super) async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {

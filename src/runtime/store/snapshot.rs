@@ -45,7 +45,8 @@ pub(super) async fn serve_empty(opened: Opened, requests: Requests) {
 
 fn empty_answer(operation: &Operation) -> Result<Answer> {
     Ok(match operation {
-        Operation::Get(_) | Operation::List(_) => Answer::States(Vec::new()),
+        Operation::Get(keys) => Answer::Got(vec![None; keys.len()]),
+        Operation::List(_) => Answer::States(Vec::new()),
         Operation::ListMessages { .. } | Operation::ListAlarms(_) => Answer::Messages { now: 0, messages: Vec::new() },
         Operation::Scopes => Answer::Scopes(Vec::new()),
         Operation::Snapshot { .. } => {

@@ -180,7 +180,7 @@ impl StoredRows {
         let changes = Changes { rows: Some(rows), ..Changes::default() };
         let exchange = Exchange { keeps_state: save.state.is_none(), changes, ..Exchange::default() }.into();
         let commit = Operation::Commit(vec![Commit { exchange, ..save.into() }]);
-        match self.0.store.run(&self.0.scope, commit, TIMEOUT).await? {
+        match self.0.run_in_batch(commit).await? {
             Answer::Committed { mut results, .. } if results.len() == 1 => match results[0].rejection.take() {
                 Some(error) => Err(error),
                 None => Ok(results[0].saved == Saved::Done),

@@ -22,7 +22,9 @@ use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, MessageRow, Outg
 use crate::runtime::codec::values;
 use crate::spec::ChildId;
 pub(crate) use listings::HeadScan;
-pub(crate) use of_actors::{ACTORS_PER_LISTING_MAX, INPUTS_PER_READ_MAX, InputKey, StoredTask, StoredTasks, TaskPages};
+pub(crate) use of_actors::{
+    ACTORS_PER_LISTING_MAX, INPUTS_PER_READ_MAX, InputKey, LeftOut, StoredTask, StoredTasks, TaskPages,
+};
 
 /// The longest name of a task, which leaves room for the prefixes in the name of an alarm.
 pub(crate) const NAME_BYTES_MAX: usize = 200;
@@ -194,6 +196,12 @@ impl Serial {
 }
 
 impl Head {
+    /// Whether the task only waits for its start time. Its run then has nothing to report or to continue before that time (K19).
+    fn is_only_scheduled(&self) -> bool {
+        let is_untouched = self.attempts == 0 && self.unhandled.is_none() && self.rate_usage.is_empty();
+        is_untouched && self.not_before > 0 && self.held_until == 0
+    }
+
     /// Returns why the task needs attention, if it does.
     pub(crate) fn problem(&self) -> Option<Arc<str>> {
         if self.crashes < REPORTED_CRASHES_MIN {
@@ -271,6 +279,7 @@ pub(crate) enum Value {
 pub(crate) struct Row {
     pub(crate) key: RowKey,
     deferred_until: Option<u64>,
+    is_only_scheduled: bool,
     label: Arc<str>,
     body: Bytes,
 }
@@ -282,6 +291,7 @@ impl Row {
         Row {
             key: RowKey { task: name.clone(), part: Part::Head },
             deferred_until: waits.then_some(head.due()),
+            is_only_scheduled: head.is_only_scheduled(),
             label: task_type.into(),
             body: values::write_compact(head).unwrap_or_default().into(),
         }
@@ -298,6 +308,7 @@ impl Row {
         Row {
             key: RowKey { task: name.clone(), part },
             deferred_until: None,
+            is_only_scheduled: false,
             label: format!("{what} {id}").into(),
             body,
         }
@@ -311,6 +322,7 @@ impl Row {
         Row {
             key: RowKey { task: name.into(), part: Part::Progress },
             deferred_until: None,
+            is_only_scheduled: false,
             label: RATE_LABEL.into(),
             body: values::write_compact(record).unwrap_or_default().into(),
         }
@@ -324,7 +336,8 @@ impl Row {
     /// Returns what a commit of this actor sends to store the row.
     pub(in crate::runtime) fn into_outgoing(self, actor: ChildKey) -> Outgoing {
         let content = Content { alarm: Some(self.key.stored_name()), name: self.label, body: self.body };
-        Outgoing { to: actor, spec: None, due: Some(self.key.part.due()), deferred_until: self.deferred_until, content }
+        let Row { deferred_until, is_only_scheduled, .. } = self;
+        Outgoing { to: actor, spec: None, due: Some(self.key.part.due()), deferred_until, is_only_scheduled, content }
     }
 }
 

@@ -3,6 +3,8 @@
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod additions;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
+mod batches;
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod cases;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 mod cluster_names;

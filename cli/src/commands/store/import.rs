@@ -36,8 +36,8 @@ use crate::values::nesting::{PARSED_LEVELS_MAX, without_deep_parts};
 use crate::values::parse;
 use crate::values::stored::is_untouched;
 
-/// How many states are written at once.
-const CONCURRENT_MAX: usize = 16;
+/// How many states are written at once. They share their statements, and these are enough to fill those.
+const CONCURRENT_MAX: usize = 1_024;
 /// How the files of these programs begin.
 const COMPRESSORS: [(&[u8], &str); 4] =
     [(b"\x1f\x8b", "gzip"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"\xfd7zXZ", "xz"), (b"BZh", "bzip2")];

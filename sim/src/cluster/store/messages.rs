@@ -224,6 +224,7 @@ impl StoredMessages<'_> {
                     store_clock,
                     is_alone,
                     attempt,
+                    awaits_uncounted_delivery: row.fetched.is_none(),
                     is_returned: false,
                 });
             }

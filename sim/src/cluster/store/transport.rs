@@ -317,8 +317,12 @@ impl Cluster {
                 | Operation::Forget(_)
                 | Operation::ReadRows(_)
                 | Operation::ReadSlots(_)
+                | Operation::CheckOutside
         ) {
             self.stores.log.requests.entry((request.scope, instance)).or_default().push(self.now);
+        }
+        if matches!(request.operation, Operation::CheckOutside) {
+            self.stores.log.outside_checks.push(self.now);
         }
         let message = Message { node, boot, instance, sent: self.now, request: Rc::new(request), result: None };
         self.store_transport().dispatch(message);

@@ -147,6 +147,7 @@ const MESSAGES: &[Mutant] = &[
     ("messages-keep-order", Rule::RepeatedFetchesAreEqual, "message-fetch-is-repeated"),
     ("alarms-take-turns", Rule::FetchesLookAhead, "alarm-is-behind-a-backlog"),
     ("carried-are-new", Rule::CarriedFollowRequests, "message-is-carried-too-late"),
+    ("one-attempt-is-uncounted", Rule::OlderMessagesAreCounted, "message-ends-its-run"),
     ("failures-count", Rule::CarriedFailuresCount, "message-is-carried-and-fails"),
     ("poison-is-isolated", Rule::InterruptedAreFetchedAlone, "message-ends-its-run"),
     ("wakes-are-kept", Rule::PollsOnlyPostpone, "messages-and-alarms-of-one-account"),

@@ -195,8 +195,8 @@ pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
-/// Checks that an idle node sends the store no more than its periodic requests: renewals, claims of due messages, and sweeps. It counts the
-/// requests in the idle period at the end of the run.
+/// Checks that an idle node sends the store no more than its periodic requests: renewals, claims of due messages, and sweeps. All nodes
+/// together may check for messages from outside as often as one would. It counts the requests in the idle period at the end of the run.
 pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
     let cluster = evidence.view.cluster;
     let rest = evidence.bounds.rest;
@@ -221,6 +221,15 @@ pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
             let detail = format!("it sent {sent} requests in {rest:?}, with a lease of {lease:?}");
             return Err(Violation::liveness("store-rests", cluster.now(), detail).on(node));
         }
+    }
+
+    let checks = cluster.store_log().outside_checks.iter().filter(|at| cluster.now().since(**at) < rest).count();
+    let fastest_ppm = evidence.core.iter().map(|node| cluster.drift_ppm(*node)).max().unwrap_or(0);
+    let checks_of_one =
+        rest.mul_f64(1.0 + f64::from(fastest_ppm) / 1e6).div_duration_f64(Cluster::OUTSIDE_CHECK_INTERVAL);
+    if checks > checks_of_one as usize + 1 {
+        let detail = format!("the nodes have checked for messages from outside {checks} times in {rest:?}");
+        return Err(Violation::liveness("store-rests", cluster.now(), detail));
     }
     Ok(cases)
 }

@@ -20,6 +20,11 @@ fn a_message_that_has_ended_a_run_is_fetched_alone() {
 }
 
 #[test]
+fn only_one_attempt_of_a_message_is_uncounted() {
+    scenario_needs(Rule::OlderMessagesAreCounted, "message-ends-its-run");
+}
+
+#[test]
 fn a_backlog_does_not_flood_the_cluster_with_wake_calls() {
     scenario_needs(Rule::WakeCallsAreBounded, "messages-to-many-children");
 }

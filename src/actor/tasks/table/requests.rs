@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Spawned, TaskTable};
+use super::{Entry, Spawned, TaskTable};
 use crate::actor::execution::effects::{Act, Effects, Release};
 use crate::actor::tasks::live_task::{LiveTask, Progress};
 use crate::actor::tasks::{Asker, TaskError, worker};
@@ -52,6 +52,15 @@ impl TaskRequest {
         }
         let (changes, to) = received.read()?;
         Some(TaskRequest::Change(changes, CheckedReply { to, acknowledges_until }))
+    }
+
+    fn names_any_of(&self, entries: &BTreeMap<Arc<str>, Entry>) -> bool {
+        match self {
+            TaskRequest::Wait { name, .. } | TaskRequest::Change(ChangeTasks { name: Some(name), .. }, _) => {
+                entries.contains_key(name)
+            }
+            TaskRequest::Change(..) | TaskRequest::Progress(..) => false,
+        }
     }
 
     /// Answers for an actor without tasks, when these effects are committed.
@@ -115,6 +124,9 @@ impl TaskTable {
                 // The end of the task is a commit, so this reply needs no check.
                 self.waiters.add(name, reply.to);
                 Vec::new()
+            }
+            request if self.distant.is_some() && !request.names_any_of(&self.entries) => {
+                self.list_distant(Some(request))
             }
             request @ TaskRequest::Wait { .. } => {
                 // The reply waits for earlier commits, one of which may be the end of this task.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
@@ -14,11 +15,13 @@ use super::{Entry, Spawned, TaskTable};
 use crate::actor::execution::effects::Effects;
 use crate::actor::tasks::live_task::{Hold, LiveTask, Note, Outcome, Progress, RunShared};
 use crate::actor::tasks::{TaskError, worker};
-use crate::for_actors::task_rows::{self, Head, Part, RateRecord, Serial, StoredHead, StoredTask, Value};
-use crate::for_actors::{Awake, TaskWait};
+use crate::for_actors::task_rows::{self, Head, LeftOut, Part, RateRecord, Serial, StoredHead, StoredTask, Value};
+use crate::for_actors::{Awake, TaskWait, micros};
 
 /// How many stored tasks are taken over at a time. Other tokio tasks and the actor's handlers run in between.
 const RESUMED_MAX: usize = 2_000;
+/// A task that is scheduled for later than this is distant. Most runs end sooner, and never have to read it.
+const NEAR: Duration = Duration::from_secs(3_600);
 
 /// The read of the stored tasks. Handlers do not wait for it, so it may list tasks that they have ended since.
 pub(super) struct Listing {
@@ -30,6 +33,8 @@ pub(super) struct Listing {
     first_own_arrival: Option<u64>,
     /// The requests about tasks. Unlike handlers, they wait for the listing.
     pub(super) requests: Vec<TaskRequest>,
+    /// The names among which it has left distant tasks out, and the time before which none of those is due.
+    pub(super) left_out: Option<(LeftOut, u64)>,
     /// The records of rates so far, by the names of their rows.
     rate_records: Vec<(Arc<str>, RateRecord)>,
     /// Is dropped with the listing, which wakes a handler that waits for that.
@@ -45,6 +50,7 @@ impl Listing {
             last_arrival: 0,
             first_own_arrival: None,
             requests: Vec::new(),
+            left_out: None,
             rate_records: Vec::new(),
             end: None,
             _awake: shared.child.keep_awake(),
@@ -75,19 +81,31 @@ impl Listing {
 
 /// Reads the stored tasks, and passes them to the table in the order in which they were started.
 async fn read(shared: Arc<RunShared>) {
-    let mut tasks = Vec::from_iter(shared.listings.read(&shared.child).await);
+    let needed_until = shared.now() + micros(NEAR);
+    let (tasks, left_out) = shared.listings.read(&shared.child, needed_until).await;
+    let mut tasks = Vec::from_iter(tasks);
     tasks.sort_by_cached_key(|(_, task)| task.head.as_ref().map(|stored| Serial::of_id(&stored.head.id)));
     // This run reports its tasks from now on. What an earlier one has left in the status would be there twice, or out of date.
     shared.child.forget_reported_tasks();
+    if let Some(names) = left_out {
+        shared.send(Note::LeftOut(names, needed_until));
+    }
+    pass_in_parts(&shared, tasks, Note::Listed).await;
+}
+
+/// Makes the note for a part of some stored tasks.
+type PartNote = fn(Vec<(Arc<str>, StoredTask)>, Option<oneshot::Sender<()>>) -> Note;
+
+pub(super) async fn pass_in_parts(shared: &RunShared, tasks: Vec<(Arc<str>, StoredTask)>, note: PartNote) {
     let mut tasks = tasks.into_iter();
     while tasks.len() > RESUMED_MAX {
         let (more, taken) = oneshot::channel();
-        shared.send(Note::Listed(tasks.by_ref().take(RESUMED_MAX).collect(), Some(more)));
+        shared.send(note(tasks.by_ref().take(RESUMED_MAX).collect(), Some(more)));
         // The next part is sent only when the table has this one, so that the actor never takes over all of them in one poll.
         _ = taken.await;
         tokio::task::yield_now().await;
     }
-    shared.send(Note::Listed(tasks.collect(), None));
+    shared.send(note(tasks.collect(), None));
 }
 
 /// Counts a crash if the previous run has left an attempt open, and closes that (K4). An attempt that was committed before its rate had
@@ -110,10 +128,11 @@ fn decode_error(encoded: &[u8]) -> Outcome {
 }
 
 impl TaskTable {
-    /// Abandons the listing because a handler deletes the actor, which removes all its stored tasks.
+    /// Abandons the listings because a handler deletes the actor, which removes all its stored tasks.
     pub(super) fn end_listing(&mut self, effects: &mut Effects) {
-        let Some(listing) = self.listing.take() else { return };
-        for request in listing.into_requests() {
+        let of_first = self.listing.take().map(Listing::into_requests);
+        let of_second = self.distant.take().map(|distant| distant.into_requests());
+        for request in of_first.into_iter().chain(of_second).flatten() {
             request.answer_without_tasks(effects);
         }
     }
@@ -130,9 +149,7 @@ impl TaskTable {
                 listing.rate_records.push((name, record));
                 continue;
             }
-            // Even a task that this node can't run gets an entry, so that a handler or an operator can remove its rows.
-            self.entries
-                .insert(name, Entry { task: None, worker: None, rows: stored_task.rows(), is_cancelling: false });
+            self.insert_stored(name, &stored_task);
             let Some(stored) = stored_task.head.take() else { continue };
             listing.last_arrival = stored.head.created.min(latest).max(listing.last_arrival);
             to_commit.extend(self.resume(stored, &stored_task, listing.last_arrival));
@@ -142,6 +159,9 @@ impl TaskTable {
             self.listing = Some(listing);
             return to_commit;
         }
+        if let Some((names, needed_from)) = listing.left_out.take() {
+            self.leave_distant(names, needed_from);
+        }
         to_commit.extend(self.resume_rates(std::mem::take(&mut listing.rate_records)));
         for request in listing.into_requests() {
             to_commit.extend(self.handle(request));
@@ -149,8 +169,13 @@ impl TaskTable {
         to_commit
     }
 
+    /// Even a task that this node can't run gets an entry, so that a handler or an operator can remove its rows.
+    pub(super) fn insert_stored(&mut self, name: Arc<str>, stored_task: &StoredTask) {
+        self.entries.insert(name, Entry { task: None, worker: None, rows: stored_task.rows(), is_cancelling: false });
+    }
+
     /// Continues a task, unless this node does not know its type. Returns what has to be committed.
-    fn resume(&mut self, stored: StoredHead, stored_task: &StoredTask, arrival: u64) -> Option<Effects> {
+    pub(super) fn resume(&mut self, stored: StoredHead, stored_task: &StoredTask, arrival: u64) -> Option<Effects> {
         let now = self.shared.now();
         let Some(task_type) = self.task_type(&stored.task_type) else {
             self.kind.report_unknown_task(self.shared.child.id(), &stored.task_type);

@@ -67,6 +67,11 @@ impl Sweeps {
         self.queue.is_empty() && self.ended.is_empty()
     }
 
+    /// Whether an operator's change of all tasks has not ended.
+    pub(super) fn has_change(&self) -> bool {
+        self.queue.iter().any(|sweep| matches!(sweep.work, Work::Change(_)))
+    }
+
     /// Returns how far the change with this number has come, or `None` if this run does not know it.
     pub(super) fn progress_of(&self, number: u64) -> Option<ChangeProgress> {
         for sweep in &self.queue {
@@ -116,6 +121,9 @@ impl TaskTable {
     pub(super) fn advance_sweeps(&mut self) -> Vec<Effects> {
         if self.listing.is_some() {
             return Vec::new();
+        }
+        if self.does_change_need_distant() {
+            return self.list_distant(None);
         }
         // The sweeps are taken out meanwhile, because changing a task borrows the whole table.
         let Some(mut sweeps) = self.sweeps.take() else { return Vec::new() };

@@ -5,7 +5,6 @@
 //! also keeps a node from becoming ready if it can't use the tables for messages.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::Durability;
 use crate::error::{CallError, StoreError};
@@ -14,7 +13,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{DoneCommit, Findings, Outside, Sweeps, Wakes};
 use crate::proto::store::Answer;
-use crate::proto::store::outside_messages::{AcceptedKind, OutsideStatus};
+use crate::proto::store::outside_messages::{OutsideSetup, OutsideStatus};
 use crate::spec::{ChildId, Spec};
 
 impl Durability<'_> {
@@ -29,10 +28,10 @@ impl Durability<'_> {
         self.store.sweeps = Some(Sweeps::new(cx.now()));
     }
 
-    pub(crate) fn accept_outside(&mut self, kinds: Vec<AcceptedKind>, retention: Duration) {
+    pub(crate) fn accept_outside(&mut self, setup: OutsideSetup) {
         let wakes = self.store.wakes.get_or_insert_with(Wakes::new);
         wakes.reports_outside = true;
-        self.store.outside = Some(Outside::new(kinds, retention));
+        self.store.outside = Some(Outside::new(setup));
     }
 
     pub(crate) fn note_outside(&mut self, cx: &Context, status: OutsideStatus) {
@@ -83,6 +82,18 @@ impl Durability<'_> {
         if let Some(status) = outside {
             self.note_outside(cx, status);
         }
+        // Until the next poll, a node with an outdated duty costs only time or statements.
+        if let Some(outside) = &mut self.store.outside {
+            outside.review_checks(cx, self.roster);
+        }
+    }
+
+    pub(super) fn handle_checked(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
+        let Some(outside) = &mut self.store.outside else { return };
+        let is_waiting = outside.checks.handle(cx, result);
+        if is_waiting {
+            outside.note(cx.now(), OutsideStatus::Waiting);
+        }
     }
 
     pub(super) fn handle_moved(&mut self, cx: &mut Context, result: Result<Answer, StoreError>) {
@@ -91,10 +102,13 @@ impl Durability<'_> {
         let Some(wakes) = &mut self.store.wakes else { return };
 
         wakes.note_clock(cx, self.table, sent, moved.now);
-        let mut sends = moved.messages.iter().map(|(to, spec, due)| (to, spec, *due));
+        let mut sends = moved.receivers.iter().map(|(to, spec, due)| (to, spec, *due));
         wakes.note_sends(cx, self.table, moved.now, &mut sends, &[]);
+        if let Some(due) = moved.others_due {
+            wakes.note_wake(due);
+        }
         // The move has recorded the keys of these messages, which a sweep removes when they have expired.
-        if !moved.messages.is_empty()
+        if moved.count > 0
             && let Some(sweeps) = &mut self.store.sweeps
         {
             sweeps.note_write(cx.now(), None);

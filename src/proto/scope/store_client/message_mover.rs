@@ -4,11 +4,13 @@
 //! the store which kinds it accepts, and each of its polls for durable messages then reports whether such rows wait. If they do, the node
 //! *moves* them: one transaction drops the repeats and turns the rest into durable messages (O1, O2).
 //!
-//! Polls can be a second apart. So a node that has found messages keeps moving at a short interval for a while, in case more follow.
+//! Polls can be a second apart. So one node also [checks](super::outside_checks) for messages between its polls, and a node that has found
+//! messages keeps moving at a short interval for a while, in case more follow.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::outside_checks::OutsideChecks;
 use super::{Channel, REQUEST_TIMEOUT, unexpected};
 use crate::error::StoreError;
 use crate::logging::line;
@@ -16,9 +18,10 @@ use crate::proto::Time;
 use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
+use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::micros;
-use crate::proto::store::outside_messages::{AcceptedKind, Moved, OutsideStatus};
+use crate::proto::store::outside_messages::{AcceptedKind, Moved, OutsideSetup, OutsideStatus};
 use crate::proto::store::{Answer, Operation};
 
 /// The time between two moves while messages are arriving.
@@ -37,6 +40,7 @@ const WARNED_ACTORS_MAX: usize = 8;
 #[derive(Debug)]
 pub(crate) struct Outside {
     pub(crate) channel: Channel,
+    pub(crate) checks: OutsideChecks,
     kinds: Arc<[AcceptedKind]>,
     /// How long the keys of moved messages are kept, to detect repeats.
     retention: Duration,
@@ -53,9 +57,11 @@ pub(crate) struct Outside {
 }
 
 impl Outside {
-    pub(crate) fn new(kinds: Vec<AcceptedKind>, retention: Duration) -> Self {
+    pub(crate) fn new(setup: OutsideSetup) -> Self {
+        let OutsideSetup { kinds, retention, check_interval } = setup;
         Outside {
             channel: Channel::default(),
+            checks: OutsideChecks::new(check_interval),
             kinds: kinds.into(),
             retention,
             accept_at: Some(Time::ZERO),
@@ -84,14 +90,32 @@ impl Outside {
         }
     }
 
+    /// Decides whether this node is the one that checks for messages.
+    pub(crate) fn review_checks(&mut self, cx: &Context, roster: &Roster) {
+        self.checks.review_duty(cx, roster, &self.kinds);
+    }
+
     /// Returns when the next request is due or times out. `may_move` says whether this node can wake the receivers of what it moves.
     pub(crate) fn deadline(&self, may_move: bool) -> Option<Time> {
+        let deadlines = [self.move_deadline(may_move), self.checks.deadline(self.needs_checks(may_move))];
+        deadlines.into_iter().flatten().min()
+    }
+
+    fn move_deadline(&self, may_move: bool) -> Option<Time> {
         let move_at = if may_move { self.move_at } else { None };
         self.channel.deadline(self.accept_at.or(move_at))
     }
 
+    /// A check is of no use while a move is due or under way.
+    fn needs_checks(&self, may_move: bool) -> bool {
+        may_move && self.accept_at.is_none() && self.move_at.is_none() && !self.channel.is_busy()
+    }
+
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, may_move: bool) {
-        if self.channel.is_busy() || self.deadline(may_move).is_none_or(|due| due > cx.now()) {
+        if self.needs_checks(may_move) {
+            self.checks.send(cx, table.scope());
+        }
+        if self.channel.is_busy() || self.move_deadline(may_move).is_none_or(|due| due > cx.now()) {
             return;
         }
 
@@ -130,7 +154,7 @@ impl Outside {
             return None;
         };
 
-        let count = moved.messages.len() + moved.repeats;
+        let count = moved.count + moved.repeats;
         // If another node is moving, messages are arriving too.
         if count > 0 || moved.is_busy {
             self.polls_until = cx.now() + POLL_TIME;
@@ -162,8 +186,8 @@ impl Outside {
     }
 
     fn report(&mut self, cx: &mut Context, table: &Table, moved: &Moved) {
-        let Moved { messages, repeats, conflicts, .. } = moved;
-        cx.count().outside_messages_moved += messages.len() as u64;
+        let Moved { count, repeats, conflicts, .. } = moved;
+        cx.count().outside_messages_moved += *count as u64;
         cx.count().outside_messages_repeated += *repeats as u64;
         cx.count().outside_messages_conflicting += conflicts.len() as u64;
 

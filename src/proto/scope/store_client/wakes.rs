@@ -425,7 +425,7 @@ impl Wakes {
     }
 
     /// Makes sure that a poll finds a wake time which this node has committed, as soon as that time has come.
-    fn note_wake(&mut self, at: u64) {
+    pub(crate) fn note_wake(&mut self, at: u64) {
         self.rewind_to = Some(self.rewind_to.map_or(at, |earlier| earlier.min(at)));
         self.poll_by(at);
     }

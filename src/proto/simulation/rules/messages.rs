@@ -342,4 +342,17 @@ subject! {
     /// - Profile: `messages`
     /// - Part of: A19 in `docs/internals/messages.md`
     CarriedFailuresCount,
+
+    /// A fetch counts the attempt of a message that was due before the run's first request, because an earlier run may have had it.
+    ///
+    /// Without it: A message that ends its run is never fetched alone, and ends each following run without a backoff.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/store/mailbox.rs` `prepare`
+    /// - Test: `sim/tests/rules/store/messages.rs` `only_one_attempt_of_a_message_is_uncounted`
+    /// - Scenario: `sim/regressions/message-ends-its-run.toml`
+    /// - Invariant: `one-attempt-is-uncounted`
+    /// - Profile: `messages`
+    /// - Part of: A20 in `docs/internals/messages.md`
+    OlderMessagesAreCounted,
 }

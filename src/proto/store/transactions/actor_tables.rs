@@ -101,13 +101,15 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// `total` is the size of the values in the answer so far.
     fn query(&mut self, RowRead { key: of, query, .. }: &RowRead, total: &mut usize) -> Result<Found> {
-        let (table, range, count_max) = match query {
+        let (table, range, count_max, has_values) = match query {
             Query::Call(key) => {
                 let row = self.tables.request_key(of, key)?;
                 let now = self.tables.now();
                 return Ok(Found::Call(row.filter(|row| row.expires >= now).map(|row| row.call)));
             }
-            Query::Rows { table, range, count_max } => (self.tables.table(of, table)?, range, *count_max),
+            Query::Rows { table, range, count_max, has_values } => {
+                (self.tables.table(of, table)?, range, *count_max, *has_values)
+            }
         };
 
         let mut rows = Vec::new();
@@ -115,6 +117,7 @@ impl<T: Tables> Transaction<'_, T> {
         match table {
             Some(_) if *total >= ANSWER_BYTES_TARGET => return Ok(Found::Rows { rows, has_more: true }),
             Some(table) if range.from < range.to => self.tables.scan(table, range, &mut |(key, value)| {
+                let value = if has_values { value } else { Bytes::new() };
                 bytes += value.len();
                 rows.push((key, value));
                 rows.len() < count_max && bytes < PAGE_BYTES_TARGET

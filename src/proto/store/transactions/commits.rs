@@ -69,9 +69,16 @@ struct Selection {
     has_more: bool,
     /// See [`Fetched::lookahead_from`].
     lookahead_from: Option<QueuePosition>,
+    /// Whether a lookahead has found the messages.
+    is_ahead: bool,
 }
 
 impl Selection {
+    /// Whether all messages have become due after this time and have had no attempt, so that the fetch need not count one (A20).
+    fn is_new_since(&self, time: u64) -> bool {
+        !self.is_ahead && self.rows.iter().all(|row| row.attempts == 0 && row.next_at > time)
+    }
+
     /// Adds a message if it fits, and returns whether it has (A7).
     fn offer(&mut self, row: MessageRow, rules: Rules) -> bool {
         // An attempt without a result may have ended its run, so that message must not take others down with it again.
@@ -118,7 +125,7 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(Answer::Committed { now: self.tables.now(), results })
     }
 
-    /// Returns the messages of a new commit that are unfetched, and the only ones due for their receivers (A19).
+    /// Returns the messages of a new commit that have no counted attempt, and are the only ones due for their receivers (A19).
     fn find_carried(&mut self, commit: &Commit) -> Result<Vec<Carried>> {
         let now = self.tables.now();
         let mut carried = Vec::new();
@@ -199,7 +206,7 @@ impl<T: Tables> Transaction<'_, T> {
 
         for (id, error) in &exchange.failures {
             let Some(row) = self.tables.message(*id)? else { continue };
-            // No fetch has counted the attempt of a carried message.
+            // The attempt is not counted yet if the message was carried, or if its fetch was uncounted.
             let attempts =
                 if self.rules.lacks(Rule::CarriedFailuresCount) { row.attempts } else { row.attempts.max(1) };
             let next_at = retry_at(now, &row);
@@ -305,11 +312,16 @@ impl<T: Tables> Transaction<'_, T> {
                 });
                 let selection = self.fetch(key, cursor, lookahead, held)?;
                 has_more = Some(selection.has_more);
-                messages = self.mark_fetched(selection.rows, mark)?;
+                messages = if exchange.uncounted_after.is_some_and(|time| selection.is_new_since(time)) {
+                    selection.rows.into_iter().map(|row| MessageRow { attempts: 1, ..row }).collect()
+                } else {
+                    self.mark_fetched(selection.rows, mark)?
+                };
                 committed = self.renew_wake(commit, cursor)?;
                 committed.fetched.lookahead_from = selection.lookahead_from;
             }
-            // The answer to the first fetch was lost. Fetching anew would count another attempt and reorder the messages.
+            // The answer to the first fetch was lost. Fetching anew would count another attempt and reorder the messages. If that fetch was
+            // uncounted, this finds nothing, and the run fetches again.
             Some(_) => self.tables.queue(key, 0, &mut |row| {
                 if row.fetched == Some(mark) {
                     messages.push(row);
@@ -337,6 +349,7 @@ impl<T: Tables> Transaction<'_, T> {
         if let Some(lookahead) = lookahead {
             let next = self.select_ahead(key, lookahead, held, &mut selection)?;
             selection.lookahead_from = Some(next);
+            selection.is_ahead = !selection.rows.is_empty();
         }
         if selection.rows.is_empty() {
             self.select_next(key, cursor, held, &mut selection)?;
@@ -571,6 +584,9 @@ impl<T: Tables> Transaction<'_, T> {
             let mut count = 0;
             let mut bytes = 0;
             self.tables.alarms_in(range, &mut |row| {
+                if query.last_scheduled_second.is_some_and(|second| row.id.is_scheduled_after(second)) {
+                    return true;
+                }
                 count += 1;
                 bytes += row.content.body.len();
                 messages.push((row, None));

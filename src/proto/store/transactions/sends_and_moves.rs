@@ -6,13 +6,14 @@ use bytes::Bytes;
 
 use super::{Result, Tables, Transaction, Visit, first};
 use crate::proto::Rule;
-use crate::proto::base::ordered::OrdSet;
+use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::base::sort::sort_by;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::Answer;
 use crate::proto::store::messages::{Content, MessageId, MessageRow, TIME_MAX};
 use crate::proto::store::outside_messages::{
-    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, OutsideStatus, Sent, Unmoved,
+    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX, Moved, OutsideRow, OutsideStatus,
+    Sent, Unmoved,
 };
 use crate::proto::store::request_keys::{KeyLink, KeyRow, RecordedCall, RequestKey};
 use crate::spec::Spec;
@@ -55,9 +56,12 @@ impl<T: Tables> Transaction<'_, T> {
         if self.tables.accepted("", "")?.is_none() {
             return Ok(OutsideStatus::Closed);
         }
+        Ok(if self.has_outside()? { OutsideStatus::Waiting } else { OutsideStatus::Empty })
+    }
+
+    pub(super) fn has_outside(&mut self) -> Result<bool> {
         let waiting = first(|visit| self.tables.outside_rows(0, visit))?;
-        let is_waiting = waiting.is_some() && self.rules.obeys(Rule::PollsReportOutsideMessages);
-        Ok(if is_waiting { OutsideStatus::Waiting } else { OutsideStatus::Empty })
+        Ok(waiting.is_some() && self.rules.obeys(Rule::PollsReportOutsideMessages))
     }
 
     /// Only appends the messages. A later move drops the repeats and stores the others for delivery (O1).
@@ -112,6 +116,7 @@ impl<T: Tables> Transaction<'_, T> {
     pub(super) fn move_outside(&mut self, retention: u64) -> Result<Answer> {
         let now = self.tables.now();
         let mut added_keys = OrdSet::new();
+        let mut receivers = OrdMap::new();
         let mut moved = Moved { now, ..Moved::default() };
         for (number, row) in self.choose_outside()? {
             self.tables.remove_outside(number)?;
@@ -141,8 +146,13 @@ impl<T: Tables> Transaction<'_, T> {
             let content = Content { alarm: None, name, body };
             let row = MessageRow { id, to, content, due, next_at: due, attempts: 0, error: None, fetched: None };
             self.put(&row, spec.as_ref())?;
-            moved.messages.push((row.to, spec, due));
+            moved.count += 1;
+            let receiver = receivers.entry(row.to).or_insert(Receiver { last_number: number, spec: None, due });
+            receiver.last_number = number;
+            receiver.spec = receiver.spec.take().or(spec);
+            receiver.due = receiver.due.min(due);
         }
+        list_receivers(receivers, &mut moved);
         Ok(Answer::Moved(moved))
     }
 
@@ -157,6 +167,25 @@ impl<T: Tables> Transaction<'_, T> {
         let counts = known.expires >= sent || added_keys.contains(&(known.to, known.key));
         Ok(counts.then_some(known.call))
     }
+}
+
+/// What a move has stored for one receiver.
+struct Receiver {
+    /// The number of its last message.
+    last_number: u64,
+    /// The first spec that any of its messages has.
+    spec: Option<Arc<Spec>>,
+    /// The earliest due time.
+    due: u64,
+}
+
+/// Adds the receivers of the latest messages to the answer. The earliest ones could all be those of one kind's backlog.
+fn list_receivers(receivers: OrdMap<ChildKey, Receiver>, moved: &mut Moved) {
+    let mut others = Vec::from_iter(receivers);
+    sort_by(&mut others, |(_, one), (_, other)| one.last_number.cmp(&other.last_number));
+    let latest = others.split_off(others.len().saturating_sub(MOVED_RECEIVERS_MAX));
+    moved.receivers = latest.into_iter().map(|(to, receiver)| (to, receiver.spec, receiver.due)).collect();
+    moved.others_due = others.iter().map(|(_, receiver)| receiver.due).min();
 }
 
 /// Returns the first messages of a visit: as many as one of this many equal shares of a move takes.

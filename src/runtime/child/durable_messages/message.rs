@@ -108,7 +108,7 @@ impl Message {
             return Err(MessageError::OtherScope);
         }
         let to = ChildKey::new(to.id().clone());
-        Ok(Outgoing { to, spec, due, deferred_until: None, content })
+        Ok(Outgoing { to, spec, due, deferred_until: None, is_only_scheduled: false, content })
     }
 }
 

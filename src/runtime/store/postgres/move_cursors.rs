@@ -2,13 +2,17 @@
 //!
 //! A move shares its work between kinds, and should not pass the dead rows of earlier moves again. The table has no index for that. So the
 //! process keeps a cursor, which says where unmoved messages can still be, and passes it with each move and poll.
-//! `sql/actors/moves-by-kind.sql` advances it.
+//! `sql/actors/moves-by-kind.sql` explains how a move advances it.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use crate::runtime::store::ScopeName;
 use crate::runtime::sync::lock;
+
+/// A check for messages begins at most this many numbers behind the head. While a sender is open, the rows that were moved after its start
+/// stay in the index, and each check would pass all of them. A poll finds what a check leaves out.
+const CHECKED_BEHIND_MAX: i64 = 1_000;
 
 /// Every message with a number up to `head` is in a backlog, or belongs to an open sender. The default knows nothing.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +31,12 @@ impl MoveCursor {
     /// Whether messages may wait behind the head, where a poll does not look.
     pub(super) fn has_any_behind(&self) -> bool {
         !self.senders.is_empty() || !self.kinds.is_empty()
+    }
+
+    /// Returns the number above which a check looks for messages.
+    pub(super) fn checked_after(&self) -> i64 {
+        let lowest = self.sender_floors.iter().fold(self.head, |lowest, floor| lowest.min(*floor));
+        lowest.max(self.head - CHECKED_BEHIND_MAX)
     }
 
     /// Whether a move would never find the message with this number. A restore or a failover can bring such a one back.

@@ -71,7 +71,7 @@ async fn dispatch(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> 
         Operation::ReadHolders(keys) => states::read_holders(caller, keys).await,
         Operation::Probe => states::probe(caller).await,
         Operation::Erase { floor, slots, with_keys } => states::erase(caller, *floor, slots, *with_keys).await,
-        Operation::Get(key) => states::get(caller, key).await,
+        Operation::Get(keys) => states::get(caller, keys).await,
         Operation::List(after) => states::list(caller, after.as_ref()).await,
         Operation::Commit(all) => commits::commit(caller, all).await,
         Operation::Poll { count_max, counts_overdue, reports_outside, scan } => {
@@ -93,6 +93,7 @@ async fn dispatch(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> 
         Operation::DeleteKeys { of, keys } => keys::delete(caller, of, keys).await,
         Operation::Accept(kinds) => outside_queries::accept(caller, kinds).await,
         Operation::Send { messages, admission } => outside_queries::send(caller, messages, admission).await,
+        Operation::CheckOutside => outside_queries::check(caller).await,
         Operation::Move { retention } => outside_queries::move_all(caller, *retention).await,
         Operation::ListOutside(after) => outside_queries::list(caller, *after).await,
     }

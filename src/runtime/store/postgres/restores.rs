@@ -56,7 +56,7 @@ pub(super) fn all_tables() -> impl Iterator<Item = &'static Indexes> {
 /// Those of haulout's tables that the schema has, at one moment.
 pub(super) struct Catalog {
     tables: Vec<Table>,
-    /// Whether every role may call the function `send`.
+    /// Whether every role may call the function `send` or `send_many`.
     is_send_open: bool,
 }
 
@@ -72,8 +72,8 @@ impl Catalog {
                        SELECT i.relname::text FROM pg_catalog.pg_index x JOIN pg_catalog.pg_class i ON i.oid = x.indexrelid \
                        WHERE x.indrelid = t.oid \
                    ) AS indexes, EXISTS ( \
-                       SELECT FROM pg_catalog.pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'send' AND p.prosecdef \
-                       AND has_function_privilege('public', p.oid, 'EXECUTE') \
+                       SELECT FROM pg_catalog.pg_proc p WHERE p.pronamespace = n.oid AND p.proname IN ('send', 'send_many') \
+                       AND p.prosecdef AND has_function_privilege('public', p.oid, 'EXECUTE') \
                    ) AS is_send_open FROM pg_catalog.pg_class t JOIN pg_catalog.pg_namespace n ON n.oid = t.relnamespace \
                    WHERE n.nspname = $1 AND t.relname = ANY ($2::name[])";
         let names = Vec::from_iter(all_tables().map(|(table, _)| *table));
@@ -128,7 +128,7 @@ impl Catalog {
                 warn!(
                     %schema,
                     "every role that may use the schema can send messages, as after a restore without privileges; \
-                     REVOKE EXECUTE ON FUNCTION send FROM PUBLIC"
+                     REVOKE EXECUTE ON FUNCTION send, send_many FROM PUBLIC"
                 )
             );
         }

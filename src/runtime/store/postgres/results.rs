@@ -41,12 +41,6 @@ pub(super) fn get<'a, T: FromSql<'a>>(row: &'a Row, name: &str) -> Result<T> {
     row.try_get(name).map_err(corrupt)
 }
 
-/// Reads a column that only some of the functions for an operation return. Returns `None` if it is missing or NULL.
-pub(super) fn get_if_present<'a, T: FromSql<'a>>(row: &'a Row, name: &str) -> Result<Option<T>> {
-    let is_present = row.columns().iter().any(|column| column.name() == name);
-    if is_present { get(row, name) } else { Ok(None) }
-}
-
 /// Reads an array that must have this length, so that the caller may index it.
 pub(super) fn array<'a, T: FromSql<'a>>(row: &'a Row, name: &str, len: usize) -> Result<Vec<T>> {
     let array: Vec<T> = get(row, name)?;

@@ -63,7 +63,7 @@ parameters! {
     INT8: i64, Option<i64>;
     TEXT: String, &str;
     TEXT_ARRAY: Vec<&str>, Vec<Option<&str>>, Vec<String>;
-    BYTEA: &[u8];
+    BYTEA: &[u8], Option<&[u8]>;
     BOOL_ARRAY: Vec<bool>, Vec<Option<bool>>;
     INT8_ARRAY: Vec<i64>, Vec<Option<i64>>;
     BYTEA_ARRAY: Vec<&[u8]>, Vec<Vec<u8>>, Vec<Option<&[u8]>>, Vec<Option<Vec<u8>>>;

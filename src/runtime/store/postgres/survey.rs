@@ -16,7 +16,7 @@ use crate::runtime::store::schema;
 use crate::runtime::store::schema_level::SchemaLevel;
 
 /// The functions that only the application's own SQL calls. An administrator may withhold them from the service's role.
-const PUBLIC_FUNCTIONS: [&str; 3] = ["check_token", "send", "send_if_exists"];
+const PUBLIC_FUNCTIONS: [&str; 4] = ["check_token", "send", "send_if_exists", "send_many"];
 
 /// The arguments are the name of the schema, the names of the tables, the names of the functions, and those of their first arguments.
 ///

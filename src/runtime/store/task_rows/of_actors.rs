@@ -1,7 +1,8 @@
 //! Reads the rows of single actors by their names, which an index has in order. So a page costs the same beside any backlog.
 //!
 //! Actors with few tasks share one statement, which reads all their rows. One with many reads its heads and its progress in pages, and
-//! each input when its attempt is near.
+//! each input when its attempt is near. If more than a page of its tasks is left and some are *distant*, which means scheduled for much
+//! later, its run leaves the remaining distant ones in the store until it needs them (K19).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use super::{Part, RATE_LABEL, RateRecord, RowKey, StoredHead, Value};
 use crate::error::StoreError;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::messages::{AlarmQuery, AlarmRange, Content, MessageRow};
+use crate::proto::store::messages::{AlarmQuery, AlarmRange, Content, MessageRow, second_of};
 use crate::runtime::codec::values;
 use crate::runtime::store::PendingMessages;
 use crate::spec::ChildId;
@@ -24,6 +25,9 @@ const ROWS_PER_ACTOR_MAX: usize = 32;
 pub(crate) const INPUTS_PER_READ_MAX: usize = 256;
 /// A page of one actor's rows.
 const PAGE_MAX: usize = 8_000;
+
+/// The names among which a listing has left tasks out.
+pub(crate) type LeftOut = AlarmRange;
 
 /// The tasks of an actor, by their names.
 pub(crate) type StoredTasks = BTreeMap<Arc<str>, StoredTask>;
@@ -90,17 +94,22 @@ pub(crate) struct TaskPages {
     /// What is left to read.
     range: Option<AlarmRange>,
     pub(crate) tasks: StoredTasks,
+    /// The tasks that are only scheduled for a later second than this one may be left out. `None` if all are needed.
+    last_near_second: Option<u64>,
+    /// The names among which tasks were left out, if any may have been.
+    pub(crate) left_out: Option<LeftOut>,
     /// The store's time at the last page.
     now: u64,
 }
 
 impl TaskPages {
-    pub(crate) fn of(actor: &ChildId) -> Self {
-        TaskPages::from(actor, Part::Progress)
+    /// Reads all tasks that may be needed up to this time, and perhaps others.
+    pub(crate) fn needed_until(actor: &ChildId, time: u64) -> Self {
+        TaskPages { last_near_second: Some(second_of(time)), ..TaskPages::all_in(rows_from(actor, Part::Progress)) }
     }
 
-    fn from(actor: &ChildId, part: Part) -> Self {
-        TaskPages { range: Some(rows_from(actor, part)), tasks: StoredTasks::new(), now: 0 }
+    pub(crate) fn all_in(range: AlarmRange) -> Self {
+        TaskPages { range: Some(range), tasks: StoredTasks::new(), last_near_second: None, left_out: None, now: 0 }
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -110,7 +119,8 @@ impl TaskPages {
     /// Adds the next page to `tasks`. After an error, it reads the same page again.
     pub(crate) async fn read_next(&mut self, messages: &PendingMessages) -> Result<(), StoreError> {
         let Some(range) = self.range.clone() else { return Ok(()) };
-        let query = AlarmQuery { ranges: vec![range.clone()], count_max: PAGE_MAX };
+        let last_scheduled_second = if self.left_out.is_some() { self.last_near_second } else { None };
+        let query = AlarmQuery { ranges: vec![range.clone()], count_max: PAGE_MAX, last_scheduled_second };
         let (page, now) = messages.list_alarms(query.clone()).await?;
         self.now = now;
         self.range = None;
@@ -119,6 +129,12 @@ impl TaskPages {
         {
             // No name lies between `last` and `last` followed by a NUL, so the next page skips no row.
             self.range = Some(AlarmRange { first: format!("{last}\0").into(), ..range });
+        }
+        // A second listing is needed only once this one leaves tasks out. So it begins to do that when it has seen a distant task.
+        if let Some(second) = self.last_near_second
+            && page.iter().any(|row| row.id.is_scheduled_after(second))
+        {
+            self.left_out = self.range.clone();
         }
         add_rows(&mut self.tasks, page);
         Ok(())
@@ -136,7 +152,7 @@ pub(crate) struct InputKey {
 impl PendingMessages {
     /// Returns the heads of an actor, and the store's time.
     pub(super) async fn heads_of(&self, actor: &ChildId) -> Result<(Vec<StoredHead>, u64), StoreError> {
-        let mut pages = TaskPages::from(actor, Part::Head);
+        let mut pages = TaskPages::all_in(rows_from(actor, Part::Head));
         while !pages.is_complete() {
             pages.read_next(self).await?;
         }
@@ -147,7 +163,7 @@ impl PendingMessages {
     pub(crate) async fn tasks_of_each(&self, actors: &[ChildId]) -> Result<Vec<Option<StoredTasks>>, StoreError> {
         let mut pages: BTreeMap<&ChildId, Vec<MessageRow>> = actors.iter().map(|id| (id, Vec::new())).collect();
         let ranges = pages.keys().map(|actor| rows_from(actor, Part::Input)).collect();
-        let query = AlarmQuery { ranges, count_max: ROWS_PER_ACTOR_MAX };
+        let query = AlarmQuery { ranges, count_max: ROWS_PER_ACTOR_MAX, last_scheduled_second: None };
         let (rows, _) = self.list_alarms(query.clone()).await?;
         for row in rows {
             if let Some(page) = pages.get_mut(row.to.id()) {
@@ -176,7 +192,7 @@ impl PendingMessages {
             let name = RowKey { task: key.name.clone(), part: Part::Input }.stored_name();
             ranges.push(AlarmRange { of: ChildKey::new(key.actor.clone()), first: name.clone(), last: name });
         }
-        let (rows, _) = self.list_alarms(AlarmQuery { ranges, count_max: 1 }).await?;
+        let (rows, _) = self.list_alarms(AlarmQuery { ranges, count_max: 1, last_scheduled_second: None }).await?;
         let mut found = BTreeMap::new();
         for row in &rows {
             if let Some((Part::Input, name)) = Part::of(row.due, &row.content) {

@@ -50,7 +50,7 @@ async fn send_with_key(scope: &Scope) {
 async fn check_rows(scope: &Scope) {
     assert_eq!(scope.lines("order/1", 2).await, ["[1]"]);
     let moved = scope.move_outside().await;
-    assert_eq!((moved.messages.len(), moved.repeats, moved.conflicts.len()), (0, 1, 0));
+    assert_eq!((moved.count, moved.repeats, moved.conflicts.len()), (0, 1, 0));
     assert_eq!(scope.store.messages("shop", "orders").page(None, None).await.unwrap()[0].decode(), Some([2]));
     send_with_key(scope).await;
 }

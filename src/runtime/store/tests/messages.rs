@@ -35,6 +35,7 @@ pub(super) fn message(to: &str) -> Outgoing {
         spec: Some(record(dot(1, 1), b"args").value.spec),
         due: None,
         deferred_until: None,
+        is_only_scheduled: false,
         content,
     }
 }

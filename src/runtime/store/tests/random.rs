@@ -131,7 +131,7 @@ impl Generator {
             }
             18..21 | 28..31 => Operation::Save(self.each(|it, key| it.save(scope, key))),
             21 => Operation::Forget(self.each(|it, key| (key.clone(), it.token(scope, &key)))),
-            22 => Operation::Get(key(IDS[self.below(7) as usize])),
+            22 => Operation::Get((0..3).map(|_| key(IDS[self.below(7) as usize])).collect()),
             23..26 => Operation::Inspect(self.held(scope)),
             26 if self.serial.is_multiple_of(3) => Operation::Probe,
             26 if self.serial % 3 == 1 => Operation::ReadHolders(IDS.map(key).into()),

@@ -150,7 +150,10 @@ async fn a_function_of_the_application_hides_no_missing_addition() {
     place.restore_with(6).await;
     place.sql("CREATE FUNCTION @carry_messages(text) RETURNS void LANGUAGE sql AS ''").await;
     use_everything(&Store::connect(place.url()).await.unwrap()).await;
-    assert_eq!(place.number("SELECT last_addition::bigint FROM @schema_additions").await, 7);
+    assert_eq!(
+        place.number("SELECT last_addition::bigint FROM @schema_additions").await,
+        i64::from(crate::runtime::store::schema::ADDITIONS)
+    );
 }
 
 /// Method: the last role lacks the rights on all that a node never uses, among it a table and functions of the application.

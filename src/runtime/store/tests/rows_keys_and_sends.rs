@@ -8,6 +8,8 @@ mod plans;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod random;
+#[cfg(feature = "postgres")]
+mod send_many;
 
 use std::sync::Arc;
 
@@ -39,7 +41,7 @@ pub(super) fn number_key(number: usize) -> Bytes {
 /// Returns the changes that put these rows into the table `lines` of an order.
 pub(super) fn putting(rows: impl IntoIterator<Item = (Bytes, &'static str)>) -> Changes {
     let rows = rows.into_iter().map(|(key, value)| (key, Some(value.into()))).collect();
-    let tables = [("lines".into(), TableChanges { clears: false, rows })].into();
+    let tables = [("lines".into(), TableChanges { rows, ..TableChanges::default() })].into();
     Changes {
         rows: Some(RowChanges { kind: "order".into(), tables, ..RowChanges::default() }.into()),
         ..Changes::default()
@@ -57,7 +59,7 @@ impl Scope {
     /// Returns the values on the first page of the table `lines`, as a new run reads them.
     pub(super) async fn lines(&self, id: &str, run: u64) -> Vec<Bytes> {
         let (token, _) = self.load(id, run).await;
-        let query = Query::Rows { table: "lines".into(), range: Range::all(), count_max: 10 };
+        let query = Query::Rows { table: "lines".into(), range: Range::all(), count_max: 10, has_values: true };
         match self.run(Operation::ReadRows(vec![RowRead { key: key(id), token, confirmed: 0, query }])).await {
             Ok(Answer::Found(mut all)) => match all.pop() {
                 Some(Some(Found::Rows { rows, .. })) => rows.into_iter().map(|(_, value)| value).collect(),
@@ -76,6 +78,13 @@ impl Scope {
     pub(super) async fn move_outside(&self) -> Moved {
         match self.run(Operation::Move { retention: WEEK }).await {
             Ok(Answer::Moved(moved)) => moved,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    async fn check_outside(&self) -> bool {
+        match self.run(Operation::CheckOutside).await {
+            Ok(Answer::Checked(is_waiting)) => is_waiting,
             other => panic!("{other:?}"),
         }
     }
@@ -154,8 +163,8 @@ async fn a_send_counts_only_if_its_transaction_commits(place: Place) {
     place.sql(&format!("BEGIN; {}; ROLLBACK", paid("1"))).await;
     place.sql(&format!("BEGIN; {}; {}; {later}; COMMIT", paid("2"), paid("2"))).await;
     let moved = scope.move_outside().await;
-    assert_eq!((moved.messages.len(), moved.repeats, moved.conflicts.len()), (2, 1, 0));
-    assert_eq!(moved.messages[0].1.as_ref().unwrap().kind, kind("order"));
+    assert_eq!((moved.count, moved.repeats, moved.conflicts.len()), (2, 1, 0));
+    assert_eq!(moved.receivers[0].1.as_ref().unwrap().kind, kind("order"));
     place.sql(&paid("3")).await;
     assert_eq!(scope.move_outside().await.conflicts, [(key("order/42"), "evt_1".into())]);
 
@@ -194,7 +203,7 @@ async fn a_bad_argument_fails_in_the_transaction_of_the_sender(place: Place) {
     }
     assert_eq!(place.number("SELECT count(*) FROM @outside_messages").await, 0);
     place.sql(&place.sending(&[("actor", &long(247)), ("key", &long(253)), ("body", &long(65_531))])).await;
-    assert_eq!(scope.move_outside().await.messages.len(), 1);
+    assert_eq!(scope.move_outside().await.count, 1);
     Scope::of(&scope.store, "staging", "bank").accept().await;
     check("actor", "'42'", "several clusters").await;
 }

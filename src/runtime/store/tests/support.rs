@@ -328,7 +328,7 @@ pub(crate) fn one_of_each_operation() -> [Operation; 16] {
         Operation::ReadHolders(vec![key("a")]),
         Operation::Probe,
         Operation::Erase { floor: 0, slots: vec![(key("a"), 1)], with_keys: false },
-        Operation::Get(key("a")),
+        Operation::Get(vec![key("a")]),
         Operation::List(None),
     ]
 }

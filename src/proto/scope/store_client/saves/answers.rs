@@ -394,7 +394,8 @@ impl Saves {
                     user.has_kind = pending.state().is_some();
                     cx.count().states_saved += 1;
                 }
-                self.end_save(cx, &pending, Ok(Fetched { number: pending.number, ..fetched }), findings);
+                let now = findings.clock.map(|(_, now)| now);
+                self.end_save(cx, &pending, Ok(Fetched { number: pending.number, now, ..fetched }), findings);
             }
             Saved::Superseded => {
                 self.verify_refused(&pending.key, pending.run);

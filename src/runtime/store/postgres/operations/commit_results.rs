@@ -2,18 +2,19 @@
 //!
 //! The first row is a summary, with an array element for each commit. The other rows are the fetched messages. Those are left out if they
 //! are large, because the transaction keeps its locks until the client has read its result. A repeated commit, whose first answer was
-//! lost, fetches nothing again. In both cases a second statement reads the messages that are marked with the commit's token and number.
+//! lost, fetches nothing again. In both cases a second statement reads the messages that are marked with the commit's token and number. An
+//! uncounted fetch has marked none (A20), so for such a fetch it reads the next messages that have had no attempt.
 
 use std::collections::BTreeMap;
 
 use tokio_postgres::Row;
 
-use super::message_queries::{MESSAGE_COLUMNS, MessageReader};
+use super::message_queries::{MESSAGE_COLUMNS, MessageReader, held_ids};
 use crate::proto::store::Saved;
 use crate::proto::store::messages::{Commit, Committed, FETCH_MAX, Fetched, MessageRow, QueuePosition};
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, ordered};
-use crate::runtime::store::postgres::results::{array, array_or_empty, get_if_present, malformed};
+use crate::runtime::store::postgres::results::{array, array_or_empty, get, malformed};
 use crate::runtime::store::postgres::statement::{BUSY, Caller, Parameter, SUPERSEDED, ids};
 
 // The verdicts of commits that are done.
@@ -38,17 +39,19 @@ fn saved(verdict: i64) -> Result<Saved> {
     }
 }
 
-/// Reads the result of any other function for commits, and the messages that it has left out.
+/// Reads the result of `commit_and_fetch`, and the messages that it has left out.
 pub(super) async fn with_messages(caller: &Caller<'_>, commits: &[Commit], rows: &[Row]) -> Result<Vec<Committed>> {
     let (summary, inline) = rows.split_first().ok_or_else(malformed)?;
     let summary = Summary::read(summary, commits.len())?;
-    let left_out = read_fetched(caller, summary.unread_fetches(commits)).await?;
+    let left_out = read_fetched(caller, summary.unread_fetches(commits), summary.now).await?;
 
     let mut fetched = BTreeMap::<_, Vec<MessageRow>>::new();
     for rows in [&left_out[..], inline] {
         let reader = MessageReader::new(rows)?;
         for row in rows {
-            let message = reader.read(row)?;
+            let mut message = reader.read(row)?;
+            // The store has 0 after an uncounted fetch.
+            message.attempts = message.attempts.max(1);
             fetched.entry(message.to.clone()).or_default().push(message);
         }
     }
@@ -74,6 +77,7 @@ pub(super) async fn with_messages(caller: &Caller<'_>, commits: &[Commit], rows:
             cursor: summary.cursor(at),
             lookahead_from: summary.lookahead_position(at),
             number: 0,
+            now: None,
         };
         results.push(Committed {
             fetched,
@@ -87,6 +91,7 @@ pub(super) async fn with_messages(caller: &Caller<'_>, commits: &[Commit], rows:
 
 /// The first row of a result. Except for the verdicts, an array is empty if no commit needed it.
 struct Summary {
+    now: i64,
     verdicts: Vec<i64>,
     /// When each child is to be woken next.
     wake_times: Vec<Option<i64>>,
@@ -104,13 +109,14 @@ struct Summary {
     lookahead_positions: Vec<Option<QueuePosition>>,
     /// The commits whose lookahead has fetched something, counted from 1.
     with_found: Vec<i64>,
+    /// The commits whose fetch is uncounted, in the same way.
+    uncounted: Vec<i64>,
 }
 
 impl Summary {
     fn read(row: &Row, count: usize) -> Result<Summary> {
-        // Only `commit_looking_ahead` has the columns for lookaheads.
-        let next_times: Vec<Option<i64>> = get_if_present(row, "_next_times")?.unwrap_or_default();
-        let next_ids: Vec<Option<&[u8]>> = get_if_present(row, "_next_ids")?.unwrap_or_default();
+        let next_times: Vec<Option<i64>> = array_or_empty(row, "_next_times")?;
+        let next_ids: Vec<Option<&[u8]>> = array_or_empty(row, "_next_ids")?;
         let mut lookahead_positions = Vec::new();
         for (time, id) in next_times.into_iter().zip(next_ids) {
             let id = id.map(columns::message_id).transpose()?;
@@ -118,6 +124,7 @@ impl Summary {
         }
 
         Ok(Summary {
+            now: get(row, "_now")?,
             verdicts: array(row, "_verdicts", count)?,
             wake_times: array_or_empty(row, "_times")?,
             has_due: array_or_empty(row, "_has_due")?,
@@ -126,7 +133,8 @@ impl Summary {
             wake_call_times: array_or_empty(row, "_knocks")?,
             cursors: array_or_empty(row, "_next_cursors")?,
             lookahead_positions,
-            with_found: get_if_present(row, "_with_found")?.unwrap_or_default(),
+            with_found: array_or_empty(row, "_with_found")?,
+            uncounted: array_or_empty(row, "_uncounted")?,
         })
     }
 
@@ -152,12 +160,13 @@ impl Summary {
             if self.verdicts[at] == REPEATED {
                 // Only the lost answer had the count and the cursor.
                 if commit.exchange.fetch.is_some() {
-                    unread.push(UnreadFetch { commit, count_max: FETCH_MAX as i64, cursor: 0 });
+                    unread.push(UnreadFetch { commit, count_max: FETCH_MAX as i64, cursor: 0, is_uncounted: false });
                 }
             } else if let Some(&Some(count)) = self.unread_counts.get(at)
                 && count > 0
             {
-                unread.push(UnreadFetch { commit, count_max: count, cursor: self.fetched_from(at) });
+                let is_uncounted = self.uncounted.contains(&(at as i64 + 1));
+                unread.push(UnreadFetch { commit, count_max: count, cursor: self.fetched_from(at), is_uncounted });
             }
         }
         unread
@@ -174,10 +183,11 @@ struct UnreadFetch<'a> {
     commit: &'a Commit,
     count_max: i64,
     cursor: u64,
+    is_uncounted: bool,
 }
 
 /// Reads the messages of fetches that are repeated or large, up to a count and from a cursor for each.
-async fn read_fetched(caller: &Caller<'_>, fetches: Vec<UnreadFetch<'_>>) -> Result<Vec<Row>> {
+async fn read_fetched(caller: &Caller<'_>, fetches: Vec<UnreadFetch<'_>>, now: i64) -> Result<Vec<Row>> {
     if fetches.is_empty() {
         return Ok(Vec::new());
     }
@@ -186,6 +196,8 @@ async fn read_fetched(caller: &Caller<'_>, fetches: Vec<UnreadFetch<'_>>) -> Res
     let numbers = Vec::from_iter(fetches.iter().map(|fetch| ordered(fetch.commit.save.number)));
     let counts = Vec::from_iter(fetches.iter().map(|fetch| fetch.count_max));
     let cursors = Vec::from_iter(fetches.iter().map(|fetch| ordered(fetch.cursor)));
-    let arguments: [&dyn Parameter; 5] = [&targets, &tokens, &numbers, &counts, &cursors];
-    caller.select(MESSAGE_COLUMNS, "read_fetched_from", &arguments, &[]).await
+    let uncounted = Vec::from_iter(fetches.iter().map(|fetch| fetch.is_uncounted));
+    let held = held_ids(fetches.iter().map(|fetch| fetch.commit));
+    let arguments: [&dyn Parameter; 8] = [&targets, &tokens, &numbers, &counts, &cursors, &uncounted, &held, &now];
+    caller.select(MESSAGE_COLUMNS, "read_left_out", &arguments, &[]).await
 }

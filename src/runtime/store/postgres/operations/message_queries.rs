@@ -10,7 +10,7 @@ use tokio_postgres::Row;
 
 use crate::proto::store::Answer;
 use crate::proto::store::messages::{
-    AlarmQuery, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER,
+    AlarmQuery, Commit, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER,
     OVERDUE_MAX, Polled, SCANNED_MAX, Scan, Scanned, Wake, WakeGroup, micros,
 };
 use crate::proto::store::outside_messages::{OutsideStatus, Unmoved};
@@ -104,6 +104,11 @@ pub(super) fn specs<'a>(all: impl Iterator<Item = &'a Option<Arc<Spec>>>) -> Res
 
 pub(super) fn message_ids<'a>(all: impl IntoIterator<Item = &'a MessageId>) -> Vec<&'a [u8]> {
     all.into_iter().map(|id| &id.0[..]).collect()
+}
+
+/// Returns the messages that the runs of these commits already have, so that their fetches pass over them.
+pub(super) fn held_ids<'a>(commits: impl IntoIterator<Item = &'a Commit>) -> Vec<&'a [u8]> {
+    message_ids(commits.into_iter().flat_map(|commit| &commit.exchange.fetch).flatten())
 }
 
 /// Encodes a group as `claim_wakes_from` derives it from a wake row: a byte for a repeated claim, and then the kind as a spec begins with
@@ -232,6 +237,9 @@ pub(super) async fn list_alarms(caller: &Caller<'_>, query: &AlarmQuery) -> Resu
     let lasts = Vec::from_iter(query.ranges.iter().map(|range| range.last.as_bytes()));
     let count_max = query.count_max as i64;
     let bytes_target = query.bytes_target() as i64;
+    // The lowest id that is left out if it has the bit of `MessageId::ONLY_SCHEDULED`. The stored id begins with four bytes for the scope.
+    let first_distant = query.last_scheduled_second.map(|second| MessageId::deferred(second + 1, 0, 0, 0));
+    let first_distant = first_distant.as_ref().map(|id| &id.0[..]);
     // The limit is a subquery, so that the planner does not know it. It then prefers the index, which has the first rows at once. With
     // stale statistics it could otherwise take a large range for less than a page, and sort all of it for each one.
     let joined = format!(
@@ -240,13 +248,14 @@ pub(super) async fn list_alarms(caller: &Caller<'_>, query: &AlarmQuery) -> Resu
              SELECT *, sum(octet_length(body)) OVER (ORDER BY alarm) - octet_length(body) AS bytes_before FROM (\
                SELECT * FROM \"{schema}\".durable_messages m \
                WHERE m.scope = enter AND m.target = r.target AND m.alarm BETWEEN r.first_name AND r.last_name \
+                 AND (substr(m.id, 5) >= $10 AND get_byte(m.id, 20) & 32 <> 0) IS NOT TRUE \
                ORDER BY m.alarm LIMIT (SELECT $8)\
              ) m\
            ) p WHERE bytes_before <= $9\
          ) a ON true"
     );
     let columns = format!("{MESSAGE_COLUMNS}, (SELECT \"{schema}\".clock_micros()) AS now, n AS range_number");
-    let more: [&dyn Parameter; 5] = [&targets, &firsts, &lasts, &count_max, &bytes_target];
+    let more: [&dyn Parameter; 6] = [&targets, &firsts, &lasts, &count_max, &bytes_target, &first_distant];
     let rows = caller.select_in_scope(&columns, &joined, &more).await?;
 
     let now = columns::time(get(first(&rows)?, "now")?);

@@ -1,4 +1,4 @@
-//! Messages from outside. Their SQL is in `sql/actors/outside-messages.sql` and `sql/actors/moves-by-kind.sql`.
+//! Messages from outside. Their SQL is in `outside-messages.sql`, `moves-by-kind.sql` and `large-moves.sql` of `sql/actors/`.
 //!
 //! An application sends these in its own transactions, which may stay open for long and must not hold a lock that an actor needs. So a
 //! sender only appends to the table `outside_messages`. A node later moves the messages to the queues of their receivers, and drops those
@@ -11,7 +11,7 @@ use super::message_queries::specs;
 use super::row_queries::call_listing;
 use crate::proto::store::Answer;
 use crate::proto::store::outside_messages::{
-    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, Moved, OutsideRow, Sent,
+    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX, Moved, OutsideRow, Sent,
 };
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, OutsideColumns, RowDecoder, ordered};
@@ -66,15 +66,22 @@ pub(super) async fn send(caller: &Caller<'_>, rows: &[OutsideRow], admission: &A
     Ok(Answer::Sent { now: columns::time(get(&row, "_now")?), results: results.collect::<Result<_>>()? })
 }
 
+pub(super) async fn check(caller: &Caller<'_>) -> Result<Answer> {
+    let after = caller.schema.move_cursors.get(caller.scope).checked_after();
+    let row = caller.call_one("check_outside", &[&after]).await?;
+    Ok(Answer::Checked(get(&row, "_is_waiting")?))
+}
+
 /// Moves the next messages to the queues of their receivers.
 pub(super) async fn move_all(caller: &Caller<'_>, retention: u64) -> Result<Answer> {
     let retention = ordered(retention);
     let MoveCursor { head, senders, sender_floors, kinds, floors, lasts } =
         caller.schema.move_cursors.get(caller.scope);
-    let limits: [&dyn Parameter; 4] = [&retention, &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64), &SURVEYED_MAX];
+    let limits: [&dyn Parameter; 5] =
+        [&retention, &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64), &SURVEYED_MAX, &(MOVED_RECEIVERS_MAX as i32)];
     let cursor: [&dyn Parameter; 6] = [&head, &senders, &sender_floors, &kinds, &floors, &lasts];
     let arguments = [&limits[..], &cursor].concat();
-    let row = caller.call_one("move_by_kind", &arguments).await?;
+    let row = caller.call_one("move_many", &arguments).await?;
 
     // The cursor advances only now that the move is committed. After a rollback, it would have passed messages that are still there.
     caller.schema.move_cursors.set(caller.scope, next_cursor(&row)?);
@@ -97,10 +104,10 @@ fn moved(row: &Row) -> Result<Moved> {
     let specs: Vec<Option<&[u8]>> = array_or_empty(row, "_specs")?;
     let dues: Vec<i64> = array_or_empty(row, "_dues")?;
     let mut decoder = RowDecoder::default();
-    let mut messages = Vec::with_capacity(targets.len());
+    let mut receivers = Vec::with_capacity(targets.len());
     for ((to, spec), due) in targets.into_iter().zip(specs).zip(dues) {
         let spec = spec.and_then(|bytes| decoder.spec(bytes));
-        messages.push((columns::key(to)?, spec, columns::time(due)));
+        receivers.push((columns::key(to)?, spec, columns::time(due)));
     }
 
     // These were dropped for a key that was first used with another request or body.
@@ -113,9 +120,13 @@ fn moved(row: &Row) -> Result<Moved> {
 
     // It is NULL if another node is moving. Only one does at a time, so that messages keep their order.
     let repeats: Option<i64> = get(row, "_repeats")?;
+    let count: Option<i64> = get(row, "_count")?;
+    let others_due: Option<i64> = get(row, "_others_due")?;
     Ok(Moved {
         now: columns::time(get(row, "_now")?),
-        messages,
+        count: columns::tries(count.unwrap_or(0)) as usize,
+        receivers,
+        others_due: others_due.map(columns::time),
         repeats: columns::tries(repeats.unwrap_or(0)) as usize,
         conflicts,
         is_busy: repeats.is_none(),

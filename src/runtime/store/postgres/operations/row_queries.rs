@@ -1,4 +1,4 @@
-//! The rows of actors and the keys of requests. Their SQL is in `sql/actors/rows.sql` and `sql/actors/operators.sql`.
+//! The rows of actors and the keys of requests. Their SQL is in `rows.sql`, `row-ranges.sql` and `operators.sql` of `sql/actors/`.
 //!
 //! Rows and keys must be written in the transaction of their actor's commit, but the functions for commits do not know them, and released
 //! SQL never changes. So the statement selects further functions from the result of the commit function. Each gets the verdicts, and writes
@@ -14,7 +14,7 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Commit, micros};
 use crate::proto::store::request_keys::{Digest, EXPIRY_MARGIN, KeyRow, RecordedCall, RequestKey};
 use crate::proto::store::rows::{
-    Found, ListedRow, PAGE_BYTES_TARGET, Query, RowChanges, RowPosition, RowRead, SWEPT_MAX, Swept,
+    Found, ListedRow, PAGE_BYTES_TARGET, Query, RowChanges, RowPosition, RowRead, SWEPT_MAX, Swept, TableChanges,
 };
 use crate::proto::store::transactions::Result;
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
@@ -50,9 +50,14 @@ fn changes(commit: &Commit) -> Option<&RowChanges> {
     commit.exchange.changes.rows.as_deref()
 }
 
-/// The arguments of `write_rows` for a batch. Commits and tables are referred to by their position, from 1.
+/// The arguments of `delete_row_ranges` and `write_rows` for a batch. Commits and tables are referred to by their position, from 1.
 #[derive(Default)]
 struct RowColumns<'a> {
+    // The ranges to delete.
+    range_of: Vec<i64>,
+    range_names: Vec<&'a str>,
+    range_froms: Vec<&'a [u8]>,
+    range_tos: Vec<&'a [u8]>,
     // The tables to drop. `None` stands for all tables of the actor.
     drop_of: Vec<i64>,
     drop_names: Vec<Option<&'a str>>,
@@ -79,11 +84,23 @@ impl<'a> RowColumns<'a> {
         let mut rows = RowColumns::default();
         for (position, commit) in (1..).zip(commits) {
             let Some(changes) = changes(commit) else { continue };
+            rows.add_ranges(position, changes);
             rows.add_drops(position, changes);
             rows.add_writes(position, &commit.save.key, changes)?;
             rows.add_calls(position, changes);
         }
         Ok(rows)
+    }
+
+    fn add_ranges(&mut self, commit: i64, changes: &'a RowChanges) {
+        for (name, table) in &changes.tables {
+            for range in &table.emptied {
+                self.range_of.push(commit);
+                self.range_names.push(name);
+                self.range_froms.push(&range.from);
+                self.range_tos.push(&range.to);
+            }
+        }
     }
 
     fn add_drops(&mut self, commit: i64, changes: &'a RowChanges) {
@@ -101,7 +118,8 @@ impl<'a> RowColumns<'a> {
 
     fn add_writes(&mut self, commit: i64, of: &ChildKey, changes: &'a RowChanges) -> Result<()> {
         for (name, table) in &changes.tables {
-            if table.rows.is_empty() {
+            let writes = writes_beyond_ranges(table);
+            if writes.is_empty() {
                 continue;
             }
             let (kind, actor) = columns::kind_and_actor(of, &changes.kind);
@@ -111,7 +129,7 @@ impl<'a> RowColumns<'a> {
             self.actors.push(actor);
 
             let table_position = self.names.len() as i64;
-            for (key, value) in &table.rows {
+            for (key, value) in writes {
                 self.row_tables.push(table_position);
                 self.keys.push(key);
                 self.json_keys.push(columns::json_key(key)?);
@@ -130,6 +148,25 @@ impl<'a> RowColumns<'a> {
             self.retentions.push(ordered(changes.retention_of(key)));
         }
     }
+}
+
+/// Returns the writes to a table, except for the deletes that the deletion of its emptied ranges covers.
+fn writes_beyond_ranges(table: &TableChanges) -> Vec<(&Bytes, &Option<Bytes>)> {
+    let mut ranges = Vec::from_iter(&table.emptied);
+    ranges.sort_unstable_by_key(|range| &range.from);
+    let mut ranges = ranges.into_iter().peekable();
+    let mut writes = Vec::new();
+    // Keys rise, so each is in a range if it is below the highest end of those that begin at or before it.
+    let mut covered_below: &[u8] = &[];
+    for (key, value) in &table.rows {
+        while let Some(range) = ranges.next_if(|range| range.from <= *key) {
+            covered_below = covered_below.max(&range.to);
+        }
+        if value.is_some() || &key[..] >= covered_below {
+            writes.push((key, value));
+        }
+    }
+    writes
 }
 
 /// Calls a function for commits, and writes their rows in the same statement. With `carrying`, it calls `carry_messages` too.
@@ -155,6 +192,10 @@ pub(super) async fn commit_with(
         &[&rows.call_of, &rows.call_keys, &rows.digests, &rows.replies, &rows.retentions],
     ];
     // $3 and $4 are the cluster and the scope. $5 to $7 are the ids, tokens and numbers, with which every function for commits begins.
+    if !rows.range_of.is_empty() {
+        let ranges: [&dyn Parameter; 4] = [&rows.range_of, &rows.range_names, &rows.range_froms, &rows.range_tos];
+        select.add("delete_row_ranges", "_verdicts,$3,$4,$5", &ranges);
+    }
     select.add("write_rows", "_now,_verdicts,$3,$4,$5,$6,$7", &more.concat());
 
     let deletions = Deletions::of(commits);
@@ -234,18 +275,20 @@ pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answe
     // A read without a table asks for a recorded call, whose key takes the place of the start of the range.
     let queries = reads.iter().map(|read| match &read.query {
         Query::Call(key) => (None, &key.0[..], &[][..], false, 0),
-        Query::Rows { table, range, count_max } => {
+        Query::Rows { table, range, count_max, .. } => {
             (Some(&**table), &range.from[..], &range.to[..], range.is_reversed, *count_max as i64)
         }
     });
     let (tables, froms, tos, reversed, counts): (Vec<_>, Vec<_>, Vec<_>, Vec<_>, Vec<i64>) = queries.collect();
+    let with_values =
+        Vec::from_iter(reads.iter().map(|read| matches!(read.query, Query::Rows { has_values: true, .. })));
     let ids = ids(reads.iter().map(|read| &read.key));
     let page = PAGE_BYTES_TARGET as i64;
     let answer = ANSWER_BYTES_TARGET as i64;
-    let arguments: [&dyn Parameter; 10] =
-        [&ids, &tokens, &confirmed, &tables, &froms, &tos, &reversed, &counts, &page, &answer];
+    let arguments: [&dyn Parameter; 11] =
+        [&ids, &tokens, &confirmed, &tables, &froms, &tos, &reversed, &counts, &with_values, &page, &answer];
 
-    let rows = caller.call("read_rows", &arguments).await?;
+    let rows = caller.call("read_rows_or_keys", &arguments).await?;
     if rows.len() != reads.len() {
         return Err(malformed());
     }
@@ -291,7 +334,9 @@ impl FoundReader {
                 let keys = self.keys.get::<Option<Vec<&[u8]>>>(row)?.unwrap_or_default();
                 let values = self.values.get::<Option<Vec<&str>>>(row)?.unwrap_or_default();
                 let mut rows = Vec::with_capacity(keys.len());
-                for (key, value) in keys.into_iter().zip(values) {
+                for (at, key) in keys.into_iter().enumerate() {
+                    // A read of keys returns no values.
+                    let value = values.get(at).copied().unwrap_or_default();
                     rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value.as_bytes())));
                 }
                 Found::page(rows, *count_max)

@@ -16,7 +16,7 @@ async fn slow_transfers_and_the_requests_behind_them_do_not_time_out() {
     let (saved, reports) = submit(&store.scope, save("a", token, 1, &vec![7; 3 << 20]), TIMEOUT).outcome().await;
     assert!(saved.is_ok() && reports > 2, "{saved:?} after {reports} reports");
 
-    let reads = [(); 3].map(|()| submit(&store.scope, Operation::Get(key("a")), TIMEOUT));
+    let reads = [(); 3].map(|()| submit(&store.scope, Operation::Get(vec![key("a")]), TIMEOUT));
     let queued = submit(&store.scope, Operation::Scopes, TIMEOUT);
     for request in reads.into_iter().chain([queued]) {
         let (result, reports) = request.outcome().await;

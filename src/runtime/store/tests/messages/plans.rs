@@ -6,7 +6,7 @@ use crate::runtime::store::postgres::tests::{PRIMARY, admin};
 use crate::runtime::store::tests::support::Place;
 
 /// Together, these reach each statement on messages. The child `a` sends to `b` and to itself.
-const CALLS: [(&str, &str); 15] = [
+const CALLS: [(&str, &str); 18] = [
     (
         "commit_messages",
         "'{a}', '{1}', '{1}', '{0}', '{f}', '{s}', '{k}', '{t}', '{t}', '{s}', '{h}', 2, 99, '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}',
@@ -25,6 +25,7 @@ const CALLS: [(&str, &str); 15] = [
          '{}', '{1}', '{w}', '{a}', '{NULL}', '{n}', '{b}', '{1}', '{s}', '{0}', '{}', '{}'",
     ),
     ("read_fetched_from", "'{a}', '{1}', '{3}', '{2}', '{1}'"),
+    ("read_left_out", "'{a,a}', '{1,1}', '{3,9}', '{1,2}', '{1,1}', '{f,t}', '{h}', 9999"),
     (
         "commit_from",
         "'{a}', '{1}', '{4}', '{3}', '{t}', '{NULL}', '{NULL}', '{t}', '{f}', '{s}', '{}', 2, 99, '{}', '{}', '{}', '{}', '{}', '{}', '{}',
@@ -35,13 +36,23 @@ const CALLS: [(&str, &str); 15] = [
         "'{a}', '{1}', '{5}', '{4}', '{t}', '{NULL}', '{NULL}', '{t}', '{t}', '{s}', '{h}', 2, 99, '{}', '{}', '{}', '{}', '{}', '{}', '{}',
          '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{0}', '{}', '{}', '{t}', '{3000}', '{i}', 9",
     ),
+    (
+        "commit_and_fetch",
+        "'{a}', '{1}', '{6}', '{5}', '{t}', '{NULL}', '{NULL}', '{t}', '{t}', '{s}', '{h}', 2, 99, '{}', '{}', '{}', '{}', '{}', '{}', '{}',
+         '{}', '{1}', '{v}', '{a}', '{NULL}', '{n}', '{b}', '{1}', '{s}', '{0}', '{}', '{}', '{NULL}', '{NULL}', '{NULL}', 9, '{NULL}'",
+    ),
+    (
+        "commit_and_fetch",
+        "'{a}', '{1}', '{7}', '{6}', '{t}', '{NULL}', '{NULL}', '{t}', '{t}', '{s}', '{h}', 2, 99, '{1}', '{v}', '{}', '{}', '{}', '{}', '{}',
+         '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{3000}', '{}', '{}', '{t}', '{3000}', '{i}', 9, '{0}'",
+    ),
     ("claim_wakes_from", "2, 999, 0, 2, 3000, '', '{}', false, 20000"),
     ("erase_unless_busy", "0, '{b}', '{0}'"),
     ("list_messages", "'', 2000, '', 2, 99"),
     ("retry_messages", "'{z}'"),
     ("put_messages", "'{p}', '{b}', '{n}', '{n}', '{b}', '{1}', '{1}', '{0}', '{e}', '{s}'"),
     ("delete_messages", "'{z}'"),
-    ("save_states_with_alarms", "'{a}', '{1}', '{6}', '{NULL}', '{NULL}'"),
+    ("save_states_with_alarms", "'{a}', '{1}', '{8}', '{NULL}', '{NULL}'"),
 ];
 
 /// Half of the messages are to `a`, and the others are alarms of as many children. Long ids give the indexes many pages.

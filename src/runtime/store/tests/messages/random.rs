@@ -45,7 +45,7 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
         let rng = ChaCha8Rng::seed_from_u64(seed);
         let id = ScopeId::of(&name);
         let mut generator = Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() };
-        let mut reader = Generator { rng: ChaCha8Rng::seed_from_u64(!seed), now: 0, last: Vec::new() };
+        let mut reader = Generator { rng: ChaCha8Rng::seed_from_u64(!seed), now: generator.now, last: Vec::new() };
         for step in 0..250 {
             let operation = generator.operation(memory.scope(id), step);
             for operation in std::iter::once(operation).chain(reader.maybe(8, Generator::alarm_listing)) {
@@ -61,7 +61,20 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
     }
     assert_eq!(
         Vec::from_iter(seen),
-        ["ahead", "carried", "claimed", "cut", "edited", "full", "large", "repeated", "retried", "soon", "superseded"]
+        [
+            "ahead",
+            "carried",
+            "claimed",
+            "cut",
+            "edited",
+            "full",
+            "large",
+            "large and uncounted",
+            "repeated",
+            "retried",
+            "soon",
+            "superseded"
+        ]
     );
 }
 
@@ -92,6 +105,7 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
             (!result.carried.is_empty(), "carried"),
             (rows.len() == FETCH_MAX, "full"),
             (rows.iter().any(|row| row.content.body.len() >= 32_768), "large"),
+            (rows.iter().any(|row| row.fetched.is_none() && row.content.body.len() >= 32_768), "large and uncounted"),
             (!rows.is_empty() && result.wake_at.is_none(), "repeated"),
             (rows.iter().any(|row| row.error.is_some() && row.attempts > 1), "retried"),
             (result.wake_call_at.is_some(), "soon"),
@@ -121,7 +135,8 @@ impl Generator {
             let (first, last) = self.pick(&[("", "~"), ("a", "a"), ("a\0", "~"), ("b", "a")]);
             ranges.push(AlarmRange { of: self.key(), first: first.into(), last: last.into() });
         }
-        Operation::ListAlarms(AlarmQuery { ranges, count_max: self.pick(&[1, 1_000]) })
+        let last_scheduled_second = self.maybe(2, |generator| generator.time() / 1_000_000);
+        Operation::ListAlarms(AlarmQuery { ranges, count_max: self.pick(&[1, 1_000]), last_scheduled_second })
     }
 
     fn operation(&mut self, scope: &MemoryScope, step: u64) -> Operation {
@@ -213,6 +228,7 @@ impl Generator {
             self.maybe(3, |it| it.ids(scope, &key)).into_iter().flatten().filter(|id| !is_failed(id)).collect();
         exchange.cursor = self.maybe(2, Self::time).unwrap_or(0);
         if exchange.fetch.is_some() {
+            exchange.uncounted_after = self.maybe(2, |generator| generator.maybe(2, Self::time).unwrap_or(0));
             exchange.lookahead = self.maybe(3, |generator| generator.lookahead(scope, &key));
         }
         if self.below(3) == 0 {
@@ -231,7 +247,7 @@ impl Generator {
                 let content = self.content(alarm);
                 let is_many = content.alarm.is_none() && content.body.is_empty() && self.below(16) == 0;
                 let deferred_until = self.maybe(4, Self::time).filter(|_| content.alarm.is_some());
-                let send = Outgoing { to, spec, due, deferred_until, content };
+                let send = Outgoing { to, spec, due, deferred_until, is_only_scheduled: self.below(2) == 0, content };
                 changes.sends.extend(vec![send; if is_many { FETCH_MAX + 2 } else { 1 }]);
             }
         }

@@ -24,7 +24,7 @@ async fn poll(scope: &Scope) -> Polled {
 async fn follow_polls(scope: &Scope) -> usize {
     let mut count = 0;
     while poll(scope).await.outside == Some(OutsideStatus::Waiting) {
-        let moved = scope.move_outside().await.messages.len();
+        let moved = scope.move_outside().await.count;
         if moved == 0 {
             break;
         }
@@ -53,6 +53,24 @@ async fn a_late_commit_is_found_far_behind_the_head() {
     assert_eq!((follow_polls(&scope).await, place.arrived(&scope, "late/a").await), (2, vec![1, 2]));
     scope.move_outside().await;
     assert_eq!(poll(&scope).await.outside, Some(OutsideStatus::Empty));
+}
+
+/// Goal: O12. Method: a move advances the head beyond the number of a sender that is still open.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_check_finds_a_sender_when_it_commits() {
+    let place = Place::postgres(PRIMARY);
+    let scope = place.connect().await;
+    scope.accept().await;
+    let open = holding(&place, &place.sending(&[])).await;
+    assert!(!scope.check_outside().await);
+    place.sql(&place.sending(&[])).await;
+    assert_eq!(scope.move_outside().await.count, 1);
+    assert!(!scope.check_outside().await);
+
+    open.batch_execute("COMMIT").await.unwrap();
+    assert!(scope.check_outside().await);
+    assert_eq!(scope.move_outside().await.count, 1);
 }
 
 /// Goal: O2. Method: each sender numbers its messages, and commits after pauses of different lengths, while three nodes move.

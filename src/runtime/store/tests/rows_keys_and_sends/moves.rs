@@ -3,13 +3,16 @@
 use bytes::Bytes;
 
 use crate::proto::store::messages::MessageQuery;
-use crate::proto::store::outside_messages::{JSON_PREFIX, MOVED_MAX};
+use crate::proto::store::outside_messages::{JSON_PREFIX, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX};
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::bodies;
 use crate::runtime::store::tests::support::*;
 
 super::super::for_each_back_end!(
     a_backlog_shares_each_move_with_other_kinds,
+    a_move_names_only_its_latest_receivers_and_wakes_all,
+    a_move_ends_at_a_size,
+    a_check_finds_a_message_until_it_is_moved,
     a_waiting_message_keeps_only_the_key_that_it_repeats,
     a_message_for_an_existing_actor_has_its_mark,
 );
@@ -44,7 +47,7 @@ async fn a_backlog_shares_each_move_with_other_kinds(place: Place) {
     let scope = place.connect().await;
     scope.accept().await;
     place.sql(&place.backlog("reminder/a", 3 * MOVED_MAX)).await;
-    assert_eq!(scope.move_outside().await.messages.len(), MOVED_MAX);
+    assert_eq!(scope.move_outside().await.count, MOVED_MAX);
     place.sql(&place.backlog("wallet/a", 2)).await;
     place.sql(&place.backlog("plain", 1)).await;
     scope.move_outside().await;
@@ -53,6 +56,44 @@ async fn a_backlog_shares_each_move_with_other_kinds(place: Place) {
         scope.move_outside().await;
     }
     assert_eq!(place.arrived(&scope, "reminder/a").await, Vec::from_iter(1..=3 * MOVED_MAX));
+}
+
+async fn a_move_names_only_its_latest_receivers_and_wakes_all(place: Place) {
+    let scope = place.connect().await;
+    scope.accept().await;
+    let count = MOVED_RECEIVERS_MAX + 2;
+    place.sql(&place.backlog("reminder/a", count).replace("'reminder/a'", "'reminder/' || n")).await;
+    place.sql(&place.backlog("wallet/a", 2)).await;
+
+    let moved = scope.move_outside().await;
+    assert_eq!((moved.count, moved.others_due), (count + 2, Some(moved.now)));
+    let receivers = Vec::from_iter(moved.receivers.into_iter().map(|(to, ..)| to));
+    let reminders = (4..=count).map(|number| key(format!("reminder/{number}")));
+    assert_eq!(receivers, Vec::from_iter(reminders.chain([key("wallet/a")])));
+    assert_eq!(place.number("SELECT count(*) FROM @wakes").await, count as i64 + 1);
+}
+
+async fn a_move_ends_at_a_size(place: Place) {
+    const BODY_BYTES: usize = 1 << 16;
+    let scope = place.connect().await;
+    scope.accept().await;
+    let backlog = place.backlog("report/a", 100);
+    place.sql(&backlog.replace("CAST('' AS", &format!("CAST('{}' AS", "x".repeat(BODY_BYTES)))).await;
+    assert_eq!(scope.move_outside().await.count, MOVED_BYTES_TARGET / BODY_BYTES);
+    scope.move_outside().await;
+    assert_eq!(place.arrived(&scope, "report/a").await, Vec::from_iter(1..=100));
+}
+
+/// Goal: O12.
+async fn a_check_finds_a_message_until_it_is_moved(place: Place) {
+    let scope = place.connect().await;
+    scope.accept().await;
+    for _ in 0..2 {
+        assert!(!scope.check_outside().await);
+        place.sql(&place.sending(&[])).await;
+        assert!(scope.check_outside().await);
+        scope.move_outside().await;
+    }
 }
 
 /// Goal: O3 and O5.
@@ -97,7 +138,7 @@ async fn sqlite_takes_a_whole_real_for_its_integer_and_only_text_for_an_actor() 
     for actor in ["43.0", "-1.0", "1.5", "CAST('é🙂€' AS BLOB)", "9007199254740992.0"] {
         place.sql(&place.sending(&[("actor", actor)])).await;
     }
-    let receivers = Vec::from_iter(scope.move_outside().await.messages.into_iter().map(|(to, ..)| to));
+    let receivers = Vec::from_iter(scope.move_outside().await.receivers.into_iter().map(|(to, ..)| to));
     assert_eq!(receivers, texts.map(|text| key(format!("order/{text}"))));
     for actor in ["x'550e8400e29b41d4a716446655440000'", "x'c080'", "x'eda080'", "x'f4908080'", "x'61e282'"] {
         let error = place.try_sql(&place.sending(&[("actor", actor)])).await.unwrap_err();
@@ -121,5 +162,5 @@ async fn sqlite_matches_keys_that_are_numbers_or_blobs() {
         place.sql(&place.sending(&[("key", key)])).await;
     }
     let moved = scope.move_outside().await;
-    assert_eq!((moved.repeats, moved.messages.len(), moved.conflicts), (4, 1, Vec::<(_, Bytes)>::new()));
+    assert_eq!((moved.repeats, moved.count, moved.conflicts), (4, 1, Vec::<(_, Bytes)>::new()));
 }

@@ -7,7 +7,14 @@ use crate::runtime::store::tests::support::Place;
 /// It clears one table of `a`, puts a row into another, deletes one, and records a call.
 const WRITE: &str = "SELECT @write_rows(1, '{1}', 'shop', 'bank', '{a}', '{1}', '{1}', '{shop,bank}', '{1}', '{old}', '{1}', '{t}', '{k}', '{a}',
                        '{1,1}', '{x,y}', '{1,2}', '{1,NULL}', '{1}', '{c}', '{0}', '{r}', '{1}')";
-const CALLS: [(&str, &str); 13] = [
+const DELETE_RANGE: &str = "SELECT @delete_row_ranges('{1}', 'shop', 'bank', '{a}', '{1}', '{t}', '{x}', '{y}')";
+const CALLS: [(&str, &str); 16] = [
+    (
+        "read_rows_or_keys",
+        "'{a,a,a}', '{1,1,1}', '{0,0,0}', '{t,t,NULL}', '{0,0,c}', '{z,z,z}', '{f,t,f}', '{2,2,0}', '{f,t,f}', 99, 99",
+    ),
+    ("check_outside", "0"),
+    ("move_many", "1, 2, 999, 2, 1, 0, '{}', '{}', '{}', '{}', '{}'"),
     ("read_rows", "'{a,a,a}', '{1,1,1}', '{0,0,0}', '{t,t,NULL}', '{0,0,c}', '{z,z,z}', '{f,t,f}', '{2,2,0}', 99, 99"),
     ("append_outside", "true, 'order', '{a}', '{s}', '{paid}', '{b}', '{1}', '{k}', '{0}', '{NULL}', '{NULL}'"),
     ("claim_with_outside", "2, 999, 0, 2, 0, '', '{}', false, 20000"),
@@ -45,8 +52,9 @@ async fn plans_for_empty_tables_read_little_of_large_ones() {
         let place = Place::postgres(PRIMARY);
         let client = admin().await;
         let run = async |sql: &str| client.batch_execute(&place.expand(sql)).await.unwrap();
-        let calls =
-            Vec::from_iter([WRITE.into(), place.sending(&[("key", "'k'")])].into_iter().chain(CALLS.map(calling)));
+        let calls = Vec::from_iter(
+            [WRITE.into(), DELETE_RANGE.into(), place.sending(&[("key", "'k'")])].into_iter().chain(CALLS.map(calling)),
+        );
         place.connect().await.accept().await;
         run("INSERT INTO @slots (scope, id, token, number, state) VALUES (1, 'a', 1, 0, '')").await;
         for table in TABLES {

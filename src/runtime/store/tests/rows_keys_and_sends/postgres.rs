@@ -14,7 +14,7 @@ use crate::runtime::store::tests::postgres::{GRANTS, administer, holding, servic
 use crate::runtime::store::tests::support::*;
 
 /// Creates a role with these rights, and returns its URL without a schema.
-async fn role(place: &Place, grant: &str) -> String {
+pub(super) async fn role(place: &Place, grant: &str) -> String {
     let sql =
         format!("CREATE ROLE NAME LOGIN PASSWORD 'test-password'; GRANT USAGE ON SCHEMA NAME TO NAME; {grant} TO NAME");
     administer(place, &sql).await;
@@ -56,7 +56,7 @@ async fn a_role_may_only_send_or_only_read_the_view() {
         for table in ["slots", "table_rows", "outside_messages", "request_keys"] {
             assert!(!works(&format!("SELECT * FROM @{table}")).await, "{table}");
         }
-        assert_eq!(scope.move_outside().await.messages.len(), usize::from(may_send));
+        assert_eq!(scope.move_outside().await.count, usize::from(may_send));
     }
 }
 
@@ -78,7 +78,7 @@ async fn psql_and_a_trigger_send_through_pgbouncer() {
         .output()
         .unwrap();
     assert!(psql.status.success(), "{psql:?}");
-    let receivers = Vec::from_iter(scope.move_outside().await.messages.into_iter().map(|(to, ..)| to));
+    let receivers = Vec::from_iter(scope.move_outside().await.receivers.into_iter().map(|(to, ..)| to));
     assert_eq!(receivers, [key("order/7"), key("order/42")]);
 }
 
@@ -92,13 +92,13 @@ async fn an_open_sender_holds_up_nothing_and_is_not_skipped() {
     scope.accept().await;
     let open = holding(&place, &format!("{keyed}; {}", place.sending(&[]))).await;
     place.sql(&format!("SET lock_timeout = '1ms'; {keyed}")).await;
-    assert_eq!(scope.move_outside().await.messages.len(), 1);
+    assert_eq!(scope.move_outside().await.count, 1);
     scope.accept().await;
     scope.put_row("order/42", "1").await;
     scope.sweep().await;
     open.batch_execute("COMMIT").await.unwrap();
     let moved = scope.move_outside().await;
-    assert_eq!((moved.messages.len(), moved.repeats), (1, 1));
+    assert_eq!((moved.count, moved.repeats), (1, 1));
 }
 
 /// Method: 4 nodes move while 8 senders send the same 100 keys.

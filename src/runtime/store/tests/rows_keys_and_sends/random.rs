@@ -13,7 +13,7 @@ use crate::proto::store::memory::{MemoryScope, MemoryStore};
 use crate::proto::store::messages::{Changes, Commit, Exchange, MessageQuery, Scan};
 use crate::proto::store::outside_messages::{AcceptedKind, Admission, OutsideRow, Sent};
 use crate::proto::store::request_keys::{Digest, KeyDeletion, KeyLink, KeyRow, RecordedCall, RequestKey};
-use crate::proto::store::rows::{Found, Query, Range, RowChanges, RowPosition, RowRead, TableChanges};
+use crate::proto::store::rows::{Found, Query, Range, RowChanges, RowPosition, RowRead, TableChanges, successor};
 use crate::proto::store::{Answer, Load, Operation, TOKEN_EPOCH};
 use crate::proto::{InstanceId, Rules, ScopeId};
 use crate::runtime::store::tests::generator::*;
@@ -91,11 +91,17 @@ fn cases(answer: &Answer) -> Vec<&'static str> {
     match answer {
         Answer::Found(all) => all.iter().filter_map(case).collect(),
         Answer::Moved(moved) if !moved.conflicts.is_empty() => vec!["conflict"],
-        Answer::Moved(moved) if moved.messages.len() > 1 => vec!["moved"],
+        Answer::Moved(moved) if moved.count > 1 => vec!["moved"],
         Answer::Sent { results, .. } if results.contains(&Sent::Late) => vec!["late"],
         Answer::Sent { results, .. } if results.contains(&Sent::Unknown) => vec!["unknown"],
         _ => Vec::new(),
     }
+}
+
+/// Returns all keys that the rows of the test can have.
+fn row_keys() -> Vec<Bytes> {
+    let others = [Bytes::from_static(b"\x02\0\xff'\0"), Bytes::from_static(b"\x01\0\x1f")];
+    [0, 1, 255, 256].into_iter().map(number_key).chain(others).collect()
 }
 
 impl Generator {
@@ -180,8 +186,7 @@ impl Generator {
     }
 
     fn row_key(&mut self) -> Bytes {
-        let number = number_key(self.pick(&[0, 1, 255, 256]));
-        self.pick(&[number.clone(), number, Bytes::from_static(b"\x02\0\xff'\0"), Bytes::from_static(b"\x01\0\x1f")])
+        self.pick(&row_keys())
     }
 
     fn request_key(&mut self) -> RequestKey {
@@ -206,7 +211,8 @@ impl Generator {
                 to: self.maybe(3, Self::row_key).unwrap_or(Range::all().to),
                 is_reversed: self.below(2) == 0,
             };
-            Query::Rows { table: self.table(), range, count_max: self.pick(&[1, 2, 1_000]) }
+            let has_values = range.is_reversed || self.below(3) > 0;
+            Query::Rows { table: self.table(), range, count_max: self.pick(&[1, 2, 1_000]), has_values }
         };
         RowRead { key, token: save.token, confirmed: save.number - 2 + u64::from(self.below(20) == 0), query }
     }
@@ -218,10 +224,17 @@ impl Generator {
             1..30 => None,
             _ => Some(it.pick(&["null", "1.0e0", r#"{"b":"é\\","a":[]}"#]).into()),
         };
-        TableChanges {
-            clears: self.below(10) == 0,
-            rows: (0..self.below(5)).map(|_| (self.row_key(), value(self))).collect(),
+        let mut changes = TableChanges { clears: self.below(10) == 0, ..TableChanges::default() };
+        while self.below(6) == 0 {
+            let range = Range { from: self.row_key(), to: successor(&self.row_key()), is_reversed: false };
+            let covered = row_keys().into_iter().filter(|key| (&range.from..&range.to).contains(&key));
+            changes.rows.extend(covered.map(|key| (key, None)));
+            changes.emptied.push(range);
         }
+        for _ in 0..self.below(5) {
+            changes.rows.insert(self.row_key(), value(self));
+        }
+        changes
     }
 
     fn row_commit(&mut self, scope: &MemoryScope, key: ChildKey) -> Commit {

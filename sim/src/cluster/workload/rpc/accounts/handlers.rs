@@ -91,8 +91,9 @@ impl Handler<'_> {
         let is_superseded = stored_token != self.account.token;
         let Sent { cents, fate, .. } = &mut self.sent[index];
         let plan = &self.plans[index];
-        let is_carried = row.fetched.is_none();
-        fate.deliveries.push(Delivery { at: self.now, is_superseded, is_carried });
+        let is_counted = row.fetched.is_some();
+        let is_carried = !is_counted && !fate.take_uncounted_fetch(self.account.token);
+        fate.deliveries.push(Delivery { at: self.now, is_superseded, is_carried, is_counted });
 
         let fails = plan.fails.unwrap_or(0);
         if fate.deliveries.len() <= fails {
@@ -100,8 +101,7 @@ impl Handler<'_> {
             self.account.mailbox.fail(generation, row.id, "failed".into());
             Next::Nothing
         } else if fate.deliveries.len() <= fails + plan.crashes.unwrap_or(0) {
-            // The store knows nothing of a carried attempt.
-            if !is_carried {
+            if is_counted {
                 fate.ended_run.get_or_insert(self.now);
             }
             self.account.end();
@@ -197,7 +197,14 @@ impl Handler<'_> {
         // Every other alarm gets the form of id that a waiting task has, so the invariants of messages cover both forms.
         let is_deferred = alarm.is_some() && self.sent.len().is_multiple_of(2);
         let deferred_until = if is_deferred { due } else { None };
-        let outgoing = Outgoing { to: ChildKey::new(to.clone()), spec: sent_spec, due, deferred_until, content };
+        let outgoing = Outgoing {
+            to: ChildKey::new(to.clone()),
+            spec: sent_spec,
+            due,
+            deferred_until,
+            is_only_scheduled: is_deferred,
+            content,
+        };
 
         let delay = plan.after.unwrap_or_default();
         let fate = Fate::default();

@@ -43,7 +43,8 @@ impl Rows {
         }
         self.last_read += 1;
         self.reads.insert(self.last_read, self.confirmed);
-        let query = Query::Rows { table: TABLE.into(), range: Range::all(), count_max: PAGE_ROWS_MAX };
+        let query =
+            Query::Rows { table: TABLE.into(), range: Range::all(), count_max: PAGE_ROWS_MAX, has_values: true };
         Some(ChildEvent::Read(self.last_read, vec![query]))
     }
 
@@ -55,7 +56,8 @@ impl Rows {
         // Now and then, it writes all rows anew.
         let clears = books?.applied.len() % 5 == 4 && before != after;
         let keys = before.keys().chain(after.keys()).filter(|key| clears || before.get(*key) != after.get(*key));
-        let table = TableChanges { clears, rows: keys.map(|key| (key.clone(), after.get(key).cloned())).collect() };
+        let rows = keys.map(|key| (key.clone(), after.get(key).cloned())).collect();
+        let table = TableChanges { clears, rows, emptied: Vec::new() };
         if table.rows.is_empty() {
             return None;
         }

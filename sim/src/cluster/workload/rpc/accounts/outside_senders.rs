@@ -8,7 +8,7 @@ use haulout::ChildId;
 use haulout::proto::InstanceId;
 use haulout::proto::crdt::ChildKey;
 use haulout::proto::store::messages::micros;
-use haulout::proto::store::outside_messages::{self, Admission, OutsideRow};
+use haulout::proto::store::outside_messages::{self, AcceptedKind, Admission, OutsideRow, OutsideSetup};
 use haulout::proto::store::request_keys::{Digest, GENERATED_BYTES, GENERATED_PREFIX};
 use haulout::proto::store::{Answer, Operation};
 
@@ -17,7 +17,7 @@ use crate::NodeIdx;
 use crate::checker::message_log::{Fate, Sent};
 use crate::cluster::Cluster;
 use crate::cluster::store::DatabaseView;
-use crate::scenario::MessagePlan;
+use crate::scenario::{MessagePlan, SpecPlan};
 
 /// The sender of all of them, which stands for their order.
 const SENDER: &str = "outside";
@@ -46,6 +46,9 @@ fn key_of(index: usize, is_generated: bool) -> Vec<u8> {
 }
 
 impl Cluster {
+    /// Longer than the default, which would fill a run with checks. Polls and checks then both find messages.
+    pub(crate) const OUTSIDE_CHECK_INTERVAL: Duration = Duration::from_millis(400);
+
     /// Lets the processes of a node sweep, and says for how long keys are kept, and whether they opt in to messages from outside.
     pub(crate) fn use_outside_on(&mut self, name: &str, retention: Duration, opts_in: bool) {
         self.accounts.retention = retention;
@@ -59,11 +62,14 @@ impl Cluster {
     pub(super) fn begin_outside(&mut self, at: NodeIdx) {
         let Some(&opts_in) = self.accounts.outside.get(self.name(at)) else { return };
         let scope = self.scope();
-        let retention = self.accounts.retention;
+        let spec = SpecPlan::default().spec("account").ok().and_then(|spec| spec.into_on_demand().ok());
+        let kinds = Vec::from_iter(spec.map(|spec| AcceptedKind { spec: Arc::new(spec), requests: Vec::new() }));
+        let setup =
+            OutsideSetup { kinds, retention: self.accounts.retention, check_interval: Cluster::OUTSIDE_CHECK_INTERVAL };
         self.with_node(at, |node, _| {
             node.use_sweeps(scope);
             if opts_in {
-                node.accept_outside(scope, Vec::new(), retention);
+                node.accept_outside(scope, setup);
             }
         });
     }

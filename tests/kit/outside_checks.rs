@@ -1,0 +1,135 @@
+//! An idle scope finds a message from SQL at once, for a cost that does not grow with its nodes.
+
+use std::time::Duration;
+
+use haulout::actor::{Actor, ActorContext, Handle};
+use haulout::messages::OutsideMessage;
+use haulout::testing::{Cluster, Host, TestNode};
+use haulout::{BoxError, Supervisor};
+use serde::{Deserialize, Serialize};
+
+use crate::{millis, secs, seeds};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Order {
+    payments: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Paid {}
+
+haulout::impl_request!(Paid as "paid" => ());
+
+impl Actor for Order {
+    const KIND: &'static str = "order";
+    type Requests = (Paid,);
+}
+
+impl Handle<Paid> for Order {
+    async fn handle(&mut self, _: Paid, _: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        self.payments += 1;
+        Ok(())
+    }
+}
+
+async fn service(host: Host) -> Result<Supervisor, BoxError> {
+    Ok(host.scope("shop").await?.actor::<Order>().outside_messages().join().await?)
+}
+
+fn payments(cluster: &Cluster) -> Result<u64, BoxError> {
+    Ok(cluster.store().saved::<Order>("order/42")?.unwrap_or_default().payments)
+}
+
+/// Sends messages to an idle scope as SQL would. Returns the longest time until one was handled and saved.
+async fn longest_delay(cluster: &Cluster) -> Result<Duration, BoxError> {
+    let messages = cluster.store().handle().messages(&cluster.config().cluster, "shop");
+    let mut longest = Duration::ZERO;
+    for turn in 0..4 {
+        cluster.advance(millis(2_000 + turn * 263)).await;
+        let before = payments(cluster)?;
+        messages.send(OutsideMessage::json("order", "42", "paid", "{}")?).await?;
+        let mut delay = Duration::ZERO;
+        while payments(cluster)? == before && delay < secs(5) {
+            cluster.advance(millis(5)).await;
+            delay += millis(5);
+        }
+        // The first message may have to start the actor.
+        if turn > 0 {
+            longest = longest.max(delay);
+        }
+    }
+    Ok(longest)
+}
+
+/// Returns how many requests each running node makes in two idle seconds.
+async fn idle_requests(cluster: &Cluster) -> Result<Vec<u64>, BoxError> {
+    let mut counts = Vec::new();
+    cluster.advance(secs(3)).await;
+    let nodes = Vec::from_iter(cluster.nodes().into_iter().filter(TestNode::is_running));
+    for node in &nodes {
+        counts.push(node.supervisor().node().stats().await?.store_requests);
+    }
+    cluster.advance(secs(2)).await;
+    for (count, node) in counts.iter_mut().zip(&nodes) {
+        *count = node.supervisor().node().stats().await?.store_requests - *count;
+    }
+    Ok(counts)
+}
+
+/// Returns the position of the one node that checks, among the running ones.
+async fn checker(cluster: &Cluster) -> Result<usize, BoxError> {
+    let counts = idle_requests(cluster).await?;
+    let busy = Vec::from_iter((0..counts.len()).filter(|at| counts[*at] > 20));
+    assert!(busy.len() == 1 && counts[busy[0]] < 100, "{counts:?}");
+    Ok(busy[0])
+}
+
+#[test]
+fn one_node_with_the_kind_checks_and_another_takes_over() {
+    seeds(1, async |cluster| {
+        cluster.start(2, async |host: Host| Ok(host.scope("shop").await?.join().await?)).await?;
+        cluster.start(3, service).await?;
+        let first = checker(&cluster).await?;
+        assert!(first >= 2 && longest_delay(&cluster).await? <= millis(50));
+
+        cluster.nodes()[first].crash();
+        checker(&cluster).await?;
+        assert!(longest_delay(&cluster).await? <= millis(50));
+        Ok(())
+    });
+}
+
+#[test]
+fn another_node_checks_while_the_first_is_cut_off_from_the_store() {
+    seeds(1, async |cluster| {
+        cluster.start(2, service).await?;
+        let first = checker(&cluster).await?;
+        cluster.store().cut_off(&cluster.nodes()[first]);
+        cluster.advance(secs(20)).await;
+        assert!(longest_delay(&cluster).await? <= millis(50));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_scope_without_messages_from_outside_makes_no_checks() {
+    seeds(1, async |cluster| {
+        cluster.start(1, async |host: Host| Ok(host.scope("shop").await?.actor::<Order>().join().await?)).await?;
+        assert!(matches!(idle_requests(&cluster).await?[..], [0..10]));
+        Ok(())
+    });
+}
+
+#[test]
+fn with_a_long_interval_the_polls_find_the_messages() {
+    seeds(1, async |cluster| {
+        let service = async |host: Host| {
+            let scope = host.scope("shop").await?.actor::<Order>().outside_messages();
+            Ok(scope.outside_check_interval(Duration::MAX).join().await?)
+        };
+        cluster.start(1, service).await?;
+        assert!(matches!(idle_requests(&cluster).await?[..], [0..10]));
+        assert!((millis(100)..millis(1_100)).contains(&longest_delay(&cluster).await?));
+        Ok(())
+    });
+}
