@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # As in .ci/run, so that the builds are shared.
 export CARGO_TARGET_DIR=$PWD/target
 
-SECTIONS=(children flood calls on-demand balancing store actors idle-actors tasks tables waiting singletons size slow-members networks build)
+SECTIONS=(children flood calls on-demand balancing store actors idle-actors tasks tables queues waiting singletons size slow-members networks build)
 # All benchmarks get the same features, so that the library is built once.
 FEATURES=(--features 'postgres,testing')
 
@@ -74,6 +74,10 @@ section_tasks() {
 
 section_tables() {
   store --only rows,keys,send,arrival,open-sender
+}
+
+section_queues() {
+  benches/queues/run.sh
 }
 
 # Each part that measures memory gets a new process, in which no freed memory can hide the growth.

@@ -575,7 +575,8 @@ metrics_table! {
     hung_nanos_max,
     /// Tasks of actors on this node that are running, or whose result waits for `finish`.
     tasks_running,
-    /// Tasks of actors on this node that wait for a time, a limit or the next node. Of idle actors, only a few failing ones count.
+    /// Tasks of actors on this node that wait for a time, a limit or the next node. Of idle actors, only a few failing ones count. Of an
+    /// actor with more than 8,000 tasks, those that are scheduled for more than an hour later may be missing.
     tasks_waiting,
     /// Running and waiting tasks that have had a failed attempt, whose `finish` fails, that can't be read, or that keep crashing.
     tasks_failing,

@@ -17,7 +17,7 @@ mod leaves_with_tasks;
 mod manual;
 mod messages;
 mod outages_with_tasks;
-mod outside_checks;
+mod outside_messages;
 mod overload;
 mod overrides;
 mod panicking_readers;

@@ -13,10 +13,12 @@ use crate::spec::Spec;
 
 /// How a body in JSON begins (O6). MessagePack never uses the first byte, so no other body begins like this.
 pub const JSON_PREFIX: &[u8] = b"\xc1\x00j";
-/// The most messages in one move. The kinds that have any share this equally, and the size below. A larger move gives each receiver more
-/// messages for one fetch, and makes the next message of another kind wait longer.
-pub const MOVED_MAX: usize = 10_000;
-/// A move ends at this size of their bodies.
+/// The most messages in one move, and in a page of a listing.
+pub const MOVED_MAX: usize = 1_000;
+/// The most messages in one move while only one kind gets any. Each receiver then has more for one fetch, which halves the cost of a
+/// backlog. But the next message of another kind has to wait for the end of such a move.
+pub const MOVED_ALONE_MAX: usize = 10_000;
+/// A move ends at this size of the bodies. The kinds that have messages share it equally.
 pub const MOVED_BYTES_TARGET: usize = 4 << 20;
 /// The most receivers in the answer to a move. A node has no room for more wake calls, and PostgreSQL would keep its locks until the node
 /// had read a larger answer.
@@ -138,4 +140,13 @@ pub struct Moved {
     pub conflicts: Vec<(ChildKey, Bytes)>,
     /// Whether nothing was done, because another node is moving.
     pub is_busy: bool,
+}
+
+impl Moved {
+    /// Whether the receivers are of more than one kind.
+    pub fn has_several_kinds(&self) -> bool {
+        let mut kinds = self.receivers.iter().map(|(to, ..)| kind_prefix(to));
+        let first = kinds.next();
+        kinds.any(|kind| Some(kind) != first)
+    }
 }

@@ -182,7 +182,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Accept(kinds) => transaction.accept(kinds),
         Operation::Send { messages, admission } => transaction.send(messages, admission),
         Operation::CheckOutside => Ok(Answer::Checked(transaction.has_outside()?)),
-        Operation::Move { retention } => transaction.move_outside(*retention),
+        Operation::Move { retention, count_max } => transaction.move_outside(*retention, *count_max),
         Operation::ListOutside(after) => transaction.list_outside(*after).map(Answer::Outside),
     }
 }

@@ -21,7 +21,9 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::micros;
-use crate::proto::store::outside_messages::{AcceptedKind, Moved, OutsideSetup, OutsideStatus};
+use crate::proto::store::outside_messages::{
+    AcceptedKind, MOVED_ALONE_MAX, MOVED_MAX, Moved, OutsideSetup, OutsideStatus,
+};
 use crate::proto::store::{Answer, Operation};
 
 /// The time between two moves while messages are arriving.
@@ -30,6 +32,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const POLL_TIME: Duration = Duration::from_millis(1_200);
 /// A move of this many messages is followed by the next at once.
 const BACKLOG: usize = 32;
+/// How long moves stay small after one has failed. On a database that is too slow for a large move, most of the time then goes to small ones.
+const SMALL_MOVES_AFTER_FAILURE: Duration = Duration::from_secs(60);
 /// The wait after the store has refused the opt-in.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 /// How often a warning is logged at most, and for how many actors.
@@ -52,6 +56,8 @@ pub(crate) struct Outside {
     move_at: Option<Time>,
     /// Until when moves follow each other at [`POLL_INTERVAL`].
     polls_until: Time,
+    /// Until when moves are small, because a recent one had several kinds, or has failed (O9).
+    small_moves_until: Time,
     refusal_warnings: LogThrottle<()>,
     conflict_warnings: LogThrottle<ChildKey>,
 }
@@ -68,6 +74,7 @@ impl Outside {
             is_refused: false,
             move_at: None,
             polls_until: Time::ZERO,
+            small_moves_until: Time::ZERO,
             refusal_warnings: LogThrottle::new(WARN_INTERVAL, 1),
             conflict_warnings: LogThrottle::new(WARN_INTERVAL, WARNED_ACTORS_MAX),
         }
@@ -123,7 +130,8 @@ impl Outside {
             Some(_) => Operation::Accept(self.kinds.clone()),
             None => {
                 self.move_at = None;
-                Operation::Move { retention: micros(self.retention) }
+                let count_max = if cx.now() < self.small_moves_until { MOVED_MAX } else { MOVED_ALONE_MAX };
+                Operation::Move { retention: micros(self.retention), count_max }
             }
         };
         self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), operation);
@@ -146,6 +154,11 @@ impl Outside {
             self.note_refusal(cx, table, error);
         }
 
+        // A large move may take a slow database longer than any timeout.
+        if result.is_err() {
+            self.small_moves_until = cx.now() + SMALL_MOVES_AFTER_FAILURE;
+        }
+
         let (sent, moved) = self.channel.finish(cx, result)?;
         // An answer without a move is that to the opt-in.
         let Some(moved) = moved else {
@@ -158,6 +171,9 @@ impl Outside {
         // If another node is moving, messages are arriving too.
         if count > 0 || moved.is_busy {
             self.polls_until = cx.now() + POLL_TIME;
+        }
+        if moved.has_several_kinds() {
+            self.small_moves_until = self.small_moves_until.max(cx.now() + POLL_TIME);
         }
         if self.move_at.is_none() && cx.now() < self.polls_until {
             let next = if count >= BACKLOG { cx.now() } else { sent + POLL_INTERVAL };

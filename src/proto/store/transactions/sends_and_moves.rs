@@ -94,31 +94,31 @@ impl<T: Tables> Transaction<'_, T> {
 
     /// Returns a page of the messages after this number.
     pub(super) fn list_outside(&mut self, after: u64) -> Result<Vec<(u64, OutsideRow)>> {
-        page(1, |visit| self.tables.outside_rows(after, visit))
+        page(MOVED_MAX, 1, |visit| self.tables.outside_rows(after, visit))
     }
 
     /// Returns the messages that the next move takes, by their number (O9).
-    fn choose_outside(&mut self) -> Result<Vec<(u64, OutsideRow)>> {
+    fn choose_outside(&mut self, count_max: usize) -> Result<Vec<(u64, OutsideRow)>> {
         // The oldest messages alone could all be of one kind, and every other kind would wait for its backlog.
         if self.rules.lacks(Rule::KindsAreMovedApart) {
-            return self.list_outside(0);
+            return page(count_max, 1, |visit| self.tables.outside_rows(0, visit));
         }
         let kinds = self.tables.outside_kinds()?;
         let mut chosen = Vec::new();
         for kind in &kinds {
-            chosen.extend(page(kinds.len(), |visit| self.tables.outside_rows_of(kind, visit))?);
+            chosen.extend(page(count_max, kinds.len(), |visit| self.tables.outside_rows_of(kind, visit))?);
         }
         sort_by(&mut chosen, |(one, _), (other, _)| one.cmp(other));
         Ok(chosen)
     }
 
     /// A move sees every message that is committed, even if later numbers were moved before (O2).
-    pub(super) fn move_outside(&mut self, retention: u64) -> Result<Answer> {
+    pub(super) fn move_outside(&mut self, retention: u64, count_max: usize) -> Result<Answer> {
         let now = self.tables.now();
         let mut added_keys = OrdSet::new();
         let mut receivers = OrdMap::new();
         let mut moved = Moved { now, ..Moved::default() };
-        for (number, row) in self.choose_outside()? {
+        for (number, row) in self.choose_outside(count_max)? {
             self.tables.remove_outside(number)?;
             let sent = row.sent.unwrap_or(now);
             let expires = row.deadline.unwrap_or(sent.saturating_add(retention)).min(TIME_MAX);
@@ -190,6 +190,7 @@ fn list_receivers(receivers: OrdMap<ChildKey, Receiver>, moved: &mut Moved) {
 
 /// Returns the first messages of a visit: as many as one of this many equal shares of a move takes.
 fn page(
+    count_max: usize,
     shares: usize,
     visit_rows: impl FnOnce(Visit<'_, (u64, OutsideRow)>) -> Result<()>,
 ) -> Result<Vec<(u64, OutsideRow)>> {
@@ -198,7 +199,7 @@ fn page(
     visit_rows(&mut |(number, row)| {
         bytes += row.body.len();
         rows.push((number, row));
-        rows.len() < MOVED_MAX.div_ceil(shares) && bytes < MOVED_BYTES_TARGET.div_ceil(shares)
+        rows.len() < count_max.div_ceil(shares) && bytes < MOVED_BYTES_TARGET.div_ceil(shares)
     })?;
     Ok(rows)
 }

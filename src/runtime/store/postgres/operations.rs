@@ -94,7 +94,7 @@ async fn dispatch(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> 
         Operation::Accept(kinds) => outside_queries::accept(caller, kinds).await,
         Operation::Send { messages, admission } => outside_queries::send(caller, messages, admission).await,
         Operation::CheckOutside => outside_queries::check(caller).await,
-        Operation::Move { retention } => outside_queries::move_all(caller, *retention).await,
+        Operation::Move { retention, count_max } => outside_queries::move_all(caller, *retention, *count_max).await,
         Operation::ListOutside(after) => outside_queries::list(caller, *after).await,
     }
 }

@@ -48,7 +48,7 @@ async fn use_everything(store: &Store) {
     assert_eq!(scope.lines("order/1", 1).await, ["1"]);
 
     let poll = Operation::Poll { count_max: 1, counts_overdue: true, reports_outside: true, scan: Scan::default() };
-    for operation in [poll, Operation::Move { retention: 1 }, Operation::Sweep { scans: true }] {
+    for operation in [poll, Operation::Move { retention: 1, count_max: 1 }, Operation::Sweep { scans: true }] {
         scope.run(operation).await.unwrap();
     }
     let erased = scope.run(Operation::Erase { floor: 0, slots: vec![(key("order/1"), token)], with_keys: true }).await;

@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use super::support::*;
 use crate::proto::store::messages::Changes;
-use crate::proto::store::outside_messages::{AcceptedKind, JSON_PREFIX, Moved};
+use crate::proto::store::outside_messages::{AcceptedKind, JSON_PREFIX, MOVED_MAX, Moved};
 use crate::proto::store::rows::{COMMIT_WRITES_MAX, Found, Query, Range, RowChanges, RowRead, SWEPT_MAX, TableChanges};
 use crate::proto::store::{Answer, Operation, Saved, row_keys};
 use crate::spec::Spec;
@@ -76,7 +76,11 @@ impl Scope {
     }
 
     pub(super) async fn move_outside(&self) -> Moved {
-        match self.run(Operation::Move { retention: WEEK }).await {
+        self.move_up_to(MOVED_MAX).await
+    }
+
+    async fn move_up_to(&self, count_max: usize) -> Moved {
+        match self.run(Operation::Move { retention: WEEK, count_max }).await {
             Ok(Answer::Moved(moved)) => moved,
             other => panic!("{other:?}"),
         }

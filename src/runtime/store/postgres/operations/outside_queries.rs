@@ -73,12 +73,12 @@ pub(super) async fn check(caller: &Caller<'_>) -> Result<Answer> {
 }
 
 /// Moves the next messages to the queues of their receivers.
-pub(super) async fn move_all(caller: &Caller<'_>, retention: u64) -> Result<Answer> {
+pub(super) async fn move_all(caller: &Caller<'_>, retention: u64, count_max: usize) -> Result<Answer> {
     let retention = ordered(retention);
     let MoveCursor { head, senders, sender_floors, kinds, floors, lasts } =
         caller.schema.move_cursors.get(caller.scope);
     let limits: [&dyn Parameter; 5] =
-        [&retention, &(MOVED_MAX as i64), &(MOVED_BYTES_TARGET as i64), &SURVEYED_MAX, &(MOVED_RECEIVERS_MAX as i32)];
+        [&retention, &(count_max as i64), &(MOVED_BYTES_TARGET as i64), &SURVEYED_MAX, &(MOVED_RECEIVERS_MAX as i32)];
     let cursor: [&dyn Parameter; 6] = [&head, &senders, &sender_floors, &kinds, &floors, &lasts];
     let arguments = [&limits[..], &cursor].concat();
     let row = caller.call_one("move_many", &arguments).await?;

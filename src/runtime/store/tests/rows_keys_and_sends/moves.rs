@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use crate::proto::store::messages::MessageQuery;
-use crate::proto::store::outside_messages::{JSON_PREFIX, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX};
+use crate::proto::store::outside_messages::{
+    JSON_PREFIX, MOVED_ALONE_MAX, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX,
+};
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::bodies;
 use crate::runtime::store::tests::support::*;
@@ -65,8 +67,9 @@ async fn a_move_names_only_its_latest_receivers_and_wakes_all(place: Place) {
     place.sql(&place.backlog("reminder/a", count).replace("'reminder/a'", "'reminder/' || n")).await;
     place.sql(&place.backlog("wallet/a", 2)).await;
 
-    let moved = scope.move_outside().await;
+    let moved = scope.move_up_to(MOVED_ALONE_MAX).await;
     assert_eq!((moved.count, moved.others_due), (count + 2, Some(moved.now)));
+    assert!(moved.has_several_kinds());
     let receivers = Vec::from_iter(moved.receivers.into_iter().map(|(to, ..)| to));
     let reminders = (4..=count).map(|number| key(format!("reminder/{number}")));
     assert_eq!(receivers, Vec::from_iter(reminders.chain([key("wallet/a")])));

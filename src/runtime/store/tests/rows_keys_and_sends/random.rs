@@ -48,7 +48,7 @@ async fn compare(first_seed: u64, mut execute: impl AsyncFnMut(&str, u64, &Opera
         let id = ScopeId::of(&name);
         let mut generator = Generator { rng, now: 1_800_000_000 * SECOND, last: Vec::new() };
         // PostgreSQL reports messages as waiting if the cursor is far behind the numbers that earlier scopes have used.
-        execute(&name, generator.now, &Operation::Move { retention: 0 }).await;
+        execute(&name, generator.now, &Operation::Move { retention: 0, count_max: 1_000 }).await;
         for step in 0..400 {
             let operation = generator.row_operation(memory.scope(id), step);
             let expected = memory.execute(id, generator.now - TOKEN_EPOCH, Rules::default(), &operation);
@@ -161,7 +161,7 @@ impl Generator {
                 expires: it.time(),
             })),
             12 => Operation::DeleteKeys { of: self.key(), keys: vec![self.request_key()] },
-            3..6 => Operation::Move { retention: self.pick(&[0, 20 * SECOND, 900 * SECOND]) },
+            3..6 => Operation::Move { retention: self.pick(&[0, 20 * SECOND, 900 * SECOND]), count_max: 1_000 },
             _ => {
                 let admission = self.pick(&[Admission::Any, Admission::OptedIn, Admission::Known("account".into())]);
                 Operation::Send { messages: (0..=self.below(4)).map(|_| self.outside_row()).collect(), admission }

@@ -1,4 +1,5 @@
-//! An idle scope finds a message from SQL at once, for a cost that does not grow with its nodes.
+//! An idle scope finds a message from SQL at once, for a cost that does not grow with its nodes. A backlog is moved in large steps while
+//! that delays no other kind.
 
 use std::time::Duration;
 
@@ -124,12 +125,52 @@ fn a_scope_without_messages_from_outside_makes_no_checks() {
 fn with_a_long_interval_the_polls_find_the_messages() {
     seeds(1, async |cluster| {
         let service = async |host: Host| {
-            let scope = host.scope("shop").await?.actor::<Order>().outside_messages();
-            Ok(scope.outside_check_interval(Duration::MAX).join().await?)
+            let scope = host.scope("shop").await?.actor::<Order>();
+            let scope = scope.outside_messages().outside_check_interval(Duration::from_secs(60));
+            Ok(scope.join().await?)
         };
         cluster.start(1, service).await?;
         assert!(matches!(idle_requests(&cluster).await?[..], [0..10]));
         assert!((millis(100)..millis(1_100)).contains(&longest_delay(&cluster).await?));
         Ok(())
     });
+}
+
+/// Sends a backlog for much later to a slow store. Returns the most messages that one move has taken after the first.
+async fn largest_move(cluster: &Cluster, has_other_kind: bool) -> Result<u64, BoxError> {
+    const COUNT: usize = 22_000;
+    cluster.start(1, service).await?;
+    let node = cluster.nodes()[0].supervisor().node().clone();
+    let messages = cluster.store().handle().messages(&cluster.config().cluster, "shop");
+    let later = cluster.now() + secs(3_600);
+    let message = |kind| OutsideMessage::json(kind, "1", "paid", "{}").map(|message| message.at(later));
+    cluster.nodes()[0].pause();
+    if has_other_kind {
+        messages.put_outside(vec![message("other")?]).await?;
+    }
+    messages.put_outside(vec![message("order")?; COUNT]).await?;
+    cluster.store().slow(millis(100));
+    cluster.nodes()[0].resume();
+
+    let mut sizes = Vec::new();
+    let mut moved = 0;
+    while sizes.len() < 3 {
+        cluster.advance(millis(20)).await;
+        let total = node.stats().await?.outside_messages_moved;
+        if total > moved {
+            sizes.push(total - moved);
+        }
+        moved = total;
+    }
+    Ok(sizes[1].max(sizes[2]))
+}
+
+#[test]
+fn moves_are_large_unless_another_kind_has_just_had_a_message() {
+    for (has_other_kind, expected) in [(false, 10_000), (true, 1_000)] {
+        seeds(1, async |cluster| {
+            assert_eq!(largest_move(&cluster, has_other_kind).await?, expected);
+            Ok(())
+        });
+    }
 }
