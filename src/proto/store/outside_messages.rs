@@ -138,6 +138,8 @@ pub struct Moved {
     pub repeats: usize,
     /// The receivers and the keys of those among them whose request was another than the first (O5).
     pub conflicts: Vec<(ChildKey, Bytes)>,
+    /// How many more conflicts there were. A back end may list only the first, to keep its answer small.
+    pub conflicts_left_out: usize,
     /// Whether nothing was done, because another node is moving.
     pub is_busy: bool,
 }

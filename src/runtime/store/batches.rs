@@ -1,7 +1,7 @@
 //! Lets concurrent requests about single children or messages share their statements, outside the protocol loop.
 //!
-//! There is no background task. Each request waits for a turn, and the one that gets it sends a batch for all. The back end passes the
-//! answers on, so a caller that gives up takes no other request with it. `merging` knows the operations.
+//! There is no background task. A new request sends a batch if few are under way, and the end of each batch sends the next. A caller only
+//! waits for its answer, so one that gives up, or whose future is not polled, holds nobody else up. `merging` knows the operations.
 
 mod merging;
 
@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use super::{Request, ScopeName, Store, thread_ended};
 use crate::error::StoreError;
@@ -33,52 +33,59 @@ struct Waiting {
     caller: oneshot::Sender<Outcome>,
 }
 
-/// The requests that wait for a statement, and the turns that limit how many statements are under way.
+#[derive(Default)]
+struct Queue {
+    waiting: VecDeque<Waiting>,
+    /// The number of statements that are under way.
+    statements: usize,
+}
+
+/// The requests that wait for a statement.
 pub(super) struct Batches {
-    waiting: Mutex<VecDeque<Waiting>>,
-    turns: Arc<Semaphore>,
+    queue: Mutex<Queue>,
     /// How long a statement may go without progress.
     timeout: Duration,
 }
 
+/// A statement that is under way. Dropping it sends the next one, also if the back end has ended without an answer.
+struct Statement {
+    batches: Arc<Batches>,
+    store: Store,
+}
+
+impl Drop for Statement {
+    fn drop(&mut self) {
+        lock(&self.batches.queue).statements -= 1;
+        self.batches.send_next(&self.store);
+    }
+}
+
 impl Batches {
-    pub(super) fn new(timeout: Duration) -> Self {
-        Batches { waiting: Mutex::default(), turns: Arc::new(Semaphore::new(STATEMENTS_MAX)), timeout }
+    pub(super) fn new(timeout: Duration) -> Arc<Self> {
+        Arc::new(Batches { queue: Mutex::default(), timeout })
     }
 
     /// Returns the answer that the operation would get alone. [`Batch`] lists the operations that may be passed.
     pub(super) async fn run(
-        &self,
+        self: &Arc<Self>,
         store: &Store,
         scope: &Arc<ScopeName>,
         operation: Operation,
     ) -> Result<Answer, StoreError> {
         // The first request of a batch is always answered, so each round brings this one closer.
         loop {
-            if let Some(answer) = self.run_once(store, scope, operation.clone()).await? {
+            let outcome = self.push(scope, operation.clone());
+            self.send_next(store);
+            let outcome = outcome.await.map_err(|_| thread_ended())?;
+            if let Some(answer) = outcome? {
                 return Ok(answer);
-            }
-        }
-    }
-
-    async fn run_once(&self, store: &Store, scope: &Arc<ScopeName>, operation: Operation) -> Outcome {
-        let mut outcome = self.push(scope, operation);
-        loop {
-            let turn = tokio::select! {
-                biased;
-                outcome = &mut outcome => return outcome.map_err(|_| thread_ended())?,
-                turn = self.turns.clone().acquire_owned() => turn.map_err(|_| thread_ended())?,
-            };
-            let has_more = self.send_batch(store, turn);
-            if !has_more {
-                return outcome.await.map_err(|_| thread_ended())?;
             }
         }
     }
 
     fn push(&self, scope: &Arc<ScopeName>, operation: Operation) -> oneshot::Receiver<Outcome> {
         let (caller, outcome) = oneshot::channel();
-        let mut waiting = lock(&self.waiting);
+        let waiting = &mut lock(&self.queue).waiting;
         // While the store is silent, those who have given up must not pile up.
         while waiting.front().is_some_and(|request| request.caller.is_closed()) {
             waiting.pop_front();
@@ -87,50 +94,66 @@ impl Batches {
         outcome
     }
 
-    /// Sends the oldest request with those that can share its statement. Returns whether any are left.
-    fn send_batch(&self, store: &Store, turn: OwnedSemaphorePermit) -> bool {
+    /// Sends the next batch, unless nothing waits or enough statements are under way.
+    fn send_next(self: &Arc<Self>, store: &Store) {
         store_only!();
-        let mut waiting = lock(&self.waiting);
-        let mut live = std::iter::from_fn(|| waiting.pop_front()).filter(|request| !request.caller.is_closed());
-        let Some(Waiting { scope, operation, caller }) = live.next() else { return false };
-        let mut batch = Batch::new(operation);
-        let mut callers = vec![caller];
-        let mut skipped = Vec::new();
-        while !batch.is_full()
-            && skipped.len() < SKIPPED_MAX
-            && let Some(request) = live.next()
-        {
-            if request.scope.is_same_scope(&scope) && batch.try_add(&request.operation) {
-                callers.push(request.caller);
-            } else {
-                skipped.push(request);
-            }
+        let mut queue = lock(&self.queue);
+        // Otherwise each batch would fail at once and send the next, in one deep recursion.
+        if store.requests.is_closed() {
+            queue.waiting.clear();
         }
-        for request in skipped.into_iter().rev() {
-            waiting.push_front(request);
+        if queue.statements == STATEMENTS_MAX {
+            return;
         }
-        let has_more = !waiting.is_empty();
-        drop(waiting);
+        let Some((scope, batch, callers)) = take_batch(&mut queue.waiting) else { return };
+        queue.statements += 1;
+        drop(queue);
 
-        let done = Box::new(move |result: Result<Answer, StoreError>| {
-            let answers = result.and_then(|answer| merging::split(answer, callers.len()));
-            match answers {
-                Ok(answers) => {
-                    for (caller, answer) in callers.into_iter().zip(answers) {
-                        _ = caller.send(Ok(answer));
-                    }
-                }
-                Err(error) => {
-                    for caller in callers {
-                        _ = caller.send(Err(error.clone()));
-                    }
-                }
-            }
-            drop(turn);
+        let statement = Statement { batches: self.clone(), store: store.clone() };
+        let done = Box::new(move |result| {
+            answer_callers(callers, result);
+            drop(statement);
         });
         let operation = batch.into_operation();
         store.submit(Request { scope, operation, timeout: self.timeout, progress: Box::new(|| {}), done });
-        has_more
+    }
+}
+
+/// Removes the oldest request, and those that can share its statement.
+fn take_batch(waiting: &mut VecDeque<Waiting>) -> Option<(Arc<ScopeName>, Batch, Vec<oneshot::Sender<Outcome>>)> {
+    let mut live = std::iter::from_fn(|| waiting.pop_front()).filter(|request| !request.caller.is_closed());
+    let Waiting { scope, operation, caller } = live.next()?;
+    let mut batch = Batch::new(operation);
+    let mut callers = vec![caller];
+    let mut skipped = Vec::new();
+    while !batch.is_full()
+        && skipped.len() < SKIPPED_MAX
+        && let Some(request) = live.next()
+    {
+        if request.scope.is_same_scope(&scope) && batch.try_add(&request.operation) {
+            callers.push(request.caller);
+        } else {
+            skipped.push(request);
+        }
+    }
+    for request in skipped.into_iter().rev() {
+        waiting.push_front(request);
+    }
+    Some((scope, batch, callers))
+}
+
+fn answer_callers(callers: Vec<oneshot::Sender<Outcome>>, result: Result<Answer, StoreError>) {
+    match result.and_then(|answer| merging::split(answer, callers.len())) {
+        Ok(answers) => {
+            for (caller, answer) in callers.into_iter().zip(answers) {
+                _ = caller.send(Ok(answer));
+            }
+        }
+        Err(error) => {
+            for caller in callers {
+                _ = caller.send(Err(error.clone()));
+            }
+        }
     }
 }
 

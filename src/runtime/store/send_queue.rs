@@ -20,7 +20,7 @@ pub(crate) struct SendQueue {
     store: Store,
     scope: Arc<ScopeName>,
     admission: Admission,
-    batches: Batches,
+    batches: Arc<Batches>,
 }
 
 impl SendQueue {

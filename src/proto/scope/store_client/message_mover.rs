@@ -32,8 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const POLL_TIME: Duration = Duration::from_millis(1_200);
 /// A move of this many messages is followed by the next at once.
 const BACKLOG: usize = 32;
-/// How long moves stay small after one has failed. On a database that is too slow for a large move, most of the time then goes to small ones.
-const SMALL_MOVES_AFTER_FAILURE: Duration = Duration::from_secs(60);
+/// How long moves stay small after one has failed, or has had several kinds. A database that is too slow for a large move then spends most
+/// of its time on small ones, and a kind with only a few messages a minute does not wait for large ones.
+const SMALL_MOVES_TIME: Duration = Duration::from_secs(60);
 /// The wait after the store has refused the opt-in.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 /// How often a warning is logged at most, and for how many actors.
@@ -156,7 +157,7 @@ impl Outside {
 
         // A large move may take a slow database longer than any timeout.
         if result.is_err() {
-            self.small_moves_until = cx.now() + SMALL_MOVES_AFTER_FAILURE;
+            self.small_moves_until = cx.now() + SMALL_MOVES_TIME;
         }
 
         let (sent, moved) = self.channel.finish(cx, result)?;
@@ -173,7 +174,7 @@ impl Outside {
             self.polls_until = cx.now() + POLL_TIME;
         }
         if moved.has_several_kinds() {
-            self.small_moves_until = self.small_moves_until.max(cx.now() + POLL_TIME);
+            self.small_moves_until = cx.now() + SMALL_MOVES_TIME;
         }
         if self.move_at.is_none() && cx.now() < self.polls_until {
             let next = if count >= BACKLOG { cx.now() } else { sent + POLL_INTERVAL };
@@ -202,10 +203,10 @@ impl Outside {
     }
 
     fn report(&mut self, cx: &mut Context, table: &Table, moved: &Moved) {
-        let Moved { count, repeats, conflicts, .. } = moved;
+        let Moved { count, repeats, conflicts, conflicts_left_out, .. } = moved;
         cx.count().outside_messages_moved += *count as u64;
         cx.count().outside_messages_repeated += *repeats as u64;
-        cx.count().outside_messages_conflicting += conflicts.len() as u64;
+        cx.count().outside_messages_conflicting += (conflicts.len() + conflicts_left_out) as u64;
 
         for (to, key) in conflicts {
             if self.conflict_warnings.note(cx.now(), to.clone()).is_none() {

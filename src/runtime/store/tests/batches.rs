@@ -1,5 +1,7 @@
 //! Concurrent reads, puts and deletes of saved states, which share their statements.
 
+use std::task::{Context, Waker};
+
 use tokio::task::JoinSet;
 
 use super::support::*;
@@ -11,6 +13,7 @@ super::for_each_back_end!(
     each_call_gets_its_own_result,
     states_that_fill_several_answers_are_all_read_and_replaced,
     changes_of_one_child_take_turns,
+    calls_that_are_not_polled_hold_nobody_up,
 );
 
 fn id(number: usize) -> ChildId {
@@ -48,6 +51,19 @@ async fn each_call_gets_its_own_result(place: Place) {
     calls.join_all().await;
     let left = scope.store.saved_states("shop", "bank").page(None).await.unwrap();
     assert_eq!(Vec::from_iter(left.iter().map(|state| state.bytes())), [b"bank 5"]);
+}
+
+/// Method: a buffered stream leaves its calls like this while the body of its loop waits for a call of its own.
+async fn calls_that_are_not_polled_hold_nobody_up(place: Place) {
+    let states = place.connect().await.store.saved_states("shop", "bank");
+    let mut reads = Vec::from_iter((0..16).map(|_| Box::pin(states.get("other"))));
+    reads.retain_mut(|read| read.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+
+    let put = tokio::time::timeout(std::time::Duration::from_secs(60), states.put(&id(1), "new")).await;
+    assert_eq!(put, Ok(Ok(())));
+    for read in reads {
+        assert!(read.await.unwrap().is_none());
+    }
 }
 
 /// Method: the states need more answers than a change has attempts.

@@ -122,6 +122,7 @@ fn moved(row: &Row) -> Result<Moved> {
     let repeats: Option<i64> = get(row, "_repeats")?;
     let count: Option<i64> = get(row, "_count")?;
     let others_due: Option<i64> = get(row, "_others_due")?;
+    let conflicts_left_out: Option<i64> = get(row, "_conflicts_left_out")?;
     Ok(Moved {
         now: columns::time(get(row, "_now")?),
         count: columns::tries(count.unwrap_or(0)) as usize,
@@ -129,6 +130,7 @@ fn moved(row: &Row) -> Result<Moved> {
         others_due: others_due.map(columns::time),
         repeats: columns::tries(repeats.unwrap_or(0)) as usize,
         conflicts,
+        conflicts_left_out: columns::tries(conflicts_left_out.unwrap_or(0)) as usize,
         is_busy: repeats.is_none(),
     })
 }

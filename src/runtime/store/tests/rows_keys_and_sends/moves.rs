@@ -14,6 +14,7 @@ super::super::for_each_back_end!(
     a_backlog_shares_each_move_with_other_kinds,
     a_move_names_only_its_latest_receivers_and_wakes_all,
     a_move_ends_at_a_size,
+    a_move_counts_the_conflicts_that_it_does_not_list,
     a_check_finds_a_message_until_it_is_moved,
     a_waiting_message_keeps_only_the_key_that_it_repeats,
     a_message_for_an_existing_actor_has_its_mark,
@@ -85,6 +86,18 @@ async fn a_move_ends_at_a_size(place: Place) {
     assert_eq!(scope.move_outside().await.count, MOVED_BYTES_TARGET / BODY_BYTES);
     scope.move_outside().await;
     assert_eq!(place.arrived(&scope, "report/a").await, Vec::from_iter(1..=100));
+}
+
+/// Goal: O5.
+async fn a_move_counts_the_conflicts_that_it_does_not_list(place: Place) {
+    let scope = place.connect().await;
+    scope.accept().await;
+    let sends = (0..=150).map(|cents| place.sending(&[("body", &format!("'[{cents}]'")), ("key", "'evt_1'")]));
+    place.sql(&Vec::from_iter(sends).join("; ")).await;
+
+    let moved = scope.move_outside().await;
+    assert_eq!((moved.count, moved.repeats, moved.conflicts.len() + moved.conflicts_left_out), (1, 150, 150));
+    assert!(place.is_sqlite() || moved.conflicts.len() == 100);
 }
 
 /// Goal: O12.

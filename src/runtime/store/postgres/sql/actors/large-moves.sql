@@ -12,14 +12,15 @@ BEGIN
 END $$;
 
 -- As move_by_kind, but it reads each message once, and locks the wake rows only at the end. It returns receivers instead of messages, each
--- with its earliest due time, and at most _receivers_max of them. _others_due is the earliest due time of the remaining receivers.
+-- with its earliest due time, and at most _receivers_max of them. _others_due is the earliest due time of the remaining receivers. It lists
+-- only the first conflicts. The answer must stay small, because the move keeps its locks until the answer is sent, even to a paused node.
 --
 -- The sort of the messages by their receiver needs more memory than a move has bytes.
 CREATE FUNCTION {schema}.move_many(
   _store bigint, _version integer, _cluster bytea, _name bytea, _retention bigint, _count_max bigint, _bytes_target bigint,
   _surveyed_max bigint, _receivers_max integer,
   OUT _count bigint, OUT _repeats bigint, OUT _targets bytea[], OUT _specs bytea[], OUT _dues bigint[], OUT _others_due bigint,
-  OUT _other_targets bytea[], OUT _other_keys bytea[], OUT _now bigint,
+  OUT _other_targets bytea[], OUT _other_keys bytea[], OUT _conflicts_left_out bigint, OUT _now bigint,
   INOUT _head bigint, INOUT _senders text[], INOUT _sender_floors bigint[], INOUT _kinds bytea[], INOUT _floors bigint[],
   INOUT _lasts bigint[]
 ) LANGUAGE plpgsql {settings} SET work_mem = '16MB' AS $$
@@ -92,12 +93,13 @@ BEGIN
     SELECT target, (array_agg(spec) FILTER (WHERE spec IS NOT NULL))[1] AS spec, min(due) AS due, count(*) AS count
     FROM added GROUP BY target ORDER BY max(number)
   ), conflicts AS (
-    SELECT target, key FROM repeats WHERE is_other ORDER BY number
+    SELECT target, key FROM repeats WHERE is_other ORDER BY number LIMIT 100
   )
   SELECT coalesce(sum(count), 0), array_agg(target), array_agg(spec), array_agg(due), (SELECT count(*) FROM repeats),
     ARRAY(SELECT target FROM conflicts), ARRAY(SELECT key FROM conflicts),
+    (SELECT count(*) FROM repeats WHERE is_other) - (SELECT count(*) FROM conflicts),
     ARRAY(SELECT (_scope, target, 'm'::bytea || key, digest, name, expires)::{schema}.request_keys FROM added WHERE key IS NOT NULL)
-  INTO _count, _targets, _specs, _dues, _repeats, _other_targets, _other_keys, _keys FROM receivers;
+  INTO _count, _targets, _specs, _dues, _repeats, _other_targets, _other_keys, _conflicts_left_out, _keys FROM receivers;
   -- Nobody sees the new messages before the commit, so it suffices to lock the wake rows now. Until then, the receivers can commit. The
   -- keys must follow, because the delete of an actor's keys holds its wake row while it waits for their rows.
   PERFORM {schema}.lock_wakes(_scope, _targets, _dues, _specs);
