@@ -1685,7 +1685,7 @@ BEGIN
   SELECT _scope, int4send(_scope) || int8send(_now) || int8send(number) || "dumped_schema".key_tag(digest, expires), target, name, body,
     coalesce(due, _now), coalesce(due, _now) FROM added;
 END $$;
-CREATE FUNCTION dumped_schema.move_many(_store bigint, _version integer, _cluster bytea, _name bytea, _retention bigint, _count_max bigint, _bytes_target bigint, _surveyed_max bigint, _receivers_max integer, OUT _count bigint, OUT _repeats bigint, OUT _targets bytea[], OUT _specs bytea[], OUT _dues bigint[], OUT _others_due bigint, OUT _other_targets bytea[], OUT _other_keys bytea[], OUT _now bigint, INOUT _head bigint, INOUT _senders text[], INOUT _sender_floors bigint[], INOUT _kinds bytea[], INOUT _floors bigint[], INOUT _lasts bigint[]) RETURNS record
+CREATE FUNCTION dumped_schema.move_many(_store bigint, _version integer, _cluster bytea, _name bytea, _retention bigint, _count_max bigint, _bytes_target bigint, _surveyed_max bigint, _receivers_max integer, OUT _count bigint, OUT _repeats bigint, OUT _targets bytea[], OUT _specs bytea[], OUT _dues bigint[], OUT _others_due bigint, OUT _other_targets bytea[], OUT _other_keys bytea[], OUT _conflicts_left_out bigint, OUT _now bigint, INOUT _head bigint, INOUT _senders text[], INOUT _sender_floors bigint[], INOUT _kinds bytea[], INOUT _floors bigint[], INOUT _lasts bigint[]) RETURNS record
     LANGUAGE plpgsql
     SET plan_cache_mode TO 'force_generic_plan'
     SET enable_seqscan TO 'off'
@@ -1763,12 +1763,13 @@ BEGIN
     SELECT target, (array_agg(spec) FILTER (WHERE spec IS NOT NULL))[1] AS spec, min(due) AS due, count(*) AS count
     FROM added GROUP BY target ORDER BY max(number)
   ), conflicts AS (
-    SELECT target, key FROM repeats WHERE is_other ORDER BY number
+    SELECT target, key FROM repeats WHERE is_other ORDER BY number LIMIT 100
   )
   SELECT coalesce(sum(count), 0), array_agg(target), array_agg(spec), array_agg(due), (SELECT count(*) FROM repeats),
     ARRAY(SELECT target FROM conflicts), ARRAY(SELECT key FROM conflicts),
+    (SELECT count(*) FROM repeats WHERE is_other) - (SELECT count(*) FROM conflicts),
     ARRAY(SELECT (_scope, target, 'm'::bytea || key, digest, name, expires)::"dumped_schema".request_keys FROM added WHERE key IS NOT NULL)
-  INTO _count, _targets, _specs, _dues, _repeats, _other_targets, _other_keys, _keys FROM receivers;
+  INTO _count, _targets, _specs, _dues, _repeats, _other_targets, _other_keys, _conflicts_left_out, _keys FROM receivers;
   -- Nobody sees the new messages before the commit, so it suffices to lock the wake rows now. Until then, the receivers can commit. The
   -- keys must follow, because the delete of an actor's keys holds its wake row while it waits for their rows.
   PERFORM "dumped_schema".lock_wakes(_scope, _targets, _dues, _specs);
@@ -2949,29 +2950,29 @@ INSERT INTO dumped_schema.accepted_requests VALUES ('\x6f7264657273', '\x6f72646
 INSERT INTO dumped_schema.actor_tables OVERRIDING SYSTEM VALUE VALUES (1, 2, '\x6f726465722f31', 'lines', 'shop', 'orders', 'order', '1');
 INSERT INTO dumped_schema.children VALUES (1, '\x6163636f756e74', 1, 1, 1, NULL, NULL, 2, NULL, -5039092092926805925, '\x076163636f756e7404617267730100070003050001047a6f6e650161');
 INSERT INTO dumped_schema.children VALUES (1, '\x6a6f62', -1, 1, 1, 1, 2, 2, 1, -468108793541542096, '\x076163636f756e740200ff0100070003050001047a6f6e650161');
-INSERT INTO dumped_schema.counter VALUES (true, 221585665353824);
-INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c987eedeb82e000000000000000100000000', '\x73656e646572', '\x696e746572657374', '\x637265646974', '\x0007', 4000000000000000, 4000000000000000, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c987eedeb82e000000000000000100000001', '\x6163636f756e74', NULL, '\x637265646974', '\x0007', 1, 1, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (2, '\x000000020000c987eedee8600000000000000001fffffffe', '\x6f726465722f31', '\xfe', '\x6861756c6f75743a7461626c6573', '\x', -2, -2, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.durable_messages VALUES (2, '\x0000000200066490b0d94727000000000000000183178848', '\x6f726465722f31', NULL, '\x70616964', '\xc1006a5b325d', 1799422465361703, 1799422465361703, 0, NULL, NULL, NULL);
-INSERT INTO dumped_schema.outside_messages OVERRIDING SYSTEM VALUE VALUES (2, 2, '\x6f726465722f31', '\x056f72646572000100070003050001047a6f6e650161', '\x70616964', '\xc1006a5b325d', NULL, '\x6b', -5229683656969331686, NULL, 1799422465368019);
-INSERT INTO dumped_schema.request_keys VALUES (2, '\x6f726465722f31', '\x6d6b', -5229683656969331686, '\x70616964', 1800027265359694);
+INSERT INTO dumped_schema.counter VALUES (true, 221589162167760);
+INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c988bf4b7bb7000000000000000100000000', '\x73656e646572', '\x696e746572657374', '\x637265646974', '\x0007', 4000000000000000, 4000000000000000, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (1, '\x000000010000c988bf4b7bb7000000000000000100000001', '\x6163636f756e74', NULL, '\x637265646974', '\x0007', 1, 1, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (2, '\x000000020000c988bf4c0dd00000000000000001fffffffe', '\x6f726465722f31', '\xfe', '\x6861756c6f75743a7461626c6573', '\x', -2, -2, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.durable_messages VALUES (2, '\x0000000200066491814691190000000000000001908175be', '\x6f726465722f31', NULL, '\x70616964', '\xc1006a5b325d', 1799425962184985, 1799425962184985, 0, NULL, NULL, NULL);
+INSERT INTO dumped_schema.outside_messages OVERRIDING SYSTEM VALUE VALUES (2, 2, '\x6f726465722f31', '\x056f72646572000100070003050001047a6f6e650161', '\x70616964', '\xc1006a5b325d', NULL, '\x6b', -5229683656969331686, NULL, 1799425962285868);
+INSERT INTO dumped_schema.request_keys VALUES (2, '\x6f726465722f31', '\x6d6b', -5229683656969331686, '\x70616964', 1800030762181304);
 INSERT INTO dumped_schema.schema_additions VALUES (true, 8);
 INSERT INTO dumped_schema.scopes OVERRIDING SYSTEM VALUE VALUES (1, '\x73686f70', '\x62616e6b', 5, -5507200886468348021);
 INSERT INTO dumped_schema.scopes OVERRIDING SYSTEM VALUE VALUES (2, '\x73686f70', '\x6f7264657273', 0, 0);
 INSERT INTO dumped_schema.seen VALUES (1, 1, 1, 2);
 INSERT INTO dumped_schema.seen VALUES (1, -1, 1, 1);
-INSERT INTO dumped_schema.sessions VALUES (1, 221585665330755, 6, 10000, 1, '\x6e6f6465202700c3a9', '[::1]:7946', true);
-INSERT INTO dumped_schema.slots VALUES (1, '\x6163636f756e74', 221585665333013, 3, NULL, 1, 4, '\x07');
-INSERT INTO dumped_schema.slots VALUES (1, '\x6a6f62', 221585665339059, 0, 221585665330755, NULL, NULL, NULL);
-INSERT INTO dumped_schema.slots VALUES (1, '\x73656e646572', 221585665341486, 1, NULL, 1, 1, '\x7374617465');
-INSERT INTO dumped_schema.slots VALUES (2, '\x6f726465722f31', 221585665353824, 1, NULL, 1, 1, '\x7374617465');
-INSERT INTO dumped_schema.state_kinds VALUES (1, '\x6163636f756e74', 221585665333013, '\x6163636f756e74');
-INSERT INTO dumped_schema.store VALUES (true, 6558718455115818425, 1);
+INSERT INTO dumped_schema.sessions VALUES (1, 221589162104456, 6, 10000, 1, '\x6e6f6465202700c3a9', '[::1]:7946', true);
+INSERT INTO dumped_schema.slots VALUES (1, '\x6163636f756e74', 221589162109245, 3, NULL, 1, 4, '\x07');
+INSERT INTO dumped_schema.slots VALUES (1, '\x6a6f62', 221589162121641, 0, 221589162104456, NULL, NULL, NULL);
+INSERT INTO dumped_schema.slots VALUES (1, '\x73656e646572', 221589162130359, 1, NULL, 1, 1, '\x7374617465');
+INSERT INTO dumped_schema.slots VALUES (2, '\x6f726465722f31', 221589162167760, 1, NULL, 1, 1, '\x7374617465');
+INSERT INTO dumped_schema.state_kinds VALUES (1, '\x6163636f756e74', 221589162109245, '\x6163636f756e74');
+INSERT INTO dumped_schema.store VALUES (true, -6401834308250522333, 1);
 INSERT INTO dumped_schema.table_rows VALUES (1, '\x2101', 'lines', '1', '[1]');
 INSERT INTO dumped_schema.wakes VALUES (1, '\x6163636f756e74', 1, 0, '\x076163636f756e7404617267730100070003050001047a6f6e650161');
 INSERT INTO dumped_schema.wakes VALUES (1, '\x73656e646572', 4000000000000000, 0, NULL);
-INSERT INTO dumped_schema.wakes VALUES (2, '\x6f726465722f31', 1799422465361703, 0, '\x056f72646572000100070003050001047a6f6e650161');
+INSERT INTO dumped_schema.wakes VALUES (2, '\x6f726465722f31', 1799425962184985, 0, '\x056f72646572000100070003050001047a6f6e650161');
 SELECT pg_catalog.setval('dumped_schema.actor_tables_id_seq', 1, true);
 SELECT pg_catalog.setval('dumped_schema.outside_messages_number_seq', 2, true);
 SELECT pg_catalog.setval('dumped_schema.scopes_id_seq', 2, true);
