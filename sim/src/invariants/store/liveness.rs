@@ -223,6 +223,8 @@ pub(in crate::invariants) fn store_rests(evidence: &Evidence<'_>) -> Checked {
         }
     }
 
+    // The period can begin just as a member has settled. Until the others have learnt that, two nodes may check.
+    let rest = rest / 2;
     let checks = cluster.store_log().outside_checks.iter().filter(|at| cluster.now().since(**at) < rest).count();
     let fastest_ppm = evidence.core.iter().map(|node| cluster.drift_ppm(*node)).max().unwrap_or(0);
     let checks_of_one =
