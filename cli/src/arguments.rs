@@ -582,13 +582,13 @@ pub(crate) enum Store {
 
 #[derive(Args)]
 pub(crate) struct Console {
-    /// The address to listen on. Beyond loopback, reading needs a token
+    /// The address to listen on
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "IP:PORT")]
     pub(crate) listen: SocketAddr,
-    /// Allows restarts, terminations and drains, with a token that it prints
+    /// Allows changes, such as restarts and drains, with a second token that it prints
     #[arg(long)]
     pub(crate) allow_changes: bool,
-    /// A host name under which it is reached, as through a proxy. Reading then needs a token
+    /// A host name under which it is reached, as through a proxy
     #[arg(long, value_name = "NAME")]
     pub(crate) allow_host: Vec<String>,
     /// Logs changes with the user that your proxy names in this header

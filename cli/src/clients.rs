@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::{Client, Config};
+use haulout::{AdminError, Client, Config};
 
 use crate::context::Context;
 use crate::discovery::reach;
@@ -37,29 +37,6 @@ impl Context {
         Ok(clients)
     }
 
-    /// Connects to each scope that appears besides the `known` ones, unless `--scope` names one. It never ends.
-    pub(crate) async fn watch_scopes(&self, mut known: Vec<String>, found: impl Fn(Client)) -> Result {
-        if self.scope().is_some() {
-            return std::future::pending().await;
-        }
-        let mut working = None;
-        loop {
-            tokio::time::sleep(DISCOVERY_INTERVAL).await;
-            // The clients of the known scopes report an outage.
-            let Ok((scopes, config)) = self.scopes_again(working.take()).await else { continue };
-            for scope in scopes {
-                if !known.contains(&scope)
-                    && let Ok(client) =
-                        Client::connect_as_operator(config.clone(), &scope, &operator("command line")).await
-                {
-                    known.push(scope);
-                    found(client);
-                }
-            }
-            working = Some(config);
-        }
-    }
-
     /// Lists the scopes. It first tries the configuration that worked last time, which may save a login to the database.
     async fn scopes_again(&self, working: Option<Config>) -> Result<(Vec<String>, Config)> {
         if let Some(config) = working
@@ -83,6 +60,46 @@ impl Context {
         let name = operator(tool);
         let (client, _) = reach(self, |config| Client::connect_as_operator(config, scope, &name)).await?;
         Ok(client)
+    }
+}
+
+/// Finds new scopes for a command that keeps running, and the members of scopes whose clients have lost all nodes that they know.
+pub(crate) struct ScopeSearch<'a> {
+    context: &'a Context,
+    tool: &'a str,
+    clients: Vec<Client>,
+    /// The configuration that has worked last time.
+    working: Option<Config>,
+}
+
+impl<'a> ScopeSearch<'a> {
+    pub(crate) fn new(context: &'a Context, tool: &'a str, clients: Vec<Client>) -> Self {
+        ScopeSearch { context, tool, clients, working: None }
+    }
+
+    /// Searches once, after a pause. Each client that it returns is for a new scope, or replaces the client of its scope.
+    pub(crate) async fn next(&mut self) -> Vec<Client> {
+        tokio::time::sleep(DISCOVERY_INTERVAL).await;
+        // The clients of the known scopes report an outage.
+        let Ok((mut scopes, config)) = self.context.scopes_again(self.working.take()).await else { return Vec::new() };
+        scopes.retain(|scope| self.context.scope().is_none_or(|chosen| chosen == scope));
+        let mut found = Vec::new();
+        for scope in scopes {
+            if !self.is_connected(&scope).await
+                && let Ok(client) = Client::connect_as_operator(config.clone(), &scope, &operator(self.tool)).await
+            {
+                self.clients.retain(|known| known.scope() != scope);
+                self.clients.push(client.clone());
+                found.push(client);
+            }
+        }
+        self.working = Some(config);
+        found
+    }
+
+    async fn is_connected(&self, scope: &str) -> bool {
+        let Some(client) = self.clients.iter().find(|client| client.scope() == scope) else { return false };
+        !matches!(client.members().await, Err(AdminError::NoNode(_)))
     }
 }
 

@@ -1,6 +1,5 @@
 //! The routes: the page, and the JSON that it asks for.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -12,75 +11,51 @@ use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
 use haulout::admin::{ChildFilter, ChildOrder, Condition, Plan};
-use haulout::{AdminError, SpecError};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::changes::Change;
+use crate::failure::Failure;
 use crate::guard::{Guard, Right, TOKEN_HEADER, Token};
-use crate::json;
 use crate::scope::Scope;
+use crate::scopes::Scopes;
 use crate::source::with_handle;
 use crate::stored::Database;
+use crate::{json, problems};
 
 /// How many children a page of the list has at most.
 const FOUND_MAX: usize = 200;
 const SCRIPT: &str = concat!(
     include_str!("page/elements.js"),
+    include_str!("page/requests.js"),
+    include_str!("page/tokens.js"),
+    include_str!("page/changes.js"),
+    include_str!("page/problems.js"),
     include_str!("page/activity.js"),
     include_str!("page/overview.js"),
     include_str!("page/timeline.js"),
     include_str!("page/children.js"),
+    include_str!("page/jobs.js"),
     include_str!("page/child.js"),
     include_str!("page/app.js"),
 );
 
 pub(crate) struct App {
     pub(crate) guard: Guard,
-    pub(crate) scopes: Vec<Scope>,
+    pub(crate) scopes: Arc<Scopes>,
     pub(crate) database: Option<Database>,
     pub(crate) user_header: Option<String>,
 }
 
-struct Failure(StatusCode, String);
-
 type Answer = Result<Json<Value>, Failure>;
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Failure(_, why) = self;
-        f.write_str(why)
-    }
-}
-
-impl IntoResponse for Failure {
-    fn into_response(self) -> Response {
-        let Failure(status, why) = self;
-        (status, Json(json!({"error": why}))).into_response()
-    }
-}
-
-impl From<SpecError> for Failure {
-    fn from(error: SpecError) -> Self {
-        AdminError::from(error).into()
-    }
-}
-
-impl From<AdminError> for Failure {
-    fn from(error: AdminError) -> Self {
-        let status = match error {
-            AdminError::NotFound | AdminError::UnknownNode { .. } | AdminError::Spec(_) => StatusCode::NOT_FOUND,
-            AdminError::Refused(_) | AdminError::TooOld { .. } => StatusCode::CONFLICT,
-            _ => StatusCode::SERVICE_UNAVAILABLE,
-        };
-        Failure(status, error.to_string())
-    }
-}
 
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>(app: Arc<App>) -> Router<S> {
     let needing = |right| from_fn_with_state((app.clone(), right), admit);
     Router::new()
         .route("/", get(page).layer(needing(Right::Page)))
         .route("/api/scopes", get(scopes).layer(needing(Right::Read)))
+        .route("/api/problems", get(all_problems).layer(needing(Right::Read)))
+        .route("/api/jobs", get(jobs).layer(needing(Right::Read)))
         .route("/api/overview", get(overview).layer(needing(Right::Read)))
         .route("/api/children", get(children).layer(needing(Right::Read)))
         .route("/api/child", get(child).layer(needing(Right::Read)))
@@ -155,20 +130,30 @@ struct Parameters {
 }
 
 impl App {
-    fn scope(&self, name: &str) -> Result<&Scope, Failure> {
+    fn scope(&self, name: &str) -> Result<Arc<Scope>, Failure> {
         let unknown = || Failure(StatusCode::NOT_FOUND, "this console does not show that scope".into());
-        self.scopes.iter().find(|scope| scope.name == name).ok_or_else(unknown)
+        self.scopes.named(name).ok_or_else(unknown)
     }
 }
 
 async fn scopes(State(app): State<Arc<App>>, Extension(right): Extension<Right>) -> Json<Value> {
-    let names: Vec<_> = app.scopes.iter().map(|scope| &scope.name).collect();
+    app.scopes.note_viewer();
+    let names = Vec::from_iter(app.scopes.all().iter().map(|scope| scope.name.clone()));
     Json(json!({
+        "at": json::time(json::now()),
         "scopes": names,
         "allows_changes": app.guard.change.is_some(),
         "may_change": right == Right::Change,
         "has_store": app.database.is_some(),
     }))
+}
+
+async fn all_problems(State(app): State<Arc<App>>) -> Json<Value> {
+    Json(problems::of_all(app.scopes.all()).await)
+}
+
+async fn jobs(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
+    Ok(Json(app.scope(&query.scope)?.jobs().await?))
 }
 
 async fn overview(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
@@ -210,49 +195,11 @@ async fn stored(State(app): State<Arc<App>>, Query(query): Query<Parameters>) ->
 /// Counts what draining a node would move.
 async fn plan(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
     let plan = Plan::default().without(query.node.unwrap_or_default()).list_idle_actors();
-    let moves = with_handle!(app.scope(&query.scope)?.source, |handle| handle.plan(plan).await)?;
+    let scope = app.scope(&query.scope)?;
+    let moves = with_handle!(scope.source, |handle| handle.plan(plan).await)?;
     let stuck = moves.iter().filter(|planned| planned.to.is_none()).count();
     let idle = moves.iter().filter(|planned| planned.is_idle).count();
     Ok(Json(json!({"moving": moves.len() - stuck - idle, "stuck": stuck, "idle": idle})))
-}
-
-#[derive(Deserialize)]
-struct Change {
-    scope: String,
-    action: Action,
-    /// The id of a child, or the name of a node.
-    target: String,
-    /// The node to which a child is moved.
-    to: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Action {
-    Restart,
-    Terminate,
-    Drain,
-    Undrain,
-    Suspend,
-    Resume,
-    Move,
-    MoveBack,
-}
-
-impl Change {
-    /// Returns the action as the log names it.
-    fn describe(&self) -> String {
-        match self.action {
-            Action::Restart => "restart".into(),
-            Action::Terminate => "terminate".into(),
-            Action::Drain => "drain".into(),
-            Action::Undrain => "undrain".into(),
-            Action::Suspend => "suspend".into(),
-            Action::Resume => "resume".into(),
-            Action::Move => format!("move to {}", self.to.as_deref().unwrap_or_default()),
-            Action::MoveBack => "move back".into(),
-        }
-    }
 }
 
 async fn change(
@@ -271,40 +218,10 @@ async fn change(
 
     let scope = app.scope(&change.scope)?;
     let action = change.describe();
-    let target = change.target.clone();
-    let work = carry_out(scope, change);
+    let work = change.carry_out(&scope.source);
     with_handle!(scope.source, |handle| handle
-        .record_for_console(user.as_deref(), &from, [&action, &target], work)
+        .record_for_console(user.as_deref(), &from, [&action, &change.target], work)
         .await)?;
     scope.invalidate().await;
     Ok(Json(json!({})))
-}
-
-async fn carry_out(scope: &Scope, Change { action, target, to, .. }: Change) -> Result<(), Failure> {
-    with_handle!(scope.source, |handle| match action {
-        Action::Restart => handle.restart_child(&json::parse_id(&target)?).await?,
-        Action::Terminate => {
-            let id = json::parse_id(&target)?;
-            handle.terminate_child(&id).await.map_err(|error| Failure(StatusCode::CONFLICT, error.to_string()))?;
-        }
-        Action::Drain => {
-            handle.drain(&target).await?;
-        }
-        Action::Undrain => handle.undrain(&target).await?,
-        Action::Suspend => {
-            handle.suspend_child(&json::parse_id(&target)?).await?;
-        }
-        Action::Resume => {
-            handle.resume_child(&json::parse_id(&target)?).await?;
-        }
-        Action::Move => {
-            let to =
-                to.ok_or_else(|| Failure(StatusCode::BAD_REQUEST, "a move needs the name of a node in \"to\"".into()))?;
-            handle.move_child(&json::parse_id(&target)?, &to).await?;
-        }
-        Action::MoveBack => {
-            handle.move_child_back(&json::parse_id(&target)?).await?;
-        }
-    });
-    Ok(())
 }

@@ -1,17 +1,14 @@
-//! Decides who may read and change: the tokens, the checks of `Host` and `Origin`, and the signs of a proxy.
+//! Decides who may read and change: the tokens, and the checks of `Host` and `Origin`.
 
 use std::fmt;
 use std::net::IpAddr;
 
-use axum::http::Version;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 
 const TOKEN_CHARS_MIN: usize = 16;
 /// The page sends its token here, which leaves `Authorization` to a proxy.
 pub(crate) const TOKEN_HEADER: &str = "x-haulout-token";
-const PROXY_ADVICE: &str = "this request seems to come through a proxy, and this console has no token: \
-    start it with --allow-host NAME, where NAME is the proxy's host name, and use the token that it prints";
 
 /// A secret that a browser must present. `Debug` does not show it.
 #[derive(Clone)]
@@ -91,7 +88,7 @@ pub(crate) enum Right {
 
 #[derive(Debug)]
 pub(crate) struct Guard {
-    pub(crate) read: Option<Token>,
+    pub(crate) read: Token,
     pub(crate) change: Option<Token>,
     pub(crate) hosts: Vec<String>,
 }
@@ -110,11 +107,12 @@ impl Guard {
         let bearer = header(request, "authorization").and_then(|value| value.strip_prefix("Bearer "));
         let given = [header(request, TOKEN_HEADER), bearer];
         let is_given = |token: &Token| given.iter().flatten().any(|secret| token.matches(secret.as_bytes()));
-        let right = match &self.read {
-            _ if self.change.as_ref().is_some_and(is_given) => Right::Change,
-            None if is_proxied(request, host) => return Err(PROXY_ADVICE),
-            Some(token) if !is_given(token) => Right::Page,
-            _ => Right::Read,
+        let right = if self.change.as_ref().is_some_and(is_given) {
+            Right::Change
+        } else if is_given(&self.read) {
+            Right::Read
+        } else {
+            Right::Page
         };
 
         if let Some(origin) = header(request, "origin")
@@ -125,13 +123,10 @@ impl Guard {
         Ok(right)
     }
 
-    /// A proxy may drop the port from `Host`, or replace all of it. That is tolerated only where every request needs a token.
+    /// A proxy may drop the port from `Host`, or replace all of it. That can be tolerated, because all data needs a token.
     fn is_own_origin(&self, request: &Parts, origin: &str, host: &str) -> bool {
         if origin.eq_ignore_ascii_case(host) {
             return true;
-        }
-        if self.read.is_none() {
-            return false;
         }
 
         let is_named = |origin: Authority| {
@@ -159,16 +154,6 @@ fn authority(url: &str) -> &str {
     url.split('/').nth(2).unwrap_or_default()
 }
 
-/// Whether a request shows signs of a proxy. nginx adds no header by default, but uses HTTP/1.0, which no browser does.
-fn is_proxied(request: &Parts, host: &str) -> bool {
-    let is_added = |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "via", "x-real-ip"].contains(&name);
-    let is_elsewhere = |page| !authority(page).eq_ignore_ascii_case(host);
-    request.version < Version::HTTP_11
-        || request.headers.keys().any(|name| is_added(name.as_str()))
-        // Any site may link to the page, but only the page asks for data.
-        || request.uri.path() != "/" && header(request, "referer").is_some_and(is_elsewhere)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -177,8 +162,11 @@ mod tests {
     const CHANGE: &str = "change-0123456789abcdef";
 
     fn check(headers: &[(&str, &str)]) -> Option<Right> {
-        let guard =
-            Guard { read: Token::new(READ).ok(), change: Token::new(CHANGE).ok(), hosts: vec!["ops.example".into()] };
+        let guard = Guard {
+            read: Token::new(READ).unwrap(),
+            change: Token::new(CHANGE).ok(),
+            hosts: vec!["ops.example".into()],
+        };
         let request = headers.iter().fold(axum::http::Request::builder(), |it, (name, value)| it.header(*name, *value));
         guard.check(&request.body(()).unwrap().into_parts().0).ok()
     }

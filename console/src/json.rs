@@ -74,7 +74,7 @@ fn member(member: &MemberStatus) -> Value {
     })
 }
 
-fn problem(problem: &Problem) -> Value {
+pub(crate) fn problem(problem: &Problem) -> Value {
     json!({
         "text": with_id(&problem.text, problem.child.as_ref(), id_json),
         "child": problem.child.as_ref().map(id_json),

@@ -21,19 +21,28 @@
 mod console_page {}
 
 mod api;
+#[doc(hidden)]
+pub mod attention;
+mod changes;
+mod failure;
 mod guard;
 #[doc(hidden)]
 pub mod json;
+mod problems;
 mod scope;
+mod scopes;
 mod shared;
 mod source;
 mod stored;
+mod timeline;
 
 use std::sync::Arc;
 
 use axum::Router;
 
 pub use guard::{Token, TokenError};
+#[doc(hidden)]
+pub use scopes::Scopes;
 pub use source::Source;
 
 /// Builds the console's routes. It is read-only unless [`allow_changes`](Self::allow_changes) is called.
@@ -41,7 +50,7 @@ pub use source::Source;
 #[must_use]
 pub struct Console {
     guard: guard::Guard,
-    sources: Vec<Source>,
+    scopes: Arc<Scopes>,
     database: Option<stored::Database>,
     user_header: Option<String>,
 }
@@ -50,19 +59,8 @@ impl Console {
     /// Creates a console that shows the cluster to browsers that have this token.
     pub fn new(token: Token) -> Self {
         Console {
-            guard: guard::Guard { read: Some(token), change: None, hosts: Vec::new() },
-            sources: Vec::new(),
-            database: None,
-            user_header: None,
-        }
-    }
-
-    /// Creates a console that needs no token for reading. Only for a listener of its own on loopback.
-    #[doc(hidden)]
-    pub fn on_loopback() -> Self {
-        Console {
-            guard: guard::Guard { read: None, change: None, hosts: Vec::new() },
-            sources: Vec::new(),
+            guard: guard::Guard { read: token, change: None, hosts: Vec::new() },
+            scopes: Arc::default(),
             database: None,
             user_header: None,
         }
@@ -70,9 +68,15 @@ impl Console {
 
     /// Adds a scope, by a supervisor or a client. Like any supervisor, the router keeps the node from leaving when the service drops its
     /// other handles, so call `Node::leave`.
-    pub fn scope(mut self, source: impl Into<Source>) -> Self {
-        self.sources.push(source.into());
+    pub fn scope(self, source: impl Into<Source>) -> Self {
+        self.scopes.put(source.into());
         self
+    }
+
+    /// Returns the list of scopes, which the program `haulout` keeps up to date while the console runs.
+    #[doc(hidden)]
+    pub fn scopes(&self) -> Arc<Scopes> {
+        self.scopes.clone()
     }
 
     /// Shows each child's saved state and pending messages **to everybody who may read**. `cluster` is the `Config::cluster` of the nodes.
@@ -83,7 +87,7 @@ impl Console {
         self
     }
 
-    /// Lets browsers that have this token restart, suspend, move and terminate children, and drain nodes. It permits reading too.
+    /// Lets browsers that have this token restart, suspend, move and terminate children, run jobs, and drain nodes. It permits reading too.
     pub fn allow_changes(mut self, token: Token) -> Self {
         self.guard.change = Some(token);
         self
@@ -109,10 +113,9 @@ impl Console {
     /// Returns the routes. They work at any path. Mount them with `Router::nest_service`, which serves the page with and without a
     /// trailing slash. `Router::nest` serves only the path that it is given.
     pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
-        let scopes = self.sources.into_iter().map(scope::Scope::new).collect();
         api::routes(Arc::new(api::App {
             guard: self.guard,
-            scopes,
+            scopes: self.scopes,
             database: self.database,
             user_header: self.user_header,
         }))

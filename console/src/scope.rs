@@ -2,11 +2,11 @@
 //!
 //! A paused member delays every question to all members by a second, so such questions are asked concurrently.
 
-use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use haulout::admin::{ChildFilter, ChildSummary, History, HistoryEntry};
+use haulout::admin::{ChildFilter, ChildSummary, History, HistoryEntry, ScopeStatus};
 use haulout::{AdminError, ChildId};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -15,6 +15,7 @@ use crate::json;
 use crate::shared::Shared;
 use crate::source::{Source, with_handle};
 use crate::stored::Database;
+use crate::timeline::Timeline;
 
 /// How long an answer is reused: this long, and this much more for each child if a node passes over all of them.
 const FRESH_MIN: Duration = Duration::from_millis(500);
@@ -23,36 +24,52 @@ const FRESH_PER_CHILD: Duration = Duration::from_micros(10);
 const FRESH_SLOW: Duration = Duration::from_secs(3);
 /// Up to this many children, the overview can list each.
 const MAPPED_MAX: u32 = 1_500;
-const TIMELINE_MAX: usize = 1_000;
 const BUSIEST_MAX: usize = 5;
 
 type Answer = Result<Value, AdminError>;
 
 #[derive(PartialEq)]
 enum Question {
-    Overview,
     Map,
+    Jobs,
     Activity,
     Children(ChildFilter),
     Child(ChildId),
     Stored(ChildId),
 }
 
+/// The status and the events of a scope at one moment.
+pub(crate) struct Survey {
+    pub(crate) status: ScopeStatus,
+    pub(crate) timeline: Vec<HistoryEntry>,
+    /// The members whose events are missing.
+    missing: Vec<Arc<str>>,
+    at: SystemTime,
+}
+
 pub(crate) struct Scope {
     pub(crate) name: String,
     pub(crate) source: Source,
-    timeline: Mutex<(History, VecDeque<HistoryEntry>)>,
-    /// The number of children in the last overview.
+    pub(crate) timeline: Arc<Mutex<Timeline>>,
+    history: Mutex<History>,
+    /// The number of children in the last survey.
     size: AtomicU32,
+    surveys: Shared<(), Result<Arc<Survey>, AdminError>>,
     shared: Shared<Question, Answer>,
 }
 
 impl Scope {
-    pub(crate) fn new(source: Source) -> Self {
-        let name = with_handle!(source, |handle| handle.scope().to_owned());
-        let history = with_handle!(source, |handle| handle.history());
-        let timeline = Mutex::new((history, VecDeque::new()));
-        Scope { name, source, timeline, size: AtomicU32::new(0), shared: Shared::default() }
+    pub(crate) fn new(name: String, source: Source, timeline: Arc<Mutex<Timeline>>) -> Self {
+        let history = Mutex::new(with_handle!(source, |handle| handle.history()));
+        Scope {
+            name,
+            source,
+            timeline,
+            history,
+            size: AtomicU32::new(0),
+            surveys: Shared::default(),
+            shared: Shared::default(),
+        }
     }
 
     fn fresh_for(&self) -> Duration {
@@ -61,36 +78,38 @@ impl Scope {
 
     /// Forgets all answers, so that the next ones show a change.
     pub(crate) async fn invalidate(&self) {
+        self.surveys.clear().await;
         self.shared.clear().await;
     }
 
     pub(crate) async fn overview(&self, with_map: bool) -> Answer {
-        let mut overview = self.shared.answer(Question::Overview, self.fresh_for(), self.ask_overview()).await?;
+        let survey = self.survey().await?;
+        let mut overview = json::status(&survey.status);
+        overview["timeline"] = survey.timeline.iter().map(json::entry).collect();
+        overview["missing"] = json!(survey.missing);
+        overview["at"] = json::time(survey.at);
         if with_map && self.size.load(Ordering::Relaxed) <= MAPPED_MAX {
             overview["map"] = self.shared.answer(Question::Map, self.fresh_for(), self.ask_map()).await?;
         }
         Ok(overview)
     }
 
-    async fn ask_overview(&self) -> Answer {
-        let (history, timeline) = &mut *self.timeline.lock().await;
+    pub(crate) async fn survey(&self) -> Result<Arc<Survey>, AdminError> {
+        self.surveys.answer((), self.fresh_for(), self.ask_survey()).await
+    }
+
+    async fn ask_survey(&self) -> Result<Arc<Survey>, AdminError> {
+        let mut history = self.history.lock().await;
+        let mut timeline = self.timeline.lock().await;
         let status = async { with_handle!(self.source, |handle| handle.status().await) };
         // Entries are kept as soon as they are read, because a browser that leaves cancels this future.
-        let read = async {
-            timeline.extend(history.read().await?);
-            timeline.make_contiguous().sort_by_key(|entry| entry.at);
-            timeline.drain(..timeline.len().saturating_sub(TIMELINE_MAX));
-            Ok::<_, AdminError>(())
-        };
+        let read = async { history.read().await.map(|entries| timeline.add(entries)) };
         let (status, ()) = tokio::try_join!(status, read)?;
         let size: usize = status.children.values().sum();
         self.size.store(size.try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
 
-        let mut overview = json::status(&status);
-        overview["timeline"] = timeline.iter().map(json::entry).collect();
-        overview["missing"] = json!(history.missing());
-        overview["at"] = json::time(json::now());
-        Ok(overview)
+        let missing = history.missing().to_vec();
+        Ok(Arc::new(Survey { status, timeline: timeline.entries().to_vec(), missing, at: json::now() }))
     }
 
     async fn ask_map(&self) -> Answer {
@@ -113,6 +132,14 @@ impl Scope {
             Ok(json!({"activity": activity, "busiest": busiest, "handlers": json::handlers(&handlers)}))
         };
         self.shared.answer(Question::Activity, self.fresh_for().max(FRESH_SLOW), ask).await
+    }
+
+    pub(crate) async fn jobs(&self) -> Answer {
+        let ask = async {
+            let found = with_handle!(self.source, |handle| handle.jobs().await)?;
+            Ok(json!({"jobs": Vec::from_iter(found.jobs.iter().map(json::job)), "missing": found.missing}))
+        };
+        self.shared.answer(Question::Jobs, self.fresh_for(), ask).await
     }
 
     pub(crate) async fn children(&self, filter: ChildFilter) -> Answer {

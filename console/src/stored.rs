@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use haulout::actor::StoredRow;
-use haulout::messages::PendingMessage;
+use haulout::messages::{OutsideMessage, PendingMessage};
 use haulout::store::{SavedState, StoreError};
 use haulout::{ChildId, Store};
 use serde_json::{Value, json};
@@ -37,9 +37,12 @@ impl Database {
             })
         });
         let pending = part(async {
-            let page = store.messages(cluster, scope).page_without_tasks(Some(id), None).await?;
+            let messages = store.messages(cluster, scope);
+            // A message that is moved between the two reads is counted twice, and not missed. A role may lack the right for the first.
+            let waiting = messages.outside(None).await.unwrap_or_default();
+            let page = messages.page_without_tasks(Some(id), None).await?;
             let first: Value = page.iter().take(MESSAGES_MAX).map(message).collect();
-            Ok(json!({"first": first, "more": page.len() > MESSAGES_MAX}))
+            Ok(json!({"first": first, "more": page.len() > MESSAGES_MAX, "outside": outside(&waiting, id)}))
         });
         let tables = part(async {
             let rows = store.rows(cluster, scope).first_of_each(id, ROWS_MAX + 1).await?;
@@ -70,6 +73,13 @@ fn table(rows: &[StoredRow]) -> Value {
         |row: &StoredRow| json!({"key": row.key(), "text": truncated(row.value().into(), MESSAGE_TEXT_BYTES_MAX)});
     let first: Value = rows.iter().take(ROWS_MAX).map(row).collect();
     json!({"name": rows[0].table(), "first": first, "more": rows.len() > ROWS_MAX})
+}
+
+/// Counts the oldest messages from outside, which the store can't list by their receiver.
+fn outside(waiting: &[OutsideMessage], id: &ChildId) -> Option<Value> {
+    let since = waiting.first()?.sent().map(json::time);
+    let of_child = waiting.iter().filter(|message| message.to() == id).count();
+    Some(json!({"of_scope": waiting.len(), "of_child": of_child, "since": since}))
 }
 
 fn message(message: &PendingMessage) -> Value {

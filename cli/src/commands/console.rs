@@ -2,12 +2,13 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use haulout::Store;
-use haulout_console::{Console, Token};
+use haulout::{Client, Store};
+use haulout_console::{Console, Scopes, Token};
 use serde_json::json;
 use tokio::net::TcpListener;
 
 use crate::arguments;
+use crate::clients::ScopeSearch;
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
 
@@ -36,15 +37,10 @@ async fn listen_and_serve(
     let mut addr = listener.local_addr().map_err(cannot_listen)?;
 
     let new_token = || Token::random().map_err(Failure::usage);
-    // A host name means that a proxy brings others here.
-    let is_private = addr.ip().to_canonical().is_loopback() && allow_host.is_empty();
-    let read = if is_private { None } else { Some(new_token()?) };
+    let read = new_token()?;
     let change = if allow_changes { Some(new_token()?) } else { None };
 
-    let mut console = match &read {
-        Some(token) => Console::new(token.clone()),
-        None => Console::on_loopback(),
-    };
+    let mut console = Console::new(read.clone());
     if let Some(token) = &change {
         console = console.allow_changes(token.clone());
     }
@@ -54,8 +50,9 @@ async fn listen_and_serve(
     if let Some(header) = trust_user_header {
         console = console.trust_user_header(header);
     }
-    for client in context.clients("console").await? {
-        console = console.scope(client);
+    let clients = context.clients("console").await?;
+    for client in &clients {
+        console = console.scope(client.clone());
     }
     // The variables alone are not enough: a console that shares the service's environment must not expose its data unasked.
     if show_state || database.store.is_some() {
@@ -68,12 +65,9 @@ async fn listen_and_serve(
     if addr.ip().is_unspecified() {
         addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
     }
-    let url = |token: Option<&Token>| match token {
-        Some(token) => format!("http://{addr}/#token={}", token.expose()),
-        None => format!("http://{addr}/"),
-    };
-    let read = url(read.as_ref());
-    let change = change.as_ref().map(|token| url(Some(token)));
+    let url = |token: &Token| format!("http://{addr}/#token={}", token.expose());
+    let read = url(&read);
+    let change = change.as_ref().map(url);
     if context.out.is_json {
         context.out.json(&json!({"url": read, "url_for_changes": change}))?;
     } else {
@@ -82,7 +76,22 @@ async fn listen_and_serve(
             context.out.unwrapped(format_args!("With changes: {url}"))?;
         }
     }
+    let scopes = console.scopes();
     let service = console.router().into_make_service_with_connect_info::<std::net::SocketAddr>();
-    axum::serve(listener, service).await.map_err(cannot_listen)?;
+    tokio::select! {
+        result = axum::serve(listener, service) => result.map_err(cannot_listen)?,
+        () = follow_scopes(context, clients, &scopes) => {}
+    }
     Ok(Exit::Fine)
+}
+
+/// Gives the console new scopes, and new clients for lost ones. It asks the cluster only while a browser shows the page, and never ends.
+async fn follow_scopes(context: &Context, clients: Vec<Client>, scopes: &Scopes) {
+    let mut search = ScopeSearch::new(context, "console", clients);
+    loop {
+        scopes.viewed().await;
+        for client in search.next().await {
+            scopes.put(client.into());
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 mod lines;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use haulout_console::json;
 
 pub(super) use self::lines::sentence;
 use crate::arguments::Events;
+use crate::clients::ScopeSearch;
 use crate::context::Context;
 use crate::failure::{Exit, Result};
 use crate::output::{Output, clock, row};
@@ -31,20 +33,28 @@ pub(super) async fn events(context: &Context, options: Events) -> Result {
     let child = options.child.as_deref().map(|id| context.id(id)).transpose()?;
     let clients = context.clients("command line").await?;
     let (sender, receiver) = mpsc::channel();
-    let known = clients.iter().map(|client| client.scope().to_owned()).collect();
-    // The receiver lives as long as this closure.
-    let add = |client| {
-        let _ = sender.send(client);
-    };
-    for client in clients {
-        add(client);
+    for client in &clients {
+        _ = sender.send(client.clone());
     }
 
-    let follows = options.follow;
+    let awaits_scopes = options.follow && context.scope().is_none();
     let printer = Printer { out: &context.out, options, child, node_width: 0, has_noted_summaries: false };
     tokio::select! {
         result = read(&receiver, printer) => result,
-        result = context.watch_scopes(known, add), if follows => result,
+        result = send_new_scopes(context, clients, sender), if awaits_scopes => result,
+    }
+}
+
+/// Never ends. A known scope keeps its client, because a new one would print the members' histories again.
+async fn send_new_scopes(context: &Context, clients: Vec<Client>, sender: mpsc::Sender<Client>) -> Result {
+    let mut known = BTreeSet::from_iter(clients.iter().map(|client| client.scope().to_owned()));
+    let mut search = ScopeSearch::new(context, "command line", clients);
+    loop {
+        for client in search.next().await {
+            if known.insert(client.scope().to_owned()) {
+                _ = sender.send(client);
+            }
+        }
     }
 }
 

@@ -2,12 +2,9 @@
 
 mod attention;
 
-use std::time::Duration;
-
 use haulout::ChildState;
-use haulout::admin::{
-    ChildSummary, Condition, Counts, HistoryEntry, HistoryEvent, LostMember, MemberStatus, Report, ScopeStatus,
-};
+use haulout::admin::{ChildSummary, Condition, Counts, LostMember, MemberStatus, Report, ScopeStatus};
+use haulout_console::attention::{is_recent_loss, is_still_lost, merged};
 use haulout_console::json;
 use serde_json::json;
 
@@ -15,7 +12,6 @@ use crate::context::Context;
 use crate::failure::{Exit, Result};
 use crate::output::{Output, age, children, row, span};
 
-const RECENT: Duration = Duration::from_secs(15 * 60);
 /// How many suspended children of a scope are named.
 const SUSPENDED_MAX: usize = 10;
 
@@ -26,9 +22,9 @@ pub(super) async fn status(context: &Context) -> Result {
         let mut history = client.history();
         let (status, entries) = tokio::join!(client.status(), history.read());
         scopes.push(status?);
-        losses.push(recent_losses(entries?));
+        losses.push(Vec::from_iter(entries?.into_iter().filter(is_recent_loss)));
     }
-    let problems = attention::merged(scopes.iter().map(|status| (&*status.scope, status.problems())));
+    let problems = merged(scopes.iter().map(|status| (&*status.scope, status.problems())));
 
     let out = &context.out;
     if out.is_json {
@@ -44,22 +40,11 @@ pub(super) async fn status(context: &Context) -> Result {
         attention::print(out, 2, &problems, scopes.len() > 1)?;
         for (status, losses) in scopes.iter().zip(&losses) {
             print_scope(out, status)?;
-            let lost = status.lost_members();
-            let others =
-                losses.iter().filter(|entry| !lost.iter().any(|lost| entry.member.as_ref() == Some(&lost.info.name)));
+            let others = losses.iter().filter(|entry| !is_still_lost(entry, status));
             out.table(2, &others.map(|entry| row![format!("{entry}, {} ago", age(entry.at))]).collect::<Vec<_>>())?;
         }
     }
     Ok(Exit::attention_if(!problems.is_empty()))
-}
-
-/// Returns the members that have crashed or were declared down lately, also those that have returned or were replaced.
-fn recent_losses(mut entries: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
-    let is_recent = |entry: &HistoryEntry| entry.at + RECENT > json::now();
-    entries.retain(|entry| {
-        matches!(entry.event, HistoryEvent::MemberCrashed | HistoryEvent::MemberDown) && is_recent(entry)
-    });
-    entries
 }
 
 fn counted(counts: &Counts) -> String {

@@ -20,10 +20,14 @@ pub(crate) struct Browser {
 
 impl Browser {
     pub(crate) async fn start(folder: &Path) -> Browser {
+        Browser::start_in(Command::new("sh"), folder).await
+    }
+
+    /// `command` runs a shell.
+    pub(crate) async fn start_in(mut command: Command, folder: &Path) -> Browser {
         // It reads descriptor 3 and writes 4. It resolves no name, so it can only reach the addresses that the test gives it.
         let line = "exec chromium --headless --no-sandbox --disable-gpu --remote-debugging-pipe --user-data-dir=browser \
                     --disable-background-networking --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' 3<&0 4>&1 >/dev/null 2>&1";
-        let mut command = Command::new("sh");
         command.args(["-c", line]).current_dir(folder).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.kill_on_drop(true).spawn().unwrap();
         let answers = BufReader::new(process.stdout.take().unwrap());
@@ -73,12 +77,44 @@ impl Browser {
             .take()
     }
 
+    /// Opens a URL that the console has printed, and waits until the page has taken its token.
+    pub(crate) async fn log_in(&mut self, url: &Value) {
+        let url = url.as_str().unwrap();
+        let (_, token) = url.split_once("#token=").unwrap();
+        self.open(url).await;
+        self.until(&format!("sessionStorage.token === '{token}' && Boolean(session())")).await;
+    }
+
+    /// Goes to a page of the console, as a link would, and waits until the page has followed.
+    pub(crate) async fn go(&mut self, page: &str) {
+        let follow = format!(
+            "new Promise((done) => {{ addEventListener('hashchange', () => done(), {{ once: true }}); location.hash = '#/{page}'; }})"
+        );
+        self.send("Runtime.evaluate", json!({"expression": follow, "awaitPromise": true})).await;
+    }
+
+    /// Waits until an expression is true.
+    pub(crate) async fn until(&mut self, expression: &str) {
+        until(
+            expression,
+            async || if self.evaluate(expression).await == true { Ok(()) } else { Err(self.text().await) },
+        )
+        .await;
+    }
+
+    pub(crate) async fn text(&mut self) -> String {
+        self.evaluate("document.body.innerText").await.as_str().unwrap_or_default().into()
+    }
+
+    /// Asserts that the page does not show a phrase now.
+    pub(crate) async fn lacks(&mut self, phrase: &str) {
+        let text = self.text().await;
+        assert!(has(&text, phrase).is_err(), "{phrase:?} in:\n{text}");
+    }
+
     /// Waits until the page shows a phrase.
     pub(crate) async fn shows(&mut self, phrase: &str) {
-        until(phrase, async || {
-            has(self.evaluate("document.body.innerText").await.as_str().unwrap_or_default(), phrase)
-        })
-        .await;
+        until(phrase, async || has(&self.text().await, phrase)).await;
     }
 
     /// Presses keys. A newline is Enter.

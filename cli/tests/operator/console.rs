@@ -1,7 +1,12 @@
 //! The console: who may use it, and what its page shows.
 
+mod incidents;
 mod investigation;
+mod jobs;
+mod navigation;
+mod postgres;
 mod proxy;
+mod tokens;
 
 use haulout_console::{Console, Token};
 use rustix::process::Signal;
@@ -44,27 +49,45 @@ pub(crate) async fn status((addr, token): (&str, &str), request: &str, headers: 
 
 /// Returns the whole response to a request that only reads.
 pub(crate) async fn get(urls: &Value, path: &str) -> String {
-    let (addr, _) = parts(&urls["url"]);
+    let (addr, token) = parts(&urls["url"]);
     let mut stream = TcpStream::connect(addr).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: {addr}\r\nconnection: close\r\n\r\n");
+    let request =
+        format!("GET {path} HTTP/1.1\r\nhost: {addr}\r\nx-haulout-token: {token}\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut response = String::new();
     soon(path, stream.read_to_string(&mut response)).await.unwrap();
     response
 }
 
+/// Starts a browser that shows the console with the greatest right that it has printed.
+async fn browse(cluster: &Cluster, urls: &Value) -> Browser {
+    let mut browser = Browser::start(&cluster.folder).await;
+    browser.log_in(if urls["url_for_changes"].is_null() { &urls["url"] } else { &urls["url_for_changes"] }).await;
+    browser
+}
+
+/// Serves a console in this process under a path, as a service would. Returns the URL of its page.
+async fn mount(console: Console) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/ops/console", listener.local_addr().unwrap());
+    let service = axum::Router::new().nest_service("/ops/console", console.router::<()>());
+    tokio::spawn(axum::serve(listener, service).into_future());
+    url
+}
+
+const SECRET: &str = "0123456789abcdef";
 const READ: &str = "GET /api/overview?scope=jobs";
 pub(crate) const CHANGE: &str = "POST /api/change";
 
 #[tokio::test]
-async fn it_is_read_only_and_private_unless_told_otherwise() {
+async fn it_needs_a_token_and_is_read_only_unless_told_otherwise() {
     let cluster = Cluster::start(&[("node-a", "jobs")]).await;
     let (_console, urls) = start(&cluster, "").await;
     let local = parts(&urls["url"]);
     assert_eq!((status(local, READ, "").await, status(local, CHANGE, "").await), (200, 403));
     assert_eq!(status(local, "GET /api/stored?scope=jobs&id=job-1", "").await, 404, "HAULOUT_STORE is not enough");
-    for sign in ["via: 1.1 proxy", "x-forwarded-for: 127.0.0.1", "referer: https://ops.example/console/"] {
-        assert_eq!(status(local, READ, &format!("host: {}\r\n{sign}", local.0)).await, 403, "{sign}");
+    for route in ["scopes", "problems", "overview", "children", "child", "activity", "stored", "jobs", "plan"] {
+        assert_eq!(status((local.0, ""), &format!("GET /api/{route}?scope=jobs"), "").await, 401, "{route}");
     }
     assert_eq!(status(local, READ, "host: other.example").await, 403);
     assert_eq!(status(local, READ, &format!("host: {}\r\norigin: http://other.example", local.0)).await, 403);
@@ -91,19 +114,19 @@ async fn the_page_shows_a_crash_and_works_by_keyboard() {
     browser.shows("node-c").await;
 
     let (id, node) = guide::kill_a_node_and_read_what_happened(&mut cluster).await;
-    browser.shows("MEMBERS node-c crashed 1.4.0").await;
+    browser.shows("members node-c crashed 1.4.0").await;
     browser.choose("Timeline").await;
     browser.shows("ALL EVENTS").await;
     browser.shows("node-c crashed").await;
     browser.shows("node-b was drained by ana@").await;
 
     browser.press(&format!("/{id}")).await;
-    browser.shows(&format!("WITH “{}” IN THE ID", id.to_uppercase())).await;
+    browser.shows(&format!("with “{id}” in the id")).await;
     browser.choose(&id).await;
     browser.shows(&format!("Node {node}")).await;
     browser.shows("was taken over from node-c").await;
     browser.choose("Restart").await;
-    browser.shows(&format!("Restart {id}?")).await;
+    browser.shows(&format!("Restart {id} in the scope jobs?")).await;
     browser.choose("Restart").await;
     browser.shows("(console)").await;
 
@@ -119,7 +142,7 @@ async fn the_page_shows_a_crash_and_works_by_keyboard() {
     cluster.end("node-a", Signal::KILL).await;
     browser.shows("node-a crashed").await;
     cluster.end("node-b", Signal::KILL).await;
-    browser.shows("The cluster is lost").await;
+    browser.shows("The scope jobs is lost").await;
     assert_eq!(browser.errors, [Value::Null; 0]);
 }
 
@@ -175,22 +198,18 @@ impl haulout::Child for Order {
 #[tokio::test]
 #[ignore = "needs chromium"]
 async fn a_mounted_console_asks_for_its_token_and_shows_exact_arguments() {
-    const SECRET: &str = "0123456789abcdef";
     let node = haulout::Node::builder(haulout::Config::default()).start().await.unwrap();
     let jobs = node.scope("jobs").kind::<Order>().join().await.unwrap();
     let console = Console::new(Token::new(SECRET).unwrap()).scope(jobs.clone());
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addr = listener.local_addr().unwrap().to_string();
-    tokio::spawn(
-        axum::serve(listener, axum::Router::new().nest_service("/ops/console", console.router::<()>())).into_future(),
-    );
+    let url = mount(console).await;
+    let addr = url.split('/').nth(2).unwrap().to_owned();
     assert_eq!(status((&addr, ""), "GET /ops/console/api/scopes", "").await, 401);
 
     assert_eq!(status((&addr, ""), "GET /ops/console/", "").await, 200);
 
     let folder = Cluster::without_nodes();
     let mut browser = Browser::start(&folder.folder).await;
-    browser.open(&format!("http://{addr}/ops/console")).await;
+    browser.open(&url).await;
     browser.shows("needs its token").await;
     browser.press(&format!("{SECRET}\n")).await;
     browser.shows("0 children on 1 member").await;

@@ -44,7 +44,7 @@ impl Host {
         self.holder.id().unwrap().to_string()
     }
 
-    async fn configure(&self, line: &str) {
+    pub(crate) async fn configure(&self, line: &str) {
         assert!(self.command("sh").args(["-c", line]).status().await.unwrap().success(), "{line}");
     }
 

@@ -165,7 +165,8 @@ async fn the_console_lists_the_tasks_of_an_actor() {
     let cluster = start(&["a"]).await;
     let (_console, urls) = crate::console::start(&cluster, "--show-state").await;
     let mut browser = Browser::start(&cluster.folder).await;
-    browser.open(&format!("{}#/child?id=report/a", urls["url"].as_str().unwrap())).await;
+    browser.log_in(&urls["url"]).await;
+    browser.go("child?id=report/a").await;
     browser.shows("<b>slow render running 1").await;
     browser.shows("no ink").await;
     browser.shows("its retry until").await;

@@ -1,129 +1,181 @@
-// Routing, tokens, and the polling that keeps the page up to date.
+// Routing, and the polling that keeps the page up to date. `paint` builds the page from the address and the answers that belong to it.
 
 const POLL_MS = 1000;
-// A request that takes longer means that the cluster or the console is not answering.
-const SLOW_MS = 3500;
+// The cluster is asked only when the user has stopped typing for this long.
+const TYPING_MS = 200;
+const TABS = { "": "Overview", children: "Children", jobs: "Jobs", timeline: "Timeline" };
 
-const app = { scope: null, scopes: null, mayChange: false, overview: null, previous: null, extras: {}, paint: null, turn: 0, timer: 0 };
+const app = {
+  // What the address names, with the answers that only this page needs.
+  view: null,
+  ofScope: new Answers(),
+  ofConsole: new Answers(),
+  // The last two overviews of the scope, which give the rates.
+  overview: null,
+  previous: null,
+  // The address that the search box has last gone to.
+  searched: null,
+  tokenQuestions: 0,
+  timer: 0,
+};
 const find = (selector) => document.querySelector(selector);
 
-async function request(path, parameters = {}, body = null) {
-  const query = new URLSearchParams(Object.entries({ scope: app.scope, ...parameters }).filter(([, value]) => value));
-  const headers = { "content-type": "application/json" };
-  const token = /^[!-~]+$/.test(sessionStorage.token ?? "") && sessionStorage.token;
-  if (token) headers["x-haulout-token"] = token;
-  const options = { method: body ? "POST" : "GET", headers, body: body && JSON.stringify(body), signal: AbortSignal.timeout(30_000) };
-  const response = await fetch(`${location.origin}${location.pathname.replace(/\/+$/, "")}/api/${path}?${query}`, options).catch(() => null);
-  const answer = await response?.json().catch(() => null);
-  if (response?.ok && answer) return answer;
-  throw Object.assign(new Error(answer?.error ?? "the console does not answer"), { status: response?.status });
+// Returns the scopes and the rights, unless the console has refused the token.
+function session() {
+  const { answer, error } = app.ofConsole.of("scopes");
+  return error?.status === 401 ? null : answer;
 }
 
-// The fragment never reaches a server or its logs. The token is removed from it, so that links can be shared.
-function route() {
-  if (location.hash.startsWith("#token=")) {
-    sessionStorage.token = location.hash.slice("#token=".length);
-    history.replaceState(null, "", "#/");
-    app.scopes = null;
-  }
+function forgetAnswers() {
+  app.ofConsole.abandon();
+  app.ofConsole = new Answers();
+}
+
+function openView() {
   const [, page = "", query = ""] = location.hash.match(/^#\/(\w*)\??(.*)$/s) ?? [];
-  return [page, new URLSearchParams(query)];
-}
-
-async function askForToken(question, cancel) {
-  const token = await ask(question, "Continue", { secret: true, cancel });
-  if (token) [sessionStorage.token, app.scopes] = [token, null];
-}
-
-async function loadScopes() {
-  const { scopes, may_change, allows_changes, has_store } = await request("scopes");
-  [app.scopes, app.mayChange, app.hasStore] = [scopes, may_change, has_store];
-  find("#scope").replaceChildren(...scopes.map((name) => el("option", { value: name }, name)));
-  const unlock = el("button", { onclick: () => askForToken("Changes need the token that the console has printed.", true).then(refresh) }, "Unlock");
-  find("#rights").replaceChildren(may_change ? el("span.soft", "changes allowed") : allows_changes ? unlock : el("span.soft", "read-only"));
-}
-
-function showLink(problem) {
-  const since = app.overview ? ` This is what it showed at ${clock(app.overview.at)}.` : "";
-  document.body.classList.toggle("is-lost", Boolean(problem));
-  find("#lost").hidden = !problem;
-  morphChildren(find("#lost"), problem ? [el("b", "The cluster is lost"), el("span", `: ${problem}.${since}`)] : []);
-  morphChildren(find("#link"), [el("span", problem ? "lost" : "live")]);
-}
-
-// Asks for a part that the page does not wait for. Its `answer` is filled in later, and may be an error.
-function extra(path, parameters) {
-  const key = href(path, parameters);
-  if (app.extras[path]?.key !== key) app.extras[path] = { key };
-  const part = app.extras[path];
-  part.pending ??= request(path, parameters).catch((error) => ({ error: error.message })).then((answer) => {
-    [part.answer, part.pending] = [answer, null];
-    app.paint?.();
-  });
-  return part;
-}
-
-// Resolves to a function that builds the page from the overview.
-async function content(page, parameters) {
-  if (page === "timeline") return (overview) => timelinePage(overview, parameters);
-  if (page === "children") {
-    const filter = filterOf(parameters);
-    const found = await request("children", { ...filter, limit: PAGE_SIZE, ignore_case: true });
-    return (overview) => childrenPage(overview, filter, found);
+  const parameters = new URLSearchParams(query);
+  const firstScope = session()?.scopes[0];
+  if (!parameters.get("scope") && firstScope) {
+    // The address must keep its meaning when the console finds other scopes.
+    parameters.set("scope", firstScope);
+    history.replaceState(null, "", `#/${page}?${parameters}`);
   }
-  const activity = extra("activity");
-  if (page !== "child") return (overview) => overviewPage(overview, activity.answer);
-  const id = parameters.get("id");
-  const stored = app.hasStore && extra("stored", { id });
-  const child = await request("child", { id }).catch((error) => (error.status === 404 ? { id, history: [], missing: [] } : Promise.reject(error)));
-  return () => childPage(child, stored?.answer, activity.answer?.busiest);
+  const scope = parameters.get("scope");
+  if (scope !== app.view?.scope) {
+    app.ofScope.abandon();
+    app.ofScope = new Answers();
+  }
+  app.view?.answers.abandon();
+  app.view = { page, parameters, scope, answers: new Answers() };
 }
 
-async function render(turn) {
-  const [page, parameters] = route();
-  if (!app.scopes) await loadScopes();
-  const scope = app.scopes.includes(parameters.get("scope")) ? parameters.get("scope") : app.scopes[0];
-  if (scope !== app.scope) [app.scope, app.overview, app.previous, app.paint] = [scope, null, null, null];
-  const tab = ([name, title]) => el("a", { href: href(name), "aria-current": (name === page || (name === "children" && page === "child")) && "page" }, title);
-  // A new page is shown with the last overview, because a paused member delays the next.
-  const show = (build) => {
-    if (turn !== app.turn) return;
-    app.paint = () => app.overview && morphChildren(find("main"), build(app.overview).flat(2));
-    morphChildren(find("#tabs"), [["", "Overview"], ["children", "Children"], ["timeline", "Timeline"]].map(tab));
-    app.paint();
-  };
-  const [overview] = await Promise.all([request("overview", { without_map: true }), content(page, parameters).then(show)]);
-  if (turn !== app.turn) return;
-  if (overview.at !== app.overview?.at) [app.previous, app.overview] = [app.overview, overview];
-  app.paint();
-  find("#scope").value = scope;
-  document.title = `${overview.problems.length ? `(${overview.problems.length}) ` : ""}${visible(scope)} · haulout`;
-  showLink(null);
+function loadView() {
+  const { page, parameters, scope, answers } = app.view;
+  const load = (kept, path, more) => kept.load(path, { scope, ...more }).then(paint);
+  app.ofConsole.load("problems").then(paint);
+  if (!session().scopes.includes(scope)) return;
+  load(app.ofScope, "overview", { without_map: true });
+  if (page === "children") load(answers, "children", { ...filterOf(parameters), limit: PAGE_SIZE, ignore_case: true });
+  else if (page === "jobs") load(answers, "jobs");
+  else if (page !== "timeline") load(app.ofScope, "activity");
+  if (page === "child") load(answers, "child", { id: parameters.get("id") });
+  if (page === "child" && session().has_store) load(answers, "stored", { id: parameters.get("id") });
 }
 
-async function refresh() {
-  const turn = ++app.turn;
+// Returns the answer to the page's main question as `Answers.of` does. A child that does not exist has a page too.
+function mainAnswer({ page, parameters, answers }) {
+  const found = answers.of(page);
+  const isAbsent = page === "child" && found.error?.status === 404;
+  return isAbsent ? { ...found, error: null, answer: { id: parameters.get("id") ?? "", history: [], missing: [] } } : found;
+}
+
+// A part that the page can do without shows its error in its own place.
+const answerOrError = ({ answer, error }) => (error ? { error: error.message } : answer);
+
+function content(scopes) {
+  const { page, parameters, scope, answers } = app.view;
+  if (scope && !scopes.includes(scope)) {
+    return el("section.attention", el("p", `This console does not show the scope ${scope}. It shows: ${scopes.join(", ") || "none"}.`));
+  }
+  const { overview } = app;
+  const { answer } = mainAnswer(app.view);
+  const activity = answerOrError(app.ofScope.of("activity"));
+  if (page === "children") return childrenPage(overview, filterOf(parameters), answer);
+  if (page === "jobs") return jobsPage(answer, parameters);
+  if (page === "timeline") return overview ? timelinePage(overview, parameters) : loading();
+  if (page === "child") return answer ? childPage(answer, overview, answerOrError(answers.of("stored")), activity?.busiest) : loading();
+  return [attention(app.ofConsole.of("problems"), scopes), overview ? overviewPage(overview, activity) : loading()];
+}
+
+function paintHeader(granted) {
+  const { page, scope } = app.view;
+  const tab = ([name, title]) => el("a", { href: href(name), "aria-current": name === (page === "child" ? "children" : page) && "page" }, title);
+  morphChildren(find("#tabs"), Object.entries(TABS).map(tab));
+  const scopes = [...new Set([...(granted?.scopes ?? []), scope])].filter(Boolean);
+  morphChildren(find("#scope"), scopes.map((name) => el("option", { value: name }, name)));
+  if (find("#scope").value !== scope) find("#scope").value = scope;
+  morphChildren(find("#rights"), granted ? [rights(granted)] : []);
+
+  const count = granted ? problemCount(app.ofConsole.of("problems").answer) : 0;
+  morphChildren(find("#problems"), count ? [el("a", { href: href("") }, plural(count, "problem", "problems"))] : []);
+  document.title = `${count ? `(${count}) ` : ""}${scope ? `${visible(scope)} · ` : ""}haulout`;
+}
+
+function paintLoss() {
+  const lost = loss(app.view.scope, app.ofConsole.of("scopes"), [app.ofScope.of("overview"), mainAnswer(app.view)]);
+  const since = app.overview ? ` The last answer is from ${clock(app.overview.at)}.` : "";
+  document.body.classList.toggle("is-lost", Boolean(lost));
+  find("#lost").hidden = !lost;
+  morphChildren(find("#lost"), lost ? [el("b", lost[0]), el("span", `: ${lost[1]}.${since}`)] : []);
+  if (lost || app.overview) morphChildren(find("#link"), [el("span", lost ? "lost" : "live")]);
+}
+
+function paint() {
+  const overview = app.ofScope.of("overview").answer;
+  if (overview?.at !== app.overview?.at) [app.previous, app.overview] = [app.overview, overview];
+  const granted = session();
+  paintHeader(granted);
+  paintLoss();
+  morphWithFocus(find("main"), granted ? content(granted.scopes) : []);
+}
+
+function pollIn(delay) {
   clearTimeout(app.timer);
-  const slow = setTimeout(() => turn === app.turn && showLink("it is not answering"), SLOW_MS);
-  const error = await render(turn).catch((error) => error);
-  clearTimeout(slow);
-  if (turn !== app.turn) return;
-  if (error?.status === 401) await askForToken("This console needs its token.", false);
-  else if (error) showLink(error.message);
   // A hidden page costs the cluster nothing.
-  if (!document.hidden) app.timer = setTimeout(refresh, error?.status === 401 ? 0 : POLL_MS);
+  if (!document.hidden) app.timer = setTimeout(poll, delay);
 }
 
+async function poll() {
+  pollIn(POLL_MS);
+  // A request may have become slow.
+  paint();
+  await app.ofConsole.load("scopes");
+  const { answer, error } = app.ofConsole.of("scopes");
+  if (error?.status === 401 && !app.tokenQuestions) askForReadingToken();
+  if (answer && !error) {
+    if (!app.view.scope) openView();
+    loadView();
+  }
+  paint();
+}
+
+function followAddress() {
+  closeQuestions();
+  // The fragment never reaches a server or its logs. The token is removed from it, so that links can be shared.
+  const [, token] = location.hash.match(/^#token=(.*)$/s) ?? [];
+  if (token != null) {
+    history.replaceState(null, "", "#/");
+    askForReadingToken(token);
+  }
+  openView();
+  const input = find("#search input");
+  const text = app.view.parameters.get("text") ?? "";
+  if (input.value.trim() !== text) input.value = text;
+  if (document.activeElement?.matches("main :not(select)")) find("main").focus({ preventScroll: true });
+  scrollTo(0, 0);
+  if (location.href !== app.searched) {
+    app.searched = null;
+    return poll();
+  }
+  paint();
+  pollIn(TYPING_MS);
+}
+
+// One search adds one entry to the browser's history, however many keys it takes.
 function search() {
-  const [page, parameters] = route();
+  const { page, parameters } = app.view;
   const kept = page === "children" ? Object.fromEntries(parameters) : {};
   const target = href("children", { ...kept, offset: 0, text: find("#search input").value.trim() });
-  if (page === "children") location.replace(target);
+  if (location.href === app.searched) location.replace(target);
   else location.assign(target);
+  app.searched = location.href;
 }
 
-find("#search").onsubmit = (event) => (event.preventDefault(), find("main td a")?.focus());
-find("#search").oninput = () => (clearTimeout(app.typing), (app.typing = setTimeout(search, 200)));
+find("#search").oninput = search;
+find("#search").onsubmit = (event) => {
+  event.preventDefault();
+  find("main td a")?.focus();
+};
 find("#scope").onchange = (event) => location.assign(href("", { scope: event.target.value }));
 find("#theme").onclick = () => {
   const isDark = localStorage.theme ? localStorage.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
@@ -134,14 +186,7 @@ document.onkeydown = (event) => {
   event.preventDefault();
   find("#search input").select();
 };
-document.onvisibilitychange = () => document.hidden || refresh();
-window.onhashchange = () => {
-  const input = find("#search input");
-  if (document.activeElement !== input) input.value = route()[1].get("text") ?? "";
-  if (document.activeElement?.matches("main :not(select)")) find("main").focus({ preventScroll: true });
-  scrollTo(0, 0);
-  refresh();
-};
+document.onvisibilitychange = () => document.hidden || poll();
+window.onhashchange = followAddress;
 document.documentElement.style.colorScheme = localStorage.theme ?? "";
-find("#search input").value = route()[1].get("text") ?? "";
-refresh();
+followAddress();

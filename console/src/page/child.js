@@ -12,7 +12,13 @@ function savedState(state) {
   return [state.version > 0 && el("p.soft", `Version ${state.version}`), value];
 }
 
-function pendingMessages({ first, more }) {
+// Messages from outside have no id until a node has moved them, so they are only counted.
+function outsideMessages({ of_child, of_scope, since }) {
+  const waiting = `At least ${plural(of_scope, "message from outside waits", "messages from outside wait")} in this scope for a node that has opted in`;
+  return el("p", `${waiting}, since ${moment(since)}. Of those, ${plural(of_child, "is", "are")} for this child.`);
+}
+
+function pendingMessages({ first, more, outside }) {
   const item = (it) =>
     el("li", facts([
       ["Request", [el("b", it.request), " ", it.text ?? "(not JSON)"]],
@@ -24,19 +30,20 @@ function pendingMessages({ first, more }) {
       ["Id", it.id],
     ]));
   const rest = more && el("p.soft", `These are the first ${first.length}. Use haulout messages list --child for all.`);
-  return first.length ? [el("ul.messages", { tabindex: 0 }, first.map(item)), rest] : el("p.soft", "None.");
+  if (!first.length && !outside) return el("p.soft", "None.");
+  return [first.length > 0 && el("ul.messages", { tabindex: 0 }, first.map(item)), rest, outside && outsideMessages(outside)];
 }
 
 function actorTables(tables) {
   const row = (it) => el("tr", el("td.tight", it.key), el("td", it.text));
   const one = ({ name, first, more }) =>
-    [el("p", el("b", name)), table(["Key", "Value"], first.map(row)), more && el("p.soft", `These are the first ${first.length}. Query the view actor_rows for all.`)];
+    [el("p", el("b", name)), table(["Key", "Value"], first.map(row)), more && el("p.soft", `These are the first ${first.length}. Use haulout rows for all.`)];
   return tables.map(one);
 }
 
 function storedPart(title, stored, field, show) {
   const error = stored?.error ?? stored?.[field]?.error;
-  return app.hasStore && section(title, !stored || error ? el("p.soft", error ? `Not available: ${error}` : "Loading…") : show(stored[field]));
+  return session().has_store && section(title, !stored || error ? el("p.soft", error ? `Not available: ${error}` : "Loading…") : show(stored[field]));
 }
 
 // Failures and restarts are counted over different periods, so only one of the two is shown.
@@ -52,12 +59,6 @@ function handlerFacts({ handlers = [], handler_error: error }) {
   return [...handlers.map(running), ["Last handler error", error && [error.text, el("span.soft", ` (in ${error.request}, ${moment(error.at)})`)]]];
 }
 
-function tickFacts(job) {
-  if (!job) return [];
-  const failed = job.last_error != null && [job.last_error, el("span.soft", ` (attempt ${job.failed_attempts} of the tick of ${moment(job.failed_tick)})`)];
-  return [[job.is_running ? "Running tick" : "Next tick", moment(job.next_tick) ?? "none"], ["Last finished tick", moment(job.finished_tick)], ["Last tick error", failed || null]];
-}
-
 function taskTable(tasks = []) {
   const row = (task) =>
     el("tr", el("td", el("b", task.name), " ", el("span.soft", task.type)), el("td", task.state), el("td", number(task.attempt)),
@@ -65,24 +66,43 @@ function taskTable(tasks = []) {
   return tasks.length > 0 && section("Tasks", table(["Task", "State", "Attempt", "Age", "Waits for", "Last error"], tasks.map(row)));
 }
 
-function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest }, stored, busiest) {
-  const child = explanation?.child;
-  const isSuspended = child?.condition === "suspended";
-  const canMove = spec?.restart !== "temporary";
-  const canSuspend = canMove && !spec?.options.includes("on demand");
-  const preference = explanation?.preference;
-  const buttons = spec && [
-    isSuspended ? changeButton("Resume", "resume", id, () => `Resume ${id}?`) : changeButton("Restart", "restart", id, () => `Restart ${id}?`),
-    canSuspend && !isSuspended && changeButton("Suspend", "suspend", id, () => `Suspend ${id}? It will not run until somebody resumes it.`),
-    preference?.by != null && changeButton("Move back", "move_back", id, () => `Let ${id} run where placement puts it?`),
-    changeButton("Terminate", "terminate", id, () => `Terminate ${id}? It will not run again until somebody starts it.`),
+function whenTerminated({ kind, options }) {
+  if (options.includes("on demand")) return "It starts again with its next call, message, alarm or task.";
+  if (kind.startsWith("haulout:row:")) return "The next listing starts it again if its row is still there.";
+  return "It will not run again until somebody starts it.";
+}
+
+function childButtons({ id, explanation, spec, periodic }, members = []) {
+  const button = (label, action, verb, effect = "") =>
+    changeButton(label, { action, target: id }, (place) => `${verb} ${idText(id)} ${place}? ${effect}`.trim());
+  if (!spec) {
+    const kinds = [`haulout:singleton:${id}`, `haulout:lister:${id}`];
+    const isDeclared = periodic || members.some((member) => member.kinds.some((kind) => kinds.includes(kind)));
+    return isDeclared && !explanation && button("Start again", "restart", "Start");
+  }
+  const isSuspended = explanation?.child.condition === "suspended";
+  const canSuspend = spec.restart !== "temporary" && !spec.options.includes("on demand");
+  return [
+    periodic && !isSuspended && runButton(id),
+    isSuspended ? button("Resume", "resume", "Resume") : button("Restart", "restart", "Restart"),
+    canSuspend && !isSuspended && button("Suspend", "suspend", "Suspend", "It will not run until somebody resumes it."),
+    explanation?.preference?.by != null && button("Move back", "move_back", "Move back", "It will run where placement puts it."),
+    button("Terminate", "terminate", "Terminate", whenTerminated(spec)),
   ];
+}
+
+function childPage(description, overview, stored, busiest) {
+  const { id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest } = description;
+  const child = explanation?.child;
+  const canMove = spec?.restart !== "temporary";
+  const preference = explanation?.preference;
   const summary = explanation?.summary ?? (load_error ? "it is not running, and can't load its saved state" : "it does not exist, or is an idle actor or on-demand child");
   const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
   const hangs = rest.handlers?.some((it) => it.is_hung);
   const isWell = !hangs && !rest.periodic?.is_failing && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "suspended", "moving", "starting", "stopping"].includes(child.condition));
   const moveButton = (node, verdict) =>
-    canMove && ["eligible", "group_share_taken"].includes(verdict) && changeButton("Move here", "move", id, () => `Move ${id} to ${node}?`, { to: node });
+    canMove && ["eligible", "group_share_taken"].includes(verdict) &&
+    changeButton("Move here", { action: "move", target: id, to: node }, (place) => `Move ${idText(id)} ${place} to ${node}?`);
   const hasLoads = busiest?.members?.length > 0;
   const loadOf = (entry) => entry && compact(entry.load);
   const loadCell = (node) => hasLoads && el("td.tight", loadOf(busiest.members.find((it) => it.node === node)));
@@ -116,8 +136,10 @@ function childPage({ id, explanation, spec, history, inbox, saved_bytes, saved_v
   ];
   const right = [taskTable(rest.tasks), storedPart("Pending messages", stored, "messages", pendingMessages), section("What has happened", events(history, false), missing(names))];
   return [
-    el("div.row", el("h1", id), child && badge(child.condition), el("span.row.end", buttons)),
+    el("div.row", el("h1", idText(id)), child && badge(child.condition), el("span.soft", `in ${app.view.scope}`),
+      el("span.row.end", childButtons(description, overview?.members))),
     el(isWell ? "section.calm" : "section.attention", el("p", { id: "summary" }, `${summary[0].toUpperCase()}${summary.slice(1)}.`, since)),
+    attemptTable(id, rest.periodic),
     el("div.split.even", el("div.stack", left), el("div.stack", right)),
   ];
 }

@@ -3,29 +3,18 @@
 const PAGE_SIZE = 100;
 const COLUMNS = { id: "Id", kind: "Kind", condition: "Condition", node: "Node", since: "For", restarts: "Restarts" };
 
-function changeButton(label, action, target, question, more = {}) {
-  const onclick = async () => {
-    try {
-      if (await ask(await question(), label)) await request("change", {}, { scope: app.scope, action, target, ...more });
-    } catch (error) {
-      await ask(error.message, "Close", { cancel: false });
-    }
-    refresh();
-  };
-  return app.mayChange && el(action === "terminate" ? "button.danger" : "button", { onclick }, label);
-}
-
 function memberPanel(member) {
-  const plan = async () => {
-    const { moving, stuck, idle } = await request("plan", { node: member.name });
+  const { scope } = app.view;
+  const plan = async (place) => {
+    const { moving, stuck, idle } = await request("plan", { scope, node: member.name });
     const staying = stuck ? `, and ${number(stuck)} can't and will keep running there` : "";
     const dormant = idle ? ` ${plural(idle, "idle actor", "idle actors")} will become dormant.` : "";
-    return `Drain ${member.name} in all its scopes? In this one, ${plural(moving, "child", "children")} will move${staying}.${dormant}`;
+    return `Drain ${member.name} in all its scopes? ${plural(moving, "child", "children")} ${place} will move${staying}.${dormant}`;
   };
   const button =
     member.state === "drained"
-      ? changeButton("Undrain", "undrain", member.name, () => `Let ${member.name} take its share of the children again?`)
-      : changeButton("Drain", "drain", member.name, plan);
+      ? changeButton("Undrain", { action: "undrain", target: member.name }, () => `Let ${member.name} take children again in all its scopes?`)
+      : changeButton("Drain", { action: "drain", target: member.name }, plan);
   return [
     el("div.row", el("h1", member.name), el("span.soft", [member.state, memberFacts(member)].filter(Boolean).join(" · ")), el("span.end", button)),
     el("section", facts([
@@ -40,18 +29,20 @@ function memberPanel(member) {
   ];
 }
 
+const offsetOf = (parameters) => Math.max(0, parameters.get("offset") | 0);
+
 function filterOf(parameters) {
-  const { text, kind, node, condition, order, reverse, offset } = Object.fromEntries(parameters);
+  const { text, kind, node, condition, order, reverse } = Object.fromEntries(parameters);
   return {
     text, kind, node,
     condition: CONDITIONS.includes(condition) && condition,
     order: Object.hasOwn(COLUMNS, order) ? order : "condition",
     reverse: reverse === "true",
-    offset: Math.max(0, offset | 0),
+    offset: offsetOf(parameters),
   };
 }
 
-function filters({ kinds = [], members }, filter) {
+function filters({ kinds = [], members = [] }, filter) {
   const select = (name, values) => {
     const onchange = (event) => location.assign(href("children", { ...filter, offset: 0, [name]: event.target.value }));
     const options = [...new Set([...values, filter[name]])].filter(Boolean).map((value) => el("option", { value, selected: value === filter[name] }, value));
@@ -61,12 +52,12 @@ function filters({ kinds = [], members }, filter) {
   return el("div.row", select("kind", allKinds), select("node", members.map((it) => it.name)), select("condition", CONDITIONS));
 }
 
-function pager(filter, { matched, children }) {
-  const link = (title, offset) => el("a", { href: href("children", { ...filter, offset: Math.max(0, offset) }) }, title);
-  const end = filter.offset + children.length;
-  return children.length < matched && el("div.row.end",
+function pager(page, filter, shown, matched) {
+  const link = (title, offset) => el("a", { href: href(page, { ...filter, offset: Math.max(0, offset) }) }, title);
+  const end = filter.offset + shown;
+  return shown < matched && el("div.row.end",
     filter.offset > 0 && link("Previous", Math.min(filter.offset, matched) - PAGE_SIZE),
-    children.length > 0 && el("span.soft", `${number(filter.offset + 1)}–${number(end)} of ${number(matched)}`),
+    shown > 0 && el("span.soft", `${number(filter.offset + 1)}–${number(end)} of ${number(matched)}`),
     end < matched && link("Next", end));
 }
 
@@ -77,7 +68,9 @@ function childRow({ id, kind, condition, node, since, restarts, failures, reason
 }
 
 function childrenPage(overview, filter, found) {
-  const member = overview.members.find((it) => it.name === filter.node);
+  if (!found) return [el("div.row", filters(overview ?? {}, filter)), loading()];
+  const pages = () => pager("children", filter, found.children.length, found.matched);
+  const member = overview?.members.find((it) => it.name === filter.node);
   const heading = ([order, title]) => {
     const isChosen = order === filter.order;
     const target = href("children", { ...filter, order, offset: 0, reverse: isChosen && !filter.reverse });
@@ -85,13 +78,13 @@ function childrenPage(overview, filter, found) {
   };
   const what = [filter.text && `with “${filter.text}” in the id`, filter.node && `on ${filter.node}`].filter(Boolean).join(" ");
   return [
-    el("div.row", filters(overview, filter), pager(filter, found)),
+    el("div.row", filters(overview ?? {}, filter), pages()),
     member ? memberPanel(member) : [],
     section(
-      `${plural(found.matched, "child", "children")} ${what}`,
+      el("span", `${plural(found.matched, "child", "children")} `, el("span.exact", what)),
       found.matched > 0 && table([...Object.entries(COLUMNS).map(heading), "Reason or last error"], found.children.map(childRow), "table.children"),
       filter.text && !found.matched && el("p", "If it has ended or is idle, try its page: ", childLink(filter.text)),
     ),
-    el("div.row", pager(filter, found)),
+    el("div.row", pages()),
   ];
 }

@@ -1,19 +1,8 @@
-// The overview: what needs attention, the members, and the children by kind.
+// The overview: the members, the children by kind, and the latest events.
 
 // With more members, their cards are small.
 const ROOMY_MAX = 16;
 const KINDS_MAX = 12;
-
-function attention({ problems, members, children }) {
-  if (!problems.length) {
-    const size = `${plural(total(children), "child", "children")} on ${plural(members.length, "member", "members")}`;
-    return el("section.calm", el("p", el("b", "Nothing needs attention. "), el("span.soft", `${size}.`)));
-  }
-  const item = ({ text, child, since, is_effect }) =>
-    el(is_effect ? "li.effect" : "li", el("span", child && text.startsWith(child) ? [childLink(child), text.slice(child.length)] : text),
-      since && el("small", `since ${moment(since)}`));
-  return el("section.attention", el("h2", "Needs attention"), el("ul", problems.map(item)));
-}
 
 // Links to the children of each condition that occurs, trouble first.
 function counts(children, filter = {}) {
@@ -36,7 +25,7 @@ function memberFacts(member) {
 
 const troubled = (children) => total(CONDITIONS.slice(0, 4).map((it) => children[it]));
 
-function memberCards({ members, lost_members = [] }) {
+function memberCards({ members, children, lost_members = [] }) {
   const isDense = members.length > ROOMY_MAX;
   const card = (member) =>
     el(member.state === "not answering" ? "div.node.silent" : "div.node", { "data-node": member.name, title: isDense && `${member.name} · ${memberFacts(member)}` },
@@ -47,7 +36,8 @@ function memberCards({ members, lost_members = [] }) {
       el("div.soft", [version, addr].filter(Boolean).join(" · ")), el("div.soft", moment(since)));
   const isWell = (member) => member.state === "up" && !troubled(member.children);
   const ordered = isDense ? members.toSorted((a, b) => isWell(a) - isWell(b)) : members;
-  return section("Members", el(isDense ? "div.map.dense" : "div.map", lost_members.map(lost), ordered.map(card)));
+  const size = `${plural(total(children), "child", "children")} on ${plural(members.length, "member", "members")}`;
+  return section(["Members", el("small", size)], el(isDense ? "div.map.dense" : "div.map", lost_members.map(lost), ordered.map(card)));
 }
 
 function kindCounts({ kinds = [], children }) {
@@ -63,5 +53,5 @@ function overviewPage(overview, activity) {
   const latest = digest(overview.timeline.filter((entry) => !ROUTINE.includes(entry.event))).slice(-8);
   const recent = section("Latest events", events(latest, true), el("p", el("a", { href: href("timeline") }, "The whole timeline")));
   const left = el("div.stack", memberCards(overview), el("div.pair", loads(activity)), handlerTotals(activity), kindCounts(overview));
-  return [attention(overview), charts(activity), el("div.split", left, recent)];
+  return [charts(activity), el("div.split", left, recent)];
 }

@@ -15,9 +15,10 @@ const MARKS = {
 };
 
 const lastOf = (entry) => Date.parse(entry.last_at ?? entry.at);
+const byLastEvent = (entries) => entries.toSorted((a, b) => lastOf(a) - lastOf(b));
 const mark = (entry, attributes = {}) => el(`span.cell.${MARKS[entry.event] ?? "starting"}`, attributes);
 
-// Lists events, the latest first. `names` says whether each names its child.
+// Lists events, the latest first. A series has the time of its last event. `names` says whether each names its child.
 function events(entries, names) {
   const item = (entry) => {
     const isOfMember = !entry.child && (entry.event.startsWith("member_") || entry.event.endsWith("drained"));
@@ -25,17 +26,18 @@ function events(entries, names) {
     const text = isMove ? entry.text.replace("moved here", "moved") : entry.text;
     const seconds = (lastOf(entry) - Date.parse(entry.at)) / 1000;
     const extent = [entry.child && entry.count > 1 && `${number(entry.count)} times`, seconds >= 1 && `over ${span(seconds)}`].filter(Boolean);
-    const repeats = extent.length > 0 && el("span", { title: `until ${clock(lastOf(entry))}` }, ` (${extent.join(" ")})`);
+    const repeats = extent.length > 0 && el("span", { title: `since ${clock(entry.at)}` }, ` (${extent.join(" ")})`);
     const relation = isMove ? "now on" : LANES.Commands.includes(entry.event) ? "through" : "on";
     const where = !isOfMember && entry.node && el("span.soft", ` · ${relation} ${entry.node}`);
     const sentence = el("span", names && entry.child && [childLink(entry.child), " "], isOfMember ? el("b", text) : text, repeats, where);
-    return el("li", el("time", { datetime: entry.at, title: entry.at }, clock(entry.at)), mark(entry), sentence);
+    const last = entry.last_at ?? entry.at;
+    return el("li", el("time", { datetime: last, title: last }, clock(last)), mark(entry), sentence);
   };
-  return entries.length ? el("ul.events", entries.toReversed().map(item)) : el("p.soft", "Nothing has been recorded.");
+  return entries.length ? el("ul.events", byLastEvent(entries).reverse().map(item)) : el("p.soft", "Nothing has been recorded.");
 }
 
-// Folds what would crowd a short list: the same failure of one child, and the children that one node has lost within seconds.
-// A folded entry has the time of its first event.
+// Folds what would crowd a short list: the same failure of one child on one node, and the children that one node has lost within
+// seconds. The result is sorted by the last event of each entry.
 function digest(entries) {
   const latest = new Map();
   const shown = [];
@@ -43,7 +45,7 @@ function digest(entries) {
     // The moves after a planned change of the members have another cause.
     if (LANES.Deploys.includes(entry.event)) latest.forEach((open, key) => open.event === "moved" && latest.delete(key));
     const isMove = LANES.Moves.includes(entry.event);
-    const key = JSON.stringify(isMove ? [entry.event, entry.member] : [entry.event, entry.child, entry.text]);
+    const key = JSON.stringify(isMove ? [entry.event, entry.member] : [entry.event, entry.child, entry.node, entry.text]);
     const same = (isMove || (entry.event === "failed" && entry.child)) && latest.get(key);
     if (!same || (isMove && Date.parse(entry.at) - lastOf(same) > 10_000)) {
       latest.set(key, { ...entry });
@@ -57,7 +59,7 @@ function digest(entries) {
       Object.assign(same, { child: null, node: null, text: `${number(same.count)} children ${verb} from ${entry.member ?? "other nodes"}` });
     }
   }
-  return shown;
+  return byLastEvent(shown);
 }
 
 function lanes(timeline, until) {
@@ -80,6 +82,6 @@ const missing = (names) => names.length > 0 && el("p.soft", `This lacks the reco
 function timelinePage({ timeline, at, missing: names }, parameters) {
   const lane = Object.hasOwn(LANES, parameters.get("lane")) && parameters.get("lane");
   const shown = timeline.filter((entry) => !lane || LANES[lane].includes(entry.event));
-  const footer = el("p.soft", lane ? el("a", { href: href("timeline") }, "Show all events") : "These are the last 1,000 events at most.");
+  const footer = el("p.soft", lane ? el("a", { href: href("timeline") }, "Show all events") : "These are the last 300 events of each type at most.");
   return [section("Timeline", lanes(timeline, at)), section(lane || "All events", events(shown, true), footer, missing(names))];
 }

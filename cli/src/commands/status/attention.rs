@@ -1,62 +1,11 @@
-//! The problems of all scopes as one list, in which a cause that they share appears once.
+//! Prints the problems of all scopes.
 
 use std::io;
 
-use haulout::admin::{Problem, ProblemKind};
+use haulout_console::attention::Item;
 use haulout_console::json::{id_text, with_id};
 
 use crate::output::{Output, moment, row};
-
-pub(super) struct Item<'a> {
-    problem: Problem,
-    scope: &'a str,
-    other_scopes: Vec<&'a str>,
-    effects: Vec<Item<'a>>,
-}
-
-fn is_shared(one: &Problem, other: &Problem) -> bool {
-    match one.kind {
-        _ if one.kind != other.kind => false,
-        // In one outage, the scopes may have different members and get different errors.
-        ProblemKind::Store if one.since.is_some() && other.since.is_some() => true,
-        ProblemKind::Store
-        | ProblemKind::MemberLost
-        | ProblemKind::Member
-        | ProblemKind::Refused
-        | ProblemKind::Rate => one.text == other.text,
-        _ => false,
-    }
-}
-
-/// Takes the problems of each scope, and returns causes first.
-pub(super) fn merged<'a>(scopes: impl IntoIterator<Item = (&'a str, Vec<Problem>)>) -> Vec<Item<'a>> {
-    let mut items = Vec::<Item>::new();
-    for (scope, problems) in scopes {
-        let mut store = None::<usize>;
-        for problem in problems {
-            let item = Item { problem, scope, other_scopes: Vec::new(), effects: Vec::new() };
-            let shared =
-                items.iter().position(|other| other.scope != scope && is_shared(&other.problem, &item.problem));
-            if item.problem.kind == ProblemKind::Store {
-                store = shared.or(Some(items.len()));
-            }
-            if let Some(at) = shared {
-                items[at].other_scopes.push(scope);
-                items[at].problem.since = items[at].problem.since.into_iter().chain(item.problem.since).min();
-            } else if let Some(at) = store
-                && item.problem.is_effect
-            {
-                items[at].effects.push(item);
-            } else {
-                items.push(item);
-            }
-        }
-    }
-
-    let causes = [ProblemKind::Store, ProblemKind::MemberLost, ProblemKind::Member, ProblemKind::Refused];
-    items.sort_by_key(|item| causes.iter().position(|kind| *kind == item.problem.kind).unwrap_or(causes.len()));
-    items
-}
 
 pub(super) fn print(out: &Output, indent: usize, items: &[Item], names_scopes: bool) -> io::Result<()> {
     for Item { problem, scope, other_scopes, effects } in items {

@@ -42,12 +42,13 @@ async fn behind_nginx_it_works_with_a_token_and_refuses_without() {
     let mut browser = Browser::start(&cluster.folder).await;
     let (_nginx, addr) = nginx(&cluster, parts(&urls["url"]).0).await;
     for path in ["default", "host"] {
-        assert_eq!(status((&addr, ""), &format!("GET /{path}/api/scopes"), "").await, 403);
+        assert_eq!(status((&addr, ""), &format!("GET /{path}/api/scopes"), "").await, 401);
     }
     browser.open(&format!("http://ana:secret@{addr}/console/")).await;
-    browser.shows("start it with --allow-host").await;
+    browser.shows("needs its token").await;
 
-    let (_console, urls) = start(&cluster, "--allow-changes --allow-host ops.example").await;
+    let (_console, urls) =
+        start(&cluster, "--allow-changes --allow-host ops.example --trust-user-header X-Forwarded-User").await;
     let (console, token) = parts(&urls["url_for_changes"]);
     let (_nginx, addr) = nginx(&cluster, console).await;
     for path in ["default", "host"] {
@@ -62,9 +63,10 @@ async fn behind_nginx_it_works_with_a_token_and_refuses_without() {
     browser.evaluate("location.hash = '#/child?id=job-2'").await;
     browser.shows("ARGUMENTS").await;
     browser.choose("Restart").await;
-    browser.shows("Restart job-2?").await;
+    browser.shows("Restart job-2 in the scope jobs?").await;
     browser.choose("Restart").await;
     browser.shows("(console)").await;
+    until("the user is logged", async || has(&cluster.log("node-a"), r#"by="ana" from="127.0.0.1,"#)).await;
 }
 
 /// Goal: the console never gets a name that nginx has not checked. Method: the recipe as it is, without Basic authentication, and with the
