@@ -25,6 +25,8 @@ use crate::{json, problems};
 
 /// How many children a page of the list has at most.
 const FOUND_MAX: usize = 200;
+/// The page sends this header with each request.
+const PAGE_HEADER: &str = "x-haulout-page";
 const SCRIPT: &str = concat!(
     include_str!("page/elements.js"),
     include_str!("page/requests.js"),
@@ -55,6 +57,7 @@ pub(crate) fn routes<S: Clone + Send + Sync + 'static>(app: Arc<App>) -> Router<
         .route("/", get(page).layer(needing(Right::Page)))
         .route("/api/scopes", get(scopes).layer(needing(Right::Read)))
         .route("/api/problems", get(all_problems).layer(needing(Right::Read)))
+        .route("/api/timeline", get(timeline).layer(needing(Right::Read)))
         .route("/api/jobs", get(jobs).layer(needing(Right::Read)))
         .route("/api/overview", get(overview).layer(needing(Right::Read)))
         .route("/api/children", get(children).layer(needing(Right::Read)))
@@ -79,7 +82,10 @@ async fn admit(State((app, needed)): State<(Arc<App>, Right)>, request: Request,
         }
         Ok(_) => {
             let answer = json!({"error": "the token is missing or wrong", "token_header": TOKEN_HEADER});
-            (StatusCode::UNAUTHORIZED, Json(answer)).into_response()
+            // After any 401, a browser forgets the password that it has for a proxy, and asks for it again.
+            let is_of_page = parts.headers.contains_key(PAGE_HEADER);
+            let status = if is_of_page { StatusCode::FORBIDDEN } else { StatusCode::UNAUTHORIZED };
+            (status, Json(answer)).into_response()
         }
         Err(why) => Failure(StatusCode::FORBIDDEN, why.into()).into_response(),
     };
@@ -127,6 +133,8 @@ struct Parameters {
     ignore_case: bool,
     #[serde(default)]
     without_map: bool,
+    #[serde(default)]
+    brief: bool,
 }
 
 impl App {
@@ -152,12 +160,17 @@ async fn all_problems(State(app): State<Arc<App>>) -> Json<Value> {
     Json(problems::of_all(app.scopes.all()).await)
 }
 
+/// Returns the events that the requests for the overview have collected. It does not ask the cluster.
+async fn timeline(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
+    Ok(Json(json!({"timeline": app.scope(&query.scope)?.events()})))
+}
+
 async fn jobs(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
     Ok(Json(app.scope(&query.scope)?.jobs().await?))
 }
 
 async fn overview(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {
-    Ok(Json(app.scope(&query.scope)?.overview(!query.without_map).await?))
+    Ok(Json(app.scope(&query.scope)?.overview(!query.without_map, query.brief).await?))
 }
 
 async fn activity(State(app): State<Arc<App>>, Query(query): Query<Parameters>) -> Answer {

@@ -79,3 +79,30 @@ pub fn is_recent_loss(entry: &HistoryEntry) -> bool {
 pub fn is_still_lost(entry: &HistoryEntry, status: &ScopeStatus) -> bool {
     status.lost_members().iter().any(|lost| entry.member.as_ref() == Some(&lost.info.name))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_store_comes_first_and_once_with_the_effects_of_all_scopes() {
+        let problem = |kind: &str, text: &str| -> Problem {
+            let value =
+                json!({"kind": kind, "text": text, "is_effect": text == "effect", "since": SystemTime::UNIX_EPOCH});
+            serde_json::from_value(value).unwrap()
+        };
+        let outage = |error| {
+            vec![problem("store", error), problem("child", "effect"), problem("refused", "host"), problem("child", "x")]
+        };
+        let items = merged([("a", vec![problem("child", "x")]), ("b", outage("closed")), ("c", outage("timeout"))]);
+        let seen = items.iter().map(|it| (&*it.problem.text, it.scope, it.other_scopes.len(), it.effects.len()));
+        assert_eq!(
+            Vec::from_iter(seen),
+            [("closed", "b", 1, 2), ("host", "b", 1, 0), ("x", "a", 0, 0), ("x", "b", 0, 0), ("x", "c", 0, 0)]
+        );
+    }
+}

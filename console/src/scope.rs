@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
 
-use haulout::admin::{ChildFilter, ChildSummary, History, HistoryEntry, ScopeStatus};
+use haulout::admin::{ChildFilter, ChildSummary, History, HistoryEntry, HistoryEvent, ScopeStatus};
 use haulout::{AdminError, ChildId};
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use crate::json;
 use crate::shared::Shared;
@@ -20,13 +20,15 @@ use crate::timeline::Timeline;
 /// How long an answer is reused: this long, and this much more for each child if a node passes over all of them.
 const FRESH_MIN: Duration = Duration::from_millis(500);
 const FRESH_PER_CHILD: Duration = Duration::from_micros(10);
-/// The same for rates, which change slowly, and for what the database is asked.
+/// The same for rates, which change slowly, for the jobs, of which every member sends a list, and for what the database is asked.
 const FRESH_SLOW: Duration = Duration::from_secs(3);
 /// Up to this many children, the overview can list each.
 const MAPPED_MAX: u32 = 1_500;
+const LATEST_EVENTS_MAX: usize = 200;
 const BUSIEST_MAX: usize = 5;
 
 type Answer = Result<Value, AdminError>;
+pub(crate) type Surveyed = Result<Arc<Survey>, AdminError>;
 
 #[derive(PartialEq)]
 enum Question {
@@ -38,28 +40,28 @@ enum Question {
     Stored(ChildId),
 }
 
-/// The status and the events of a scope at one moment.
+/// The status of a scope at one moment.
 pub(crate) struct Survey {
     pub(crate) status: ScopeStatus,
-    pub(crate) timeline: Vec<HistoryEntry>,
     /// The members whose events are missing.
     missing: Vec<Arc<str>>,
-    at: SystemTime,
+    pub(crate) at: SystemTime,
 }
 
 pub(crate) struct Scope {
     pub(crate) name: String,
     pub(crate) source: Source,
-    pub(crate) timeline: Arc<Mutex<Timeline>>,
+    pub(crate) timeline: Arc<Timeline>,
     history: Mutex<History>,
     /// The number of children in the last survey.
     size: AtomicU32,
-    surveys: Shared<(), Result<Arc<Survey>, AdminError>>,
+    surveys: Shared<(), Surveyed>,
+    last_survey: watch::Sender<Option<Surveyed>>,
     shared: Shared<Question, Answer>,
 }
 
 impl Scope {
-    pub(crate) fn new(name: String, source: Source, timeline: Arc<Mutex<Timeline>>) -> Self {
+    pub(crate) fn new(name: String, source: Source, timeline: Arc<Timeline>) -> Self {
         let history = Mutex::new(with_handle!(source, |handle| handle.history()));
         Scope {
             name,
@@ -68,6 +70,7 @@ impl Scope {
             history,
             size: AtomicU32::new(0),
             surveys: Shared::default(),
+            last_survey: watch::Sender::new(None),
             shared: Shared::default(),
         }
     }
@@ -82,10 +85,11 @@ impl Scope {
         self.shared.clear().await;
     }
 
-    pub(crate) async fn overview(&self, with_map: bool) -> Answer {
+    /// `is_brief` leaves out all events but the latest that are not routine.
+    pub(crate) async fn overview(&self, with_map: bool, is_brief: bool) -> Answer {
         let survey = self.survey().await?;
         let mut overview = json::status(&survey.status);
-        overview["timeline"] = survey.timeline.iter().map(json::entry).collect();
+        overview["timeline"] = if is_brief { self.latest_events() } else { self.events() };
         overview["missing"] = json!(survey.missing);
         overview["at"] = json::time(survey.at);
         if with_map && self.size.load(Ordering::Relaxed) <= MAPPED_MAX {
@@ -94,22 +98,43 @@ impl Scope {
         Ok(overview)
     }
 
-    pub(crate) async fn survey(&self) -> Result<Arc<Survey>, AdminError> {
-        self.surveys.answer((), self.fresh_for(), self.ask_survey()).await
+    pub(crate) fn events(&self) -> Value {
+        self.timeline.entries().iter().map(json::entry).collect()
     }
 
-    async fn ask_survey(&self) -> Result<Arc<Survey>, AdminError> {
+    fn latest_events(&self) -> Value {
+        let is_notable =
+            |entry: &&HistoryEntry| !matches!(entry.event, HistoryEvent::Started | HistoryEvent::Completed);
+        let entries = self.timeline.entries();
+        let latest = Vec::from_iter(entries.iter().rev().filter(is_notable).take(LATEST_EVENTS_MAX));
+        latest.into_iter().rev().map(json::entry).collect()
+    }
+
+    pub(crate) async fn survey(&self) -> Surveyed {
+        let ask = async {
+            let surveyed = self.ask_survey().await;
+            self.last_survey.send_replace(Some(surveyed.clone()));
+            surveyed
+        };
+        self.surveys.answer((), self.fresh_for(), ask).await
+    }
+
+    /// Returns the result of the last survey that has ended, without waiting for one that is under way.
+    pub(crate) fn last_survey(&self) -> Option<Surveyed> {
+        self.last_survey.borrow().clone()
+    }
+
+    async fn ask_survey(&self) -> Surveyed {
         let mut history = self.history.lock().await;
-        let mut timeline = self.timeline.lock().await;
         let status = async { with_handle!(self.source, |handle| handle.status().await) };
         // Entries are kept as soon as they are read, because a browser that leaves cancels this future.
-        let read = async { history.read().await.map(|entries| timeline.add(entries)) };
+        let read = async { history.read().await.map(|entries| self.timeline.add(entries)) };
         let (status, ()) = tokio::try_join!(status, read)?;
         let size: usize = status.children.values().sum();
         self.size.store(size.try_into().unwrap_or(u32::MAX), Ordering::Relaxed);
 
         let missing = history.missing().to_vec();
-        Ok(Arc::new(Survey { status, timeline: timeline.entries().to_vec(), missing, at: json::now() }))
+        Ok(Arc::new(Survey { status, missing, at: json::now() }))
     }
 
     async fn ask_map(&self) -> Answer {
@@ -139,7 +164,7 @@ impl Scope {
             let found = with_handle!(self.source, |handle| handle.jobs().await)?;
             Ok(json!({"jobs": Vec::from_iter(found.jobs.iter().map(json::job)), "missing": found.missing}))
         };
-        self.shared.answer(Question::Jobs, self.fresh_for(), ask).await
+        self.shared.answer(Question::Jobs, FRESH_SLOW, ask).await
     }
 
     pub(crate) async fn children(&self, filter: ChildFilter) -> Answer {

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use super::Verdict;
+use crate::proto::crdt::ClaimWait;
 use crate::status::{ChildInfo, ChildState, NotRunning};
 
 /// How a child is doing. Unlike [`ChildState`](crate::ChildState), it considers all its runs and where it belongs.
@@ -19,7 +20,8 @@ pub enum Condition {
     Doubled,
     /// No member can run it.
     Unplaced,
-    /// It waits for a restart, has just been restarted after an error, or [keeps failing](Failures::is_crash_loop).
+    /// It waits for a restart, has just been restarted after an error, or [keeps failing](Failures::is_crash_loop). Or it is a periodic
+    /// job or a lister whose last attempt in this run has failed.
     Failing,
     /// It waits for its node to return, for its lock, or for room.
     Waiting,
@@ -86,6 +88,12 @@ pub struct ChildSummary {
 }
 
 impl ChildSummary {
+    /// Whether it is failing only because its last attempt at a tick or a listing has failed.
+    pub(crate) fn has_failing_attempts(&self) -> bool {
+        let wait = self.info.last_error.as_deref().and_then(ClaimWait::parse);
+        self.condition == Condition::Failing && self.failures.is_none() && matches!(wait, Some(ClaimWait::Progress(_)))
+    }
+
     /// Says why it is doubled, unplaced, failing or waiting, or who has suspended it. Returns `None` in other conditions. The wording may
     /// change.
     pub fn reason(&self) -> Option<String> {

@@ -408,10 +408,13 @@ impl ScopeStatus {
 
     /// Of many children in this condition, names one for each kind and reason.
     fn child_problems(&self, condition: Condition) -> Vec<Problem> {
-        let count = self.children.get(&condition).copied().unwrap_or_default();
+        // A job or a lister whose attempts fail reports its own problem, which says more.
+        let examples = self.examples.iter().filter(|child| child.condition == condition);
+        let (stalled, examples): (Vec<_>, Vec<_>) = examples.partition(|child| child.has_failing_attempts());
+        let count = self.children.get(&condition).copied().unwrap_or_default().saturating_sub(stalled.len());
         let mut causes = Vec::new();
         let mut named = Vec::new();
-        for child in self.examples.iter().filter(|child| child.condition == condition) {
+        for child in examples {
             let Some(reason) = child.reason() else { continue };
             let is_new_cause = !causes.iter().any(|(kind, known)| *kind == &child.info.kind && *known == reason);
             if count <= NAMED_MAX || is_new_cause {
@@ -422,7 +425,8 @@ impl ScopeStatus {
             }
             causes.push((&child.info.kind, reason));
         }
-        summarised(named, count, ["child", "children"], condition.as_str())
+        let problems = summarised(named, count, ["child", "children"], condition.as_str());
+        problems.into_iter().map(|problem| Problem { kind: ProblemKind::Child, ..problem }).collect()
     }
 
     fn child_problem(

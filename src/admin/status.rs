@@ -28,7 +28,8 @@ pub struct ScopeStatus {
     pub members: Vec<MemberStatus>,
     /// All children.
     pub children: Counts,
-    /// Up to 100 children of each condition other than `Running` and `Dormant`, the most urgent condition first.
+    /// Up to 100 children of each condition other than `Running` and `Dormant`, the most urgent condition first. Periodic jobs and
+    /// listers whose attempts fail have 100 places of their own.
     pub examples: Vec<ChildSummary>,
     /// The children of up to 1,000 kinds.
     #[serde(default)]

@@ -86,7 +86,9 @@ async fn it_needs_a_token_and_is_read_only_unless_told_otherwise() {
     let local = parts(&urls["url"]);
     assert_eq!((status(local, READ, "").await, status(local, CHANGE, "").await), (200, 403));
     assert_eq!(status(local, "GET /api/stored?scope=jobs&id=job-1", "").await, 404, "HAULOUT_STORE is not enough");
-    for route in ["scopes", "problems", "overview", "children", "child", "activity", "stored", "jobs", "plan"] {
+    for route in
+        ["scopes", "problems", "overview", "children", "child", "activity", "stored", "jobs", "timeline", "plan"]
+    {
         assert_eq!(status((local.0, ""), &format!("GET /api/{route}?scope=jobs"), "").await, 401, "{route}");
     }
     assert_eq!(status(local, READ, "host: other.example").await, 403);

@@ -15,6 +15,8 @@ const app = {
   previous: null,
   // The address that the search box has last gone to.
   searched: null,
+  // The address at which the user has pressed Enter in the search box. Its first result gets the focus.
+  submitted: null,
   tokenQuestions: 0,
   timer: 0,
 };
@@ -23,7 +25,7 @@ const find = (selector) => document.querySelector(selector);
 // Returns the scopes and the rights, unless the console has refused the token.
 function session() {
   const { answer, error } = app.ofConsole.of("scopes");
-  return error?.status === 401 ? null : answer;
+  return error?.needsToken ? null : answer;
 }
 
 function forgetAnswers() {
@@ -34,7 +36,9 @@ function forgetAnswers() {
 function openView() {
   const [, page = "", query = ""] = location.hash.match(/^#\/(\w*)\??(.*)$/s) ?? [];
   const parameters = new URLSearchParams(query);
-  const firstScope = session()?.scopes[0];
+  const scopes = session()?.scopes ?? [];
+  // Another scope may have a child with the same id, so the user has to choose.
+  const firstScope = (page !== "child" || scopes.length === 1) && scopes[0];
   if (!parameters.get("scope") && firstScope) {
     // The address must keep its meaning when the console finds other scopes.
     parameters.set("scope", firstScope);
@@ -46,7 +50,7 @@ function openView() {
     app.ofScope = new Answers();
   }
   app.view?.answers.abandon();
-  app.view = { page, parameters, scope, answers: new Answers() };
+  app.view = { address: location.href, page, parameters, scope, answers: new Answers() };
 }
 
 function loadView() {
@@ -54,10 +58,10 @@ function loadView() {
   const load = (kept, path, more) => kept.load(path, { scope, ...more }).then(paint);
   app.ofConsole.load("problems").then(paint);
   if (!session().scopes.includes(scope)) return;
-  load(app.ofScope, "overview", { without_map: true });
+  load(app.ofScope, "overview", { without_map: true, brief: true });
   if (page === "children") load(answers, "children", { ...filterOf(parameters), limit: PAGE_SIZE, ignore_case: true });
-  else if (page === "jobs") load(answers, "jobs");
-  else if (page !== "timeline") load(app.ofScope, "activity");
+  else if (page === "jobs" || page === "timeline") load(answers, page);
+  else load(app.ofScope, "activity");
   if (page === "child") load(answers, "child", { id: parameters.get("id") });
   if (page === "child" && session().has_store) load(answers, "stored", { id: parameters.get("id") });
 }
@@ -72,17 +76,26 @@ function mainAnswer({ page, parameters, answers }) {
 // A part that the page can do without shows its error in its own place.
 const answerOrError = ({ answer, error }) => (error ? { error: error.message } : answer);
 
+// Returns what is wrong with the address, or null.
+function addressError({ page, parameters, scope }, scopes) {
+  const choice = (name) => [" ", el("a", { href: href(page, { ...Object.fromEntries(parameters), scope: name }) }, name)];
+  const condition = parameters.get("condition");
+  if (!scope) return ["Choose a scope:", scopes.map(choice)];
+  if (!scopes.includes(scope)) return `This console does not show the scope ${scope}. It shows: ${scopes.join(", ") || "none"}.`;
+  if (page !== "child" && !Object.hasOwn(TABS, page)) return `There is no page ${page}.`;
+  return condition && !CONDITIONS.includes(condition) ? `There is no condition ${condition}.` : null;
+}
+
 function content(scopes) {
-  const { page, parameters, scope, answers } = app.view;
-  if (scope && !scopes.includes(scope)) {
-    return el("section.attention", el("p", `This console does not show the scope ${scope}. It shows: ${scopes.join(", ") || "none"}.`));
-  }
+  const { page, parameters, answers } = app.view;
+  const error = addressError(app.view, scopes);
+  if (error) return el("section.attention", el("p", error));
   const { overview } = app;
   const { answer } = mainAnswer(app.view);
   const activity = answerOrError(app.ofScope.of("activity"));
   if (page === "children") return childrenPage(overview, filterOf(parameters), answer);
   if (page === "jobs") return jobsPage(answer, parameters);
-  if (page === "timeline") return overview ? timelinePage(overview, parameters) : loading();
+  if (page === "timeline") return answer ? timelinePage(answer, overview?.missing ?? [], parameters) : loading();
   if (page === "child") return answer ? childPage(answer, overview, answerOrError(answers.of("stored")), activity?.busiest) : loading();
   return [attention(app.ofConsole.of("problems"), scopes), overview ? overviewPage(overview, activity) : loading()];
 }
@@ -117,6 +130,10 @@ function paint() {
   paintHeader(granted);
   paintLoss();
   morphWithFocus(find("main"), granted ? content(granted.scopes) : []);
+  if (app.submitted === app.view.address && mainAnswer(app.view).answer) {
+    app.submitted = null;
+    find("main td a")?.focus();
+  }
 }
 
 function pollIn(delay) {
@@ -131,7 +148,7 @@ async function poll() {
   paint();
   await app.ofConsole.load("scopes");
   const { answer, error } = app.ofConsole.of("scopes");
-  if (error?.status === 401 && !app.tokenQuestions) askForReadingToken();
+  if (error?.needsToken && !app.tokenQuestions) askForReadingToken();
   if (answer && !error) {
     if (!app.view.scope) openView();
     loadView();
@@ -174,7 +191,9 @@ function search() {
 find("#search").oninput = search;
 find("#search").onsubmit = (event) => {
   event.preventDefault();
-  find("main td a")?.focus();
+  app.submitted = location.href;
+  // The page may not have followed the last key yet.
+  if (app.view.address === location.href) paint();
 };
 find("#scope").onchange = (event) => location.assign(href("", { scope: event.target.value }));
 find("#theme").onclick = () => {

@@ -30,7 +30,7 @@ function jobsPage(found, parameters) {
   const list = table(["Job", "Schedule", "Node", "Last result", "Next tick", "Problem"], shown.map(jobRow), "table.children");
   const none = el("p.soft", "No member that has answered declares a periodic job.");
   return [
-    section(plural(found.jobs.length, "periodic job", "periodic jobs"), found.jobs.length ? list : none, missing(found.missing)),
+    section(found.missing.length ? "Periodic jobs" : plural(found.jobs.length, "periodic job", "periodic jobs"), found.jobs.length ? list : none, missing(found.missing)),
     el("div.row", pager("jobs", { offset }, shown.length, found.jobs.length)),
   ];
 }

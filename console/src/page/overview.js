@@ -50,7 +50,7 @@ function kindCounts({ kinds = [], children }) {
 }
 
 function overviewPage(overview, activity) {
-  const latest = digest(overview.timeline.filter((entry) => !ROUTINE.includes(entry.event))).slice(-8);
+  const latest = digest(overview.timeline).slice(-8);
   const recent = section("Latest events", events(latest, true), el("p", el("a", { href: href("timeline") }, "The whole timeline")));
   const left = el("div.stack", memberCards(overview), el("div.pair", loads(activity)), handlerTotals(activity), kindCounts(overview));
   return [charts(activity), el("div.split", left, recent)];

@@ -3,9 +3,9 @@
 const problemCount = (found) => (found ? found.problems.length + found.lost_scopes.length : 0);
 
 function attention({ answer: found, error }, scopes) {
-  if (!found) return el("section", el("p.soft", error ? `The problems are not available: ${error.message}` : "Looking for problems…"));
+  if (!found || error?.status) return el("section", el("p.soft", error ? `The problems are not available: ${error.message}` : "Looking for problems…"));
   const label = (scope) => scopes.length > 1 && [el("a", { href: href("", { scope }) }, scope), ": "];
-  const lost = ({ scope, error }) => el("li", el("span", label(scope), `no member answers: ${error}`));
+  const lost = ({ scope, error }) => el("li", el("span", label(scope), error));
   const problem = ({ scope, other_scopes, text, child, since, is_effect }) => {
     const sentence = child && text.startsWith(child) ? [childLink(child, scope), text.slice(child.length)] : text;
     const others = other_scopes.length > 0 && ` (also in ${other_scopes.join(", ")})`;
@@ -16,9 +16,10 @@ function attention({ answer: found, error }, scopes) {
 
   const calm = el("p", el("b", "Nothing needs attention"), scopes.length > 1 ? ` in any of the ${scopes.length} scopes.` : ".");
   const items = el("ul", found.lost_scopes.map(lost), found.problems.map(problem));
+  const more = found.more_incidents > 0 && el("p.soft", `The timeline has ${number(found.more_incidents)} more.`);
   return [
-    problemCount(found) ? el("section.attention", el("h2", "Needs attention"), items) : el("section.calm", calm),
-    found.incidents.length > 0 && el("section.incidents", el("h2", "In the last 15 minutes"), el("ul", found.incidents.map(incident))),
+    problemCount(found) ? el("section.attention", el("h2", "Needs attention"), items) : !error && el("section.calm", calm),
+    found.incidents.length > 0 && el("section.incidents", el("h2", "In the last 15 minutes"), el("ul", found.incidents.map(incident)), more),
   ];
 }
 

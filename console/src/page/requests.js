@@ -7,8 +7,9 @@ const SLOW_MS = 3500;
 const queryOf = (parameters) => new URLSearchParams(Object.entries(parameters).filter(([, value]) => value));
 
 // Rejects with an error whose `status` is that of the console's answer. The error has no status if the console has not answered.
+// `needsToken` says that the token is missing or wrong.
 async function request(path, parameters = {}, { body, signal, token = sessionStorage.token } = {}) {
-  const headers = { "content-type": "application/json" };
+  const headers = { "content-type": "application/json", "x-haulout-page": "1" };
   if (/^[!-~]+$/.test(token ?? "")) headers["x-haulout-token"] = token;
   const signals = [AbortSignal.timeout(TIMEOUT_MS), signal].filter(Boolean);
   const options = { method: body ? "POST" : "GET", headers, body: body && JSON.stringify(body), signal: AbortSignal.any(signals) };
@@ -16,7 +17,7 @@ async function request(path, parameters = {}, { body, signal, token = sessionSto
   const response = await fetch(url, options).catch(() => null);
   const answer = await response?.json().catch(() => null);
   if (response?.ok && answer) return answer;
-  if (answer?.error) throw Object.assign(new Error(answer.error), { status: response.status });
+  if (answer?.error) throw Object.assign(new Error(answer.error), { status: response.status, needsToken: Boolean(answer.token_header) });
   throw new Error("the console does not answer");
 }
 

@@ -1,6 +1,5 @@
 // The timeline: lanes that show when things have happened, and the events as sentences.
 
-const ROUTINE = ["started", "completed"];
 const LANES = {
   Crashes: ["member_crashed", "member_down", "store_failed", "store_recovered"],
   Deploys: ["member_joined", "member_left", "drained", "undrained"],
@@ -79,9 +78,9 @@ function lanes(timeline, until) {
 
 const missing = (names) => names.length > 0 && el("p.soft", `This lacks the records of ${names.join(", ")}: too old, or not answering.`);
 
-function timelinePage({ timeline, at, missing: names }, parameters) {
+function timelinePage({ timeline }, names, parameters) {
   const lane = Object.hasOwn(LANES, parameters.get("lane")) && parameters.get("lane");
   const shown = timeline.filter((entry) => !lane || LANES[lane].includes(entry.event));
-  const footer = el("p.soft", lane ? el("a", { href: href("timeline") }, "Show all events") : "These are the last 300 events of each type at most.");
-  return [section("Timeline", lanes(timeline, at)), section(lane || "All events", events(shown, true), footer, missing(names))];
+  const footer = el("p.soft", lane ? el("a", { href: href("timeline") }, "Show all events") : "Of each type of event, such as a start or a crash, these are the last 300.");
+  return [section("Timeline", lanes(timeline, now())), section(lane || "All events", events(shown, true), footer, missing(names))];
 }

@@ -1,12 +1,14 @@
 // Asks for tokens. A token replaces the one in use only after the console has accepted it.
 
 // Resolves to the reason why a token is refused, or to null.
-async function tryToken(token, isForChanges) {
+async function tryToken(text, isForChanges) {
+  // The program prints each token as part of a URL, which users may paste whole.
+  const token = text.split("#token=").at(-1);
   try {
     const { may_change } = await request("scopes", {}, { token });
     if (isForChanges && !may_change) return "That token is only for reading.";
   } catch (error) {
-    return error.status === 401 ? "That token is wrong." : `The token could not be checked: ${error.message}.`;
+    return error.needsToken ? "That token is wrong." : `The token could not be checked: ${error.message}.`;
   }
   sessionStorage.token = token;
   forgetAnswers();

@@ -38,7 +38,7 @@ pub(crate) enum ClaimWait<'a> {
 }
 
 impl<'a> ClaimWait<'a> {
-    fn parse(text: &'a str) -> Option<Self> {
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
         match text {
             WAITING_FOR_ROOM => Some(ClaimWait::Room),
             WAITING_FOR_SAVE => Some(ClaimWait::Save),

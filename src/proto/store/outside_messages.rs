@@ -23,7 +23,7 @@ pub const MOVED_BYTES_TARGET: usize = 4 << 20;
 /// The most receivers in the answer to a move. A node has no room for more wake calls, and PostgreSQL would keep its locks until the node
 /// had read a larger answer.
 pub const MOVED_RECEIVERS_MAX: usize = 1_000;
-/// With this time between two checks, an idle scope handles a message within 30 ms, for under 1 % of a core of the database.
+/// With this time between two checks, an idle scope handles a message within 30 ms, for about 1 % of a core of the database.
 pub const CHECK_INTERVAL_DEFAULT: Duration = Duration::from_millis(25);
 /// A message that has waited this long to be moved is reported.
 pub const UNMOVED_TOO_LONG: Duration = Duration::from_secs(10);

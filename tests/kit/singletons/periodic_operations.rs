@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 
 use haulout::admin::AttemptOutcome::{Aborted, Failed, Interrupted, Running, Succeeded, TimedOut};
+use haulout::admin::Condition;
 use haulout::singletons::{ChildOptions, Schedule};
 use haulout::testing::{Host, Test};
 use haulout::{ChildContext, Shutdown};
@@ -293,4 +294,39 @@ fn thousands_of_jobs_run_each_tick_once_through_deploys() {
         assert_eq!(jobs.iter().filter(|job| job.node.is_some()).count(), 5_000);
         Ok(())
     });
+}
+
+/// Method: the failures end at each step of the job's way from node to node, and of the nodes' tests.
+#[test]
+#[ignore = "slow"]
+fn a_job_is_failing_while_its_ticks_fail_and_running_after_they_recover() {
+    for (nodes, until) in [1, 2, 3].into_iter().flat_map(|nodes| [14, 26, 34, 50, 70, 100].map(|until| (nodes, until)))
+    {
+        seeds(1, async |cluster| {
+            let report = Report::default();
+            report.state().failures = (0..until).map(|tick| (tick, 1)).collect();
+            let release = Release { schedule: Schedule::every(secs(2)).retries(0), ..every(2) };
+            cluster.start(nodes, report.service(release)).await?;
+            let child = async || any(&cluster).explain("report").await.map(|explanation| explanation.child);
+            advance_to(&cluster, 11).await;
+            while report.state().failures.values().all(|left| *left == 1)
+                || child().await?.condition != Condition::Failing
+            {
+                cluster.advance(secs(1)).await;
+                assert!(second(cluster.now()) <= until, "{:?}", child().await?);
+            }
+            assert_eq!(problems(&cluster).await?.matches("report").count(), 1);
+
+            for at in (until + 9..until + 130).step_by(4) {
+                advance_to(&cluster, at).await;
+                let child = child().await?;
+                assert_eq!(
+                    (child.condition, child.info.last_error),
+                    (Condition::Running, None),
+                    "{nodes} nodes, {until}, at {at}"
+                );
+            }
+            Ok(())
+        });
+    }
 }

@@ -23,13 +23,16 @@ async fn the_page_has_the_problems_of_every_scope_and_the_latest_losses() {
     browser.shows("IN THE LAST 15 MINUTES node-b was declared down").await;
 
     cluster.add("node-c", "gamma").await;
-    browser.until("document.querySelector('#scope').length === 3").await;
+    browser.shows("in any of the 3 scopes").await;
+    until("its events are read", async || has(&get(&urls, "/api/timeline?scope=gamma").await, "node-c joined")).await;
     cluster.end("node-c", Signal::KILL).await;
     browser.shows("gamma: no member answers").await;
     browser.go("?scope=gamma").await;
     browser.shows("The scope gamma is lost").await;
     browser.lacks("Nothing needs attention").await;
     browser.lacks("MEMBERS").await;
+    browser.go("timeline?scope=gamma").await;
+    browser.shows("node-c joined").await;
 
     let failures = "digest([['a', 1], ['b', 2], ['a', 3]].map(([node, second]) => \
         ({ event: 'failed', child: 'x', text: 'failed', node, count: 1, at: `2026-01-01T03:00:0${second}Z` })))\
@@ -46,7 +49,9 @@ async fn frequent_events_push_out_no_crash() {
     let client = cluster.client("jobs").await;
     cluster.end("node-b", Signal::KILL).await;
     let overview = async || get(&urls, "/api/overview?scope=jobs&without_map=true").await;
-    until("the crash is known", async || has(&overview().await, "member_crashed")).await;
+    // A member that dies before the others watch it is only declared down.
+    let has_loss = |overview: &str| has(overview, "member_crashed").or(has(overview, "member_down"));
+    until("the loss is known", async || has_loss(&overview().await)).await;
     for _ in 0..600 {
         client.drain("node-a").await.unwrap();
         client.undrain("node-a").await.unwrap();
@@ -55,7 +60,7 @@ async fn frequent_events_push_out_no_crash() {
     until("all events are known", async || has(&overview().await, r#""child":"last""#)).await;
     let overview = overview().await;
     assert_eq!(overview.matches(r#""event":"undrained""#).count(), 300);
-    has(&overview, "member_crashed").unwrap();
+    has_loss(&overview).unwrap();
 }
 
 #[tokio::test]

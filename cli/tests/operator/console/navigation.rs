@@ -23,6 +23,8 @@ async fn a_change_goes_to_the_scope_and_the_child_on_the_screen() {
     let mut browser = browse(&cluster, &urls).await;
     browser.evaluate(HOLDING).await;
 
+    browser.go("child?id=job-1").await;
+    browser.shows("Choose a scope: beta jobs").await;
     for scope in ["jobs", "beta"] {
         browser.go(&format!("child?scope={scope}&id=job-1")).await;
         browser.shows(&format!("job-1 running in {scope}")).await;
@@ -93,7 +95,9 @@ async fn the_filters_the_search_box_and_the_focus_follow_the_address() {
     browser.shows("30 CHILDREN").await;
     let address = "location.hash.includes('condition=running') && document.querySelector('#search input').value === ''";
     assert_eq!(browser.evaluate(address).await, true);
-    browser.press("job").await;
+    browser.press("job-17\n").await;
+    browser.until("document.activeElement.innerText === 'job-17'").await;
+    browser.press("/job").await;
     browser.evaluate("document.querySelector('#tabs').lastChild.click()").await;
     browser.shows("ALL EVENTS").await;
 

@@ -45,7 +45,12 @@ async fn behind_nginx_it_works_with_a_token_and_refuses_without() {
         assert_eq!(status((&addr, ""), &format!("GET /{path}/api/scopes"), "").await, 401);
     }
     browser.open(&format!("http://ana:secret@{addr}/console/")).await;
+    // The refusals of the console must not make the browser forget the password.
     browser.shows("needs its token").await;
+    browser.press("mistyped\n").await;
+    browser.shows("That token is wrong").await;
+    browser.press(&format!("{}\n", parts(&urls["url"]).1)).await;
+    browser.shows("30 children on 1 member").await;
 
     let (_console, urls) =
         start(&cluster, "--allow-changes --allow-host ops.example --trust-user-header X-Forwarded-User").await;

@@ -21,7 +21,7 @@ async fn a_wrong_token_replaces_none_and_a_new_console_asks_for_its_own() {
     assert_eq!(browser.evaluate("sessionStorage.token").await, reading);
     browser.choose("Cancel").await;
     browser.choose("Unlock").await;
-    browser.press(&format!("{}\n", parts(&urls["url_for_changes"]).1)).await;
+    browser.press(&format!("{}\n", urls["url_for_changes"].as_str().unwrap())).await;
     browser.shows("changes allowed").await;
 
     browser.go("children").await;
