@@ -1,4 +1,5 @@
 //! The PostgreSQL server that `.ci/postgres` has started, its CPU time, and a new database on it for each case.
+#![allow(clippy::disallowed_methods, reason = "the script that starts the server names it in the environment")]
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

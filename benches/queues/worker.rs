@@ -208,8 +208,8 @@ async fn call_each(scope: &Supervisor, command: &str, actors: u64, each: u64) ->
 
 /// Calls twelve actors of each kind in turn, until the process ends. Those of the receivers' kind get no jobs.
 async fn probe(scope: Supervisor) {
-    for turn in 0_u64.. {
-        let key = format!("probed-{}", turn % 12);
+    for number in (0..12).cycle() {
+        let key = format!("probed-{number}");
         let receiver = scope.actor::<Receiver>(&key);
         let neighbour = scope.actor::<Neighbour>(&key);
         tokio::spawn(time_call("same-kind-call", async move { receiver.call(Touch).within(TIMEOUT).await.is_ok() }));
