@@ -82,9 +82,9 @@ fn a_range_is_deleted_in_steps_that_leave_room_for_other_writes() {
         for keys in [0..10, 10..20] {
             clerk.call(steps([Step::Texts(keys, Some(MIB - 200))])).await?;
         }
-        for (has_more, count) in [(1, 17), (0, 3)] {
-            assert_eq!(clerk.call(steps([Step::RemoveTexts(20)])).await?.1, [[(key(has_more), count)]]);
-        }
+        // The values are not read, so their size does not end a step.
+        assert_eq!(clerk.call(steps([Step::RemoveTexts(20)])).await?.1, [[(key(0), 20)]]);
+        assert_eq!(cluster.store().rows("clerk/a", TEXTS).len(), 1_500);
         Ok(())
     });
 }
