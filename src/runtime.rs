@@ -60,7 +60,8 @@ pub(crate) mod for_actors {
     pub(crate) use super::child::state::state_codec::StateType;
     pub(crate) use super::child::state::token_check::TokenCheck;
     pub(crate) use super::child::time_share::{Side, TimeShare};
-    pub(crate) use super::child::work::{Awake, Urgency, Working};
+    pub(crate) use super::child::work::{Awake, Working};
+    pub(crate) use super::child::work_counts::Urgency;
     #[cfg(feature = "json")]
     pub(crate) use super::codec::jsonb;
     pub(crate) use super::codec::values::read as read_request;

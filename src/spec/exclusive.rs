@@ -1,7 +1,7 @@
 //! The option that a child never has two authorised runs.
 
+use super::error::SpecError;
 use super::{ChildSpec, Spec};
-use crate::error::SpecError;
 
 /// The name of this option in the shared `haulout:options` label.
 pub(crate) const EXCLUSIVE: &str = "exclusive";

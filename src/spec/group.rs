@@ -1,8 +1,8 @@
 //! The option that puts a child into a group whose children are spread evenly.
 
+use super::error::SpecError;
 use super::options::{GROUP, INIT_FIRST, LEAVE_STAGE, option_in};
 use super::{ChildId, ChildSpec, NAME_BYTES_MAX, Spec};
-use crate::error::SpecError;
 use crate::proto::base::ordered::OrdMap;
 
 /// The maximum number of children in a group. Any further children are placed as if they had no group.

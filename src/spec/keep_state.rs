@@ -1,7 +1,7 @@
 //! The option to keep a child's handed-over state when its spec is replaced.
 
+use super::error::SpecError;
 use super::{ChildSpec, Spec};
-use crate::error::SpecError;
 
 /// The name of this option in the shared `haulout:options` label.
 pub(crate) const KEEP_STATE: &str = "keep-state";

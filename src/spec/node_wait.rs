@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use super::error::SpecError;
 use super::options::{NODE_WAIT, option_in};
 use super::{ChildSpec, Restart, Spec};
-use crate::error::SpecError;
 
 /// The maximum time that a child can wait for its node: one hour.
 ///

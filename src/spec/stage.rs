@@ -1,8 +1,8 @@
 //! The option that sets the order in which a leaving node drains its children.
 
+use super::error::SpecError;
 use super::options::{LEAVE_STAGE, option_in};
 use super::{ChildSpec, Spec};
-use crate::error::SpecError;
 
 /// Parses a stage. Only the canonical form is accepted, so that equal stages give equal specs.
 fn parse(text: &str) -> Option<i8> {

@@ -4,9 +4,9 @@
 
 use std::borrow::Cow;
 
+use super::error::SpecError;
 use super::options::{SHARED, with_pair};
 use super::{NodeSelector, Spec, selector_error};
-use crate::error::SpecError;
 
 /// The beginning of this option in the shared `haulout:options` label. Its whole form is `suspended:<since>:<l or u>:<by>`.
 pub(crate) const SUSPENDED: &str = "suspended:";

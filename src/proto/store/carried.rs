@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::messages::{Commit, Content, MessageId, MessageRow, Outgoing, TIME_MAX};
+use super::messages::{Carried, Commit, Content, MessageId, MessageRow, Outgoing, TIME_MAX};
 use crate::proto::crdt::ChildKey;
 
 /// The largest message that is carried. A node may have hundreds of open wake calls for each kind.
@@ -15,17 +15,6 @@ pub const CARRIED_BYTES_MAX: usize = 4 << 10;
 const CARRIED_PER_COMMIT_MAX: usize = 64;
 /// The size of such a message with its name and its numbers.
 const ENCODED_BYTES_MAX: usize = CARRIED_BYTES_MAX + 512;
-
-/// A new message that was the only one due for its receiver.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Carried {
-    /// The message, as a first fetch would return it.
-    pub row: MessageRow,
-    /// The token in the receiver's slot, as the sender's transaction saw it.
-    pub token: u64,
-    /// The number in that slot.
-    pub number: u64,
-}
 
 /// The body of a wake call. Later releases may append fields.
 #[derive(Serialize, Deserialize)]

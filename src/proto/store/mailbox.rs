@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use super::carried::Carried;
 use super::lookaheads::Lookaheads;
-use super::messages::{Changes, Exchange, Fetched, MessageId, MessageRow};
+use super::messages::{Carried, Changes, Exchange, Fetched, MessageId, MessageRow};
 use crate::error::SaveError;
 use crate::proto::base::lazy_queue::LazyQueue;
 use crate::proto::base::ordered::OrdMap;

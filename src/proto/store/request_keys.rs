@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::messages::MessageId;
+use super::message_id::MessageId;
 use crate::proto::crdt::ChildKey;
 
 /// How long a key is kept by default.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::messages::micros;
 use super::request_keys::{ERASURE_RETENTION, KeyDeletion, RecordedCall, RequestKey};
+use super::times::micros;
 use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 

@@ -10,10 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
+use super::answering::Answering;
 use super::context::ChildContext;
 use super::durable_messages::Delivery;
 use super::idle_timer::IdleTimer;
-use super::reply_to::{Answering, ReplyTo};
+use super::reply_to::ReplyTo;
 use super::time_share::{Side, TimeShare};
 use crate::proto::rpc::{Calls, Ended, RunMark, Taken, Target};
 use crate::proto::store::request_keys::RequestKey;
@@ -207,7 +208,8 @@ impl Inbox {
     async fn open(&self) -> Option<InboxReader> {
         let to = self.ctx.target();
         if let Some((run, _)) = self.ctx.signal().reader() {
-            return self.ctx.open_inbox(to, run, None);
+            let generation = self.ctx.open_inbox(&to, run, None)?;
+            return Some(InboxReader { to, generation });
         }
         let scope = to.scope();
         let id = to.id().clone();
@@ -218,7 +220,8 @@ impl Inbox {
             return None;
         };
         // If this inbox has outlived its run, the node may have the child's next run by now.
-        self.ctx.open_inbox(to, run, Some(&kind)).filter(|_| run.epoch == self.ctx.epoch())
+        let generation = self.ctx.open_inbox(&to, run, Some(&kind))?;
+        (run.epoch == self.ctx.epoch()).then_some(InboxReader { to, generation })
     }
 }
 

@@ -10,9 +10,13 @@ tokio::task_local! {
     static CHILD: ChildContext;
 }
 
-/// Marks a future as the `init` of this run.
-pub(super) fn scope<F: Future>(child: ChildContext, init: F) -> impl Future<Output = F::Output> {
-    CHILD.scope(child, init)
+impl ChildContext {
+    /// Runs the child's `init` and records its calls as dependencies.
+    ///
+    /// It is boxed, because a task is as large as its largest step: the child would keep the memory of its `init` for life.
+    pub(crate) fn in_init<F: Future>(&self, init: F) -> impl Future<Output = F::Output> + use<F> {
+        Box::pin(CHILD.scope(self.clone(), self.dispatcher().in_init(self.run(), init)))
+    }
 }
 
 /// Returns the run whose `init` the current task is in.

@@ -1,18 +1,15 @@
 //! The handle with which a child answers a request.
 
 use std::fmt;
-use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::task::Poll;
 
 use bytes::Bytes;
-use tokio::task::coop::consume_budget;
 
-use super::context::ChildContext;
+use super::answering::Answering;
 use super::stream_sender::StreamSender;
-use crate::error::{UNAUTHORISED, UNCONFIRMED};
-use crate::proto::rpc::{Ended, ReplyAddress};
+use crate::error::UNCONFIRMED;
+use crate::proto::rpc::Ended;
 use crate::runtime::rpc::request::{self, Request};
 
 /// The handle for replying to a request. If it is dropped, the caller learns that there will be no reply.
@@ -25,55 +22,6 @@ pub struct ReplyTo<R> {
 // Users may move a `ReplyTo` into `catch_unwind`. A panic only drops the handle, which tells the caller that there will be no reply.
 impl<R> UnwindSafe for ReplyTo<R> {}
 impl<R> RefUnwindSafe for ReplyTo<R> {}
-
-/// A request that a run has read and not answered.
-pub(super) struct Answering {
-    pub(super) ctx: ChildContext,
-    /// `None` if nobody waits for a reply.
-    pub(super) back: Option<ReplyAddress>,
-}
-
-impl Answering {
-    /// Checks the size of an encoded reply.
-    pub(super) fn limited(&self, body: Result<Bytes, String>) -> Result<Bytes, String> {
-        let body = body?;
-        let max = self.ctx.dispatcher().body_bytes_max;
-        if body.len() > max { Err(format!("it has {} bytes, and the limit is {max}", body.len())) } else { Ok(body) }
-    }
-
-    fn send(&mut self, body: Result<Bytes, String>) {
-        let body = if self.ctx.is_authorised() { self.limited(body) } else { Err(UNAUTHORISED.into()) };
-        self.end(body.map_err(Ended::Unsent));
-    }
-
-    pub(super) fn end(&mut self, how: Result<Bytes, Ended>) {
-        if let Some(back) = self.back.take() {
-            self.ctx.dispatcher().with(|calls, now| calls.reply(now, back, how));
-        }
-    }
-
-    pub(super) fn is_closed(&self) -> bool {
-        self.back.is_none_or(|back| !self.ctx.dispatcher().with(|calls, _| calls.is_awaited(back, None)))
-    }
-
-    pub(super) async fn closed(&self) {
-        consume_budget().await;
-        let Some(back) = self.back else { return };
-        poll_fn(|cx| {
-            let is_awaited = self.ctx.dispatcher().with(|calls, _| calls.is_awaited(back, Some(cx.waker().clone())));
-            if is_awaited { Poll::Pending } else { Poll::Ready(()) }
-        })
-        .await;
-    }
-}
-
-impl Drop for Answering {
-    fn drop(&mut self) {
-        if self.back.is_some() {
-            self.end(Err(if std::thread::panicking() { Ended::Crashed } else { Ended::Dropped }));
-        }
-    }
-}
 
 impl<R: Request> ReplyTo<R> {
     /// Sends the reply, without waiting for the caller to receive it.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
-use super::reply_to::Answering;
+use super::answering::Answering;
 use crate::error::{SendItemError, StreamError};
 use crate::proto::rpc::ItemResult;
 use crate::runtime::rpc::request::{self, Request};

@@ -2,7 +2,8 @@
 
 pub(super) mod call_each;
 pub(super) mod child_ref;
-pub(super) mod detached;
+mod detached;
+pub(super) mod handle;
 mod in_flight;
 pub(super) mod subscription;
 mod wake_call;

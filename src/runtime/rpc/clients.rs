@@ -3,4 +3,5 @@
 pub(super) mod client_requests;
 pub(super) mod client_server;
 pub(super) mod gateway;
+mod gateway_requests;
 pub(in crate::runtime) mod recording;

@@ -15,7 +15,7 @@ use tokio::task::yield_now;
 
 use super::Dispatcher;
 use super::clients::client_server::ClientServer;
-use super::connections::Signals;
+use super::connection_registry::Signals;
 use crate::logging::line;
 use crate::proto::rpc::{Answer, Ciphers, Decryptor, Encryptor, Incoming, Question};
 use crate::proto::{ConnId, InstanceId, ScopeId};

@@ -1,47 +1,19 @@
-//! The registry of connection tasks, through which the protocol loop drains, closes and checks connections for calls.
+//! Spawns the tasks of connections for calls, and drains, closes and checks them for the protocol loop.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc};
-use tokio::task::AbortHandle;
+use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
+use super::connection_registry::{Check, Connection, Signals};
 use super::{Dispatcher, LoopRequest};
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::LINGER;
 use crate::proto::{ConnId, InstanceId};
 use crate::runtime::sync::{Watched, erased, lock};
 
 /// How long a task waits before it confirms a check. A timer fires only after the runtime has polled its sockets too.
 const CONFIRM_AFTER: Duration = Duration::from_millis(50);
-
-/// The open connections for calls.
-#[derive(Default)]
-pub(super) struct CallConnections {
-    open: Mutex<OrdMap<ConnId, Connection>>,
-    /// Notified when the last one has ended.
-    all_ended: Notify,
-}
-
-struct Connection {
-    task: Option<AbortHandle>,
-    peer: InstanceId,
-    checks: mpsc::Sender<Arc<Check>>,
-    drains: Arc<Watched<bool>>,
-}
-
-/// The task's end of a [`Connection`].
-pub(super) struct Signals {
-    pub(super) checks: mpsc::Receiver<Arc<Check>>,
-    pub(super) drains: Arc<Watched<bool>>,
-}
-
-/// A member's liveness check of its connections. Each of their tasks holds a reference, and the last one to run confirms it.
-pub(super) struct Check {
-    caller: InstanceId,
-    token: u64,
-}
 
 impl Dispatcher {
     /// Spawns the task of a connection, and registers it so that the protocol can end it.
@@ -60,7 +32,7 @@ impl Dispatcher {
             connection.task = Some(task);
         }
         if !self.with(|calls, _| calls.is_open(conn)) {
-            self.abort(conn);
+            self.connections.abort(conn);
         }
     }
 
@@ -79,17 +51,10 @@ impl Dispatcher {
         }
     }
 
-    pub(super) fn abort(&self, conn: ConnId) {
-        let task = lock(&self.connections.open).get(&conn).and_then(|open| open.task.clone());
-        if let Some(task) = task {
-            task.abort();
-        }
-    }
-
     /// Closes a connection, without waiting for a task whose thread may be blocked.
     fn close(self: &Arc<Self>, conn: ConnId) {
         self.with(|calls, now| calls.closed(now, conn));
-        self.abort(conn);
+        self.connections.abort(conn);
     }
 
     /// Drains a connection, if it is one for calls. Must be called on the protocol loop, whose runtime runs the timer.
@@ -145,7 +110,7 @@ impl Dispatcher {
         if timeout(LINGER, wait).await.is_err() {
             let open: Vec<_> = lock(&self.connections.open).keys().copied().collect();
             for conn in open {
-                self.abort(conn);
+                self.connections.abort(conn);
             }
         }
     }

@@ -3,26 +3,25 @@
 use std::any::Any;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
-use super::caller::detached::Detached;
-use super::connections::CallConnections;
-use super::node_server::NodeHandler;
+use super::connection_registry::CallConnections;
+use super::detached_sends::DetachedSends;
 use super::outcomes::Outcomes;
 use super::shared_state::StateView;
-use super::sweeps::{Progress, Sweeps};
 use super::timers::Timers;
 use super::{LoopRequest, unexpected};
 use crate::admin::HaltedRollout;
 use crate::error::{CallError, Unavailable, Undelivered};
 use crate::proto::base::ordered::OrdMap;
-use crate::proto::rpc::{Answer, BODY_BYTES_MAX, CallOutput, Calls, MarkState, RunMark, Target};
+use crate::proto::rpc::{self, Answer, BODY_BYTES_MAX, CallNo, CallOutput, Calls, Ended, MarkState, RunMark, Target};
 use crate::proto::{Command, Epoch, InstanceId, Node, Reply, RequestId, Rules, RunId, ScopeId, Start, Stats, Time};
 use crate::runtime::actor_tasks::ActorTasks;
 use crate::runtime::observe::blocking::Polls;
@@ -31,9 +30,27 @@ use crate::runtime::observe::histogram::Durations;
 use crate::runtime::observe::loads::Loads;
 use crate::runtime::observe::operator_log::OperatorLog;
 use crate::runtime::observe::tasks::TaskLog;
-use crate::runtime::sync::{erased, lock};
+use crate::runtime::sync::{BoxCall, erased, lock};
 use crate::runtime::system::clock::Clock;
 use crate::status::{ChildStatus, NotRunning};
+
+/// What a caller is woken with.
+pub(in crate::runtime) enum Progress {
+    Ended(Result<Bytes, CallError>),
+    /// A sweep has found the call pending. Its result comes through this channel.
+    Slow(oneshot::Receiver<Progress>),
+}
+
+/// Whether a sweep is scheduled, and how far the last one has come.
+#[derive(Default)]
+pub(super) struct Sweeps {
+    pub(super) is_scheduled: AtomicBool,
+    /// The last call that a sweep has passed.
+    pub(super) swept: Mutex<CallNo>,
+}
+
+/// Answers a request that is addressed to a node.
+pub(crate) type NodeHandler = fn(Arc<Dispatcher>, rpc::Request) -> BoxCall<Result<Vec<u8>, Ended>>;
 
 /// Where the result of a call goes.
 pub(super) type Caller = oneshot::Sender<Progress>;
@@ -58,7 +75,7 @@ pub(crate) struct Dispatcher {
     requests: AtomicU64,
     pub(in crate::runtime) timers: Timers,
     pub(super) sweeps: Sweeps,
-    pub(super) detached: Detached,
+    pub(super) detached: DetachedSends,
     pub(super) outcomes: Outcomes,
     /// Until when runs may take requests, in nanoseconds.
     allowed_until: AtomicU64,
@@ -113,7 +130,7 @@ impl Dispatcher {
             connections: CallConnections::default(),
             requests: AtomicU64::new(0),
             sweeps: Sweeps::default(),
-            detached: Detached::default(),
+            detached: DetachedSends::default(),
             outcomes: Outcomes::default(),
             allowed_until: AtomicU64::new(u64::MAX),
             dead_connections: AtomicU64::new(0),
@@ -184,7 +201,7 @@ impl Dispatcher {
     pub(in crate::runtime) fn measure(&self, stats: &mut Stats) {
         stats.call_connections_dead += self.dead_connections.load(Ordering::Relaxed);
         stats.durable_messages_dropped += self.dropped_messages.load(Ordering::Relaxed);
-        stats.detached_sends_failed += self.detached.failed.load(Ordering::Relaxed);
+        stats.detached_sends_failed += self.detached.failed();
         self.outcomes.measure(stats);
         lock(&self.calls).measure(stats);
     }
@@ -219,7 +236,7 @@ impl Dispatcher {
                 let error = self.explain(&to, error);
                 self.with(|calls, now| calls.answer(now, conn, Answer::Failed { call, error }));
             }
-            CallOutput::Close(conn) => self.abort(conn),
+            CallOutput::Close(conn) => self.connections.abort(conn),
             CallOutput::Check { host, conn } => {
                 self.send_to_loop(LoopRequest::CheckCalls(host, conn));
             }

@@ -7,18 +7,15 @@ use std::task::Poll;
 use bytes::Bytes;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::Dispatcher;
+use super::dispatcher::{Dispatcher, NodeHandler};
 use crate::proto::InstanceId;
 use crate::proto::rpc::{self, Ended, RunMark, Taken, Target};
-use crate::runtime::sync::{BoxCall, erased};
+use crate::runtime::sync::erased;
 
 /// How many requests are answered at once. Further ones wait in the inbox.
 const CONCURRENT_MAX: usize = 32;
 /// The largest request. That is the history of a leaving node.
 const REQUEST_BYTES_MAX: usize = 2 << 20;
-
-/// Answers a request that is addressed to a node.
-pub(crate) type NodeHandler = fn(Arc<Dispatcher>, rpc::Request) -> BoxCall<Result<Vec<u8>, Ended>>;
 
 /// Ends the task when it is dropped.
 pub(in crate::runtime) struct NodeServer(AbortHandle);

@@ -1,35 +1,17 @@
 //! Spares most calls a timer of their own. They end within a millisecond, so only those that a periodic sweep finds pending get one.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use super::dispatcher::Dispatcher;
-use crate::error::CallError;
-use crate::proto::rpc::CallNo;
+use super::dispatcher::{Dispatcher, Progress};
 use crate::runtime::sync::{erased, lock};
 use crate::runtime::system::threads;
 
 /// Far shorter than the timeout of most calls, and long enough to cost nothing.
 pub(super) const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
-
-/// What a caller is woken with.
-pub(in crate::runtime) enum Progress {
-    Ended(Result<Bytes, CallError>),
-    /// A sweep has found the call pending. Its result comes through this channel.
-    Slow(oneshot::Receiver<Progress>),
-}
-
-/// Whether a sweep is scheduled, and how far the last one has come.
-#[derive(Default)]
-pub(super) struct Sweeps {
-    is_scheduled: AtomicBool,
-    /// The last call that a sweep has passed.
-    swept: Mutex<CallNo>,
-}
 
 impl Dispatcher {
     /// Makes sure that a sweep follows a request that is queued. Returns `false` in a simulated process, whose callers keep their own time.

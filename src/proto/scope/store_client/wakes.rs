@@ -25,8 +25,9 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::Table;
-use crate::proto::store::carried::Carried;
-use crate::proto::store::messages::{Committed, Exchange, Polled, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros};
+use crate::proto::store::messages::{
+    Carried, Committed, Exchange, Polled, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros,
+};
 use crate::proto::store::outside_messages::{OutsideStatus, UNMOVED_TOO_LONG, Unmoved};
 use crate::proto::store::{Answer, Operation};
 use crate::proto::{Output, Rule, Time};

@@ -7,11 +7,10 @@ use std::time::Duration;
 use super::{Result, Slot, Tables, Transaction, first};
 use crate::proto::base::backoff::Backoff;
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::carried::Carried;
 use crate::proto::store::messages::{
-    AlarmQuery, AlarmRange, Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX, Lookahead,
-    MessageId, MessageQuery, MessageRow, OVERDUE_AFTER, Outgoing, Polled, QueuePosition, SCANNED_MAX, Scan, Scanned,
-    Wake, WakePosition, micros,
+    AlarmQuery, AlarmRange, Carried, Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX,
+    Lookahead, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER, Outgoing, Polled, QueuePosition, SCANNED_MAX, Scan,
+    Scanned, Wake, WakePosition, micros,
 };
 use crate::proto::store::{Answer, Saved};
 use crate::proto::{Rule, Rules};

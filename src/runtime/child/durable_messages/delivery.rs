@@ -9,7 +9,7 @@ use crate::proto::rpc::Metadata;
 use crate::proto::store::mailbox::{Generation, Mailbox};
 use crate::proto::store::messages::{MessageId, MessageRow, to_system_time};
 use crate::proto::store::request_keys::KeyLink;
-use crate::runtime::child::runs::shortened;
+use crate::runtime::child::error_text::shortened;
 use crate::runtime::child::state::store_use::StoreUse;
 use crate::runtime::codec::bodies;
 

@@ -17,6 +17,7 @@ use crate::runtime::observe::log_writer::NodeSpan;
 use crate::runtime::rpc::Dispatcher;
 use crate::runtime::system::clock::Clock;
 use crate::spec::{ChildId, ChildSpec};
+use crate::status::Outcome;
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const RUN: RunId = RunId(1);

@@ -17,7 +17,7 @@ use crate::proto::store::mailbox::Mailbox;
 use crate::proto::store::messages::{Exchange, Fetched};
 use crate::proto::store::rows::Found;
 use crate::proto::{Rules, StartChild, Time, TokenVerdict};
-use crate::runtime::child::work::Work;
+use crate::runtime::child::work_counts::Work;
 use crate::runtime::sync::lock;
 use crate::runtime::system::clock::Clock;
 

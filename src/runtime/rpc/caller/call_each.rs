@@ -11,7 +11,7 @@ use futures_core::Stream;
 use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
 
-use super::child_ref::{Access, CALL_TIMEOUT};
+use super::handle::{Access, CALL_TIMEOUT};
 use crate::error::{CallError, Unavailable};
 use crate::runtime::rpc::request::{self, Request};
 use crate::runtime::sync::BoxCall;

@@ -9,13 +9,14 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
-use super::child_ref::ChildHandle;
+use super::handle::ChildHandle;
 use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
 use crate::proto::rpc::{self, CallNo};
 use crate::proto::{ScopeId, Time};
 use crate::runtime::observe::handlers::running::Calling;
 use crate::runtime::rpc::clients::recording::{Recording, describe_call_error};
-use crate::runtime::rpc::sweeps::{Progress, SWEEP_INTERVAL};
+use crate::runtime::rpc::dispatcher::Progress;
+use crate::runtime::rpc::sweeps::SWEEP_INTERVAL;
 use crate::runtime::rpc::wrappers;
 use crate::runtime::system::simulation::{Trace, trace};
 use crate::spec::ChildId;

@@ -16,8 +16,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
-use crate::proto::store::carried::Carried;
-use crate::proto::store::messages::WakeGroup;
+use crate::proto::store::messages::{Carried, WakeGroup};
 use crate::proto::{Output, Rule, Time};
 use crate::spec::Spec;
 

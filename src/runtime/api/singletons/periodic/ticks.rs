@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::schedule::Schedule;
 use crate::admin::{AttemptOutcome, JobAttempt, PeriodicStatus};
+use crate::runtime::child::error_text::ERROR_BYTES_MAX;
 use crate::runtime::child::kinds::guarded;
 use crate::runtime::child::monitoring::handler_monitor::abridged_to;
-use crate::runtime::child::runs::ERROR_BYTES_MAX;
 use crate::runtime::observe::jobs::{JobProgress, moment};
 
 /// The wait before the first retry of a tick, the factor by which it grows, and its limit.

@@ -7,8 +7,7 @@
 use tokio_postgres::Row;
 
 use super::message_queries::message_ids;
-use crate::proto::store::carried::Carried;
-use crate::proto::store::messages::{Commit, Committed, MessageId, Outgoing};
+use crate::proto::store::messages::{Carried, Commit, Committed, MessageId, Outgoing};
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns;
 use crate::runtime::store::postgres::results::{get, malformed};
