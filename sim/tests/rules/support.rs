@@ -37,6 +37,12 @@ pub(crate) fn proof_of(rule: Rule) -> String {
     format!("The script needs {rule:?}.")
 }
 
+/// Asserts that the guarantee holds with all rules enabled. This is for behaviour that protects only speed, and has no rule to disable.
+#[track_caller]
+pub(crate) fn assert_holds(script: impl FnOnce(Rules) -> Guarantee) {
+    script(Rules::default()).unwrap_or_else(|seen| panic!("{seen}"));
+}
+
 /// Asserts that the guarantee holds with all rules enabled, and is violated without this one.
 #[track_caller]
 pub(crate) fn needs(rule: Rule, script: impl Fn(Rules) -> Guarantee) {

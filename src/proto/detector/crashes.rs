@@ -131,7 +131,7 @@ impl CrashDetector {
     pub(crate) fn handle_timer(&mut self, cx: &mut Context, number: u64) -> Crashed {
         let now = cx.now();
         let check = self.checks.get_mut(&number).filter(|check| check.next <= now)?;
-        check.tick(now, cx.rules());
+        check.tick(now);
         if cx.obeys(Rule::RefusalExpires) {
             // After this time, the silence detector is just as fast.
             check.expire_refusal(now, cx.config().profile.suspicion_min());

@@ -39,7 +39,7 @@ impl SilenceDetector {
         let promised = Duration::from_millis(millis.into()).min(EXPECTED_WITHIN_MAX);
         // A member that has slowed its heartbeats down is probed in between, unless this node is overloaded as well.
         let usual = cx.config().profile.pulse_period() * WATCHERS as u32 * cx.membership().stretch().pow(2);
-        let within = if cx.lacks(Rule::HeartbeatsAreExpectedSoon) { promised } else { promised.min(usual) };
+        let within = promised.min(usual);
         self.suspicions.expect(from.instance, cx.now(), within + grace, promised);
     }
 

@@ -7,7 +7,7 @@ use foca::{Header, Message};
 
 use super::{Membership, Reachability};
 use crate::proto::stats::nanos;
-use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
+use crate::proto::{Identity, InstanceId, Stats, Time};
 use crate::status::Blocked;
 
 /// Unanswered probes that are remembered: enough for answers that take several probe periods.
@@ -125,14 +125,10 @@ impl Membership {
         self.reachability.heard(header.src.instance);
         match header.message {
             Message::Ack(number) => {
-                let mut took = self.probes.took(now, header.src, number);
                 // One late member may have been paused. Taking that for overload would slow down the detection of its next pause.
-                if self.rules.obeys(Rule::OneLateMemberIsNoOverload)
-                    && let Some(round_trip) = took
-                {
-                    let is_pair = self.active.len() == 1;
-                    took = self.probes.confirmed(now, header.src.instance, round_trip, is_pair);
-                }
+                let is_pair = self.active.len() == 1;
+                let round_trip = self.probes.took(now, header.src, number);
+                let took = round_trip.and_then(|took| self.probes.confirmed(now, header.src.instance, took, is_pair));
                 if let Some(took) = took {
                     self.health.note_lateness(now, now - took / 2);
                 }

@@ -91,8 +91,7 @@ impl Pressure {
     pub(crate) fn update(&mut self, now: Time, standing: &Standing) -> bool {
         let is_high = standing.own.load > standing.begins_at();
         self.high_since = if is_high { self.high_since.or(Some(now)) } else { None };
-        let is_hasty = standing.rules.lacks(Rule::BalanceIsPatient);
-        let begins = self.high_since.is_some_and(|since| now.since(since) >= PATIENCE || is_hasty);
+        let begins = self.high_since.is_some_and(|since| now.since(since) >= PATIENCE);
         self.is_relieving = begins || self.is_relieving && standing.own.load > standing.ends_at();
         self.is_relieving
     }
@@ -129,10 +128,7 @@ pub(crate) fn plan(
     }
     // Two heavy children may have to part although no node has room for one. That node then makes room. One that is about as busy as this
     // node would have done so already if it could.
-    let can_make_room = |partner: usize| {
-        let is_idler = BEGIN * partners[partner].level_with(0.0) <= standing.own.level_with(0.0);
-        is_idler || standing.rules.lacks(Rule::OnlyIdlerNodesMakeRoom)
-    };
+    let can_make_room = |partner: usize| BEGIN * partners[partner].level_with(0.0) <= standing.own.level_with(0.0);
     let may_displace = |child, partner| can_make_room(partner) && may_go(child, partner);
     let emptied = Vec::from_iter(partners.iter().map(|partner| partner.after_making_room()));
     let best = best_move(standing, partners, children, &may_go);
@@ -157,7 +153,7 @@ pub(crate) fn spare_load(
         let is_light = standing.share() + load <= BEGIN * standing.share();
         let takes_it =
             |partner: usize| partners[partner].level_with(load) <= BEGIN * standing.mean && may_go(child, partner);
-        if is_light || (0..partners.len()).any(takes_it) || standing.rules.lacks(Rule::OnlyChildrenThatFitMakeRoom) {
+        if is_light || (0..partners.len()).any(takes_it) {
             spare += load;
         }
     }

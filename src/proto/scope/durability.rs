@@ -242,7 +242,7 @@ impl Durability<'_> {
             let has_lease = self.store.lease.is_fresh(cx.now());
             // A run whose work is given up by now would otherwise keep its save until the next request has timed out too (F5).
             if result.is_err() {
-                self.runner().kinds().review_work(cx);
+                self.runner().fitness().review_work(cx);
             }
             let findings = self.store.saves.handle(cx, self.table, ticket, result, has_lease);
             self.note_commits(cx, &findings);

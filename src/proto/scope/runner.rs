@@ -5,6 +5,8 @@
 //! until it ends (`supervision`). A start reaches the policies through two files: `waits` says whether the start has to wait, and `updates`
 //! lets other features follow a child. ARCHITECTURE.md lists the other places at which a policy is asked.
 //!
+//! **To see why a child does not run twice, begin with `safety`.** It has the three decisions on which that rests, as pure functions.
+//!
 //! These steps call each other in a circle, because the end of one run can start the next within the same input. `Runner` has only what is
 //! part of that circle. The rest is in narrower views, which borrow less and can't call back:
 //!
@@ -12,7 +14,7 @@
 //! |---|---|
 //! | [`Decisions`] | what should happen to a child, and what its start waits for; it can change nothing |
 //! | [`Permissions`] | asks and answers, and the slots of starts |
-//! | [`Kinds`] | which kinds this node can run |
+//! | [`Fitness`] | which kinds this node can run; it returns what the runner has to do about that (`declining`) |
 //! | [`Claims`] | what this node tells the others about its runs |
 //! | [`Offers`], [`Expiry`] | actors that have to be started without a call; records that nothing uses |
 //! | [`StoreRequests`] | the locks and loads of runs |
@@ -39,6 +41,7 @@ use crate::proto::stats::nanos;
 use crate::spec::Kind;
 
 mod claims;
+mod declining;
 mod duplicates;
 mod expiry;
 mod fitness;
@@ -49,6 +52,7 @@ mod permission;
 mod permit_waits;
 mod reconcile;
 mod restarts;
+mod safety;
 mod shedding;
 mod start_reason;
 mod starting;
@@ -63,7 +67,8 @@ mod waits;
 
 use claims::DelayedClaims;
 use expiry::ExpiryState;
-use fitness::Fitness;
+pub(crate) use fitness::Fitness;
+use fitness::FitnessState;
 use offers::OffersState;
 pub(crate) use operator::LocalWait;
 use operator::UnplacedSince;
@@ -75,6 +80,14 @@ use permission::progress::Progress;
 use permission::skipping::Skipping;
 use permission::start_slots::SlotQueues;
 use permit_waits::PermitWaits;
+
+/// Marks a lookup that can't miss, because the caller has just seen the entry. A miss would silently drop a start, a removal or a timer,
+/// so it fails in tests and in the simulator. Lookups that may miss, such as those of a stale timer, don't use this.
+#[track_caller]
+fn expected<T>(entry: Option<T>) -> Option<T> {
+    debug_assert!(entry.is_some(), "the runner has lost an entry that it has just seen");
+    entry
+}
 
 /// What the runner keeps beside the table: mostly queues and timers that all children of the scope share.
 #[derive(Debug, Default)]
@@ -91,7 +104,7 @@ pub(crate) struct RunnerState {
     preparations: Preparations,
     permit_waits: PermitWaits,
     delayed_claims: DelayedClaims,
-    fitness: Fitness,
+    pub(crate) fitness: FitnessState,
     offers: OffersState,
     expiry: ExpiryState,
     unplaced_since: UnplacedSince,
@@ -111,6 +124,11 @@ impl RunnerState {
         if table.live(key).is_some() {
             cx.count().orphan_nanos += nanos(lasted);
         }
+    }
+
+    /// Whether this node may own children that it leaves on other members for now.
+    pub(super) fn has_deferred(&self, roster: &Roster) -> bool {
+        roster.has_staged_leave() || self.fitness.has_deferred()
     }
 
     pub(super) fn failures(&self) -> u64 {
@@ -171,17 +189,6 @@ pub(crate) struct Permissions<'a> {
     delivery: &'a mut DeliveryState,
 }
 
-/// Knows which kinds this node can run, and declines children that have no run here.
-pub(crate) struct Kinds<'a> {
-    state: &'a mut RunnerState,
-    stops: &'a StopsState,
-    table: &'a mut Table,
-    roster: &'a Roster,
-    placement: &'a mut Placement,
-    store: Option<&'a mut StoreState>,
-    waiters: &'a mut Waiters,
-}
-
 /// Writes and publishes this node's claims.
 pub(crate) struct Claims<'a> {
     delayed: &'a mut DelayedClaims,
@@ -230,9 +237,11 @@ impl Runner<'_> {
         Stops { state: stops, table, roster, placement, sync, states, store: store.as_deref_mut() }
     }
 
-    pub(crate) fn kinds(&mut self) -> Kinds<'_> {
+    pub(crate) fn fitness(&mut self) -> Fitness<'_> {
         let Runner { state, stops, table, roster, placement, store, waiters, .. } = self;
-        Kinds { state, stops, table, roster, placement, store: store.as_deref_mut(), waiters }
+        let RunnerState { fitness, preparations, delayed_claims, .. } = state;
+        let store = store.as_deref_mut();
+        Fitness { state: fitness, preparations, delayed_claims, stops, table, roster, placement, store, waiters }
     }
 
     pub(crate) fn claims(&mut self) -> Claims<'_> {
@@ -278,20 +287,6 @@ impl Permissions<'_> {
 
     fn transfers(&mut self) -> Transfers<'_> {
         Transfers { states: self.states, table: self.table, roster: self.roster, placement: self.placement }
-    }
-}
-
-impl Kinds<'_> {
-    fn claims(&mut self) -> Claims<'_> {
-        Claims { delayed: &mut self.state.delayed_claims, stops: self.stops, table: self.table, waiters: self.waiters }
-    }
-
-    fn owners(&self) -> Owners<'_> {
-        self.placement.owners(self.table, self.roster)
-    }
-
-    fn place(&mut self, key: &ChildKey) {
-        self.placement.place(self.table, self.roster, key);
     }
 }
 

@@ -66,7 +66,7 @@ impl Scope {
 
     /// Removes the on-demand children whose saved state no member can read.
     pub(super) fn remove_unreadable(&mut self, cx: &mut Context) {
-        let unreadable = self.runner().kinds().unreadable_everywhere(cx.now());
+        let unreadable = self.runner().fitness().unreadable_everywhere(cx.now());
         if !self.stops().is_up_to_date(cx) {
             return;
         }

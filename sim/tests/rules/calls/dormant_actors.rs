@@ -183,7 +183,7 @@ fn a_dormant_actor_waits_for_room() {
 
 #[test]
 fn an_evicted_actor_stays_down_in_the_last_leave() {
-    needs(Rule::ServedCallsWakeNoActor, |rules| {
+    assert_holds(|rules| {
         let ran = read_scenario("actors-are-evicted-in-the-last-leave", rules).run();
         let runs = ran.cluster.journal().runs().len();
         if runs == 4 { Ok(()) } else { Err(format!("4 calls have caused {runs} runs")) }

@@ -180,7 +180,7 @@ fn a_delete_ends_a_run_that_has_loaded_meanwhile() {
 /// Goal: a queue for room empties quickly once a child can be stopped. Method: a stream keeps the only child busy for two seconds.
 #[test]
 fn a_queue_for_room_moves_on_after_a_long_wait() {
-    needs(Rule::AdmissionsSeekRoom, |rules| {
+    assert_holds(|rules| {
         let mut cluster = with(rules, |cluster| cluster.set_on_demand_max(Some(1)));
         let ids = of_b(4);
         let plan = StreamPlan { items: 1, large_bytes: 0, is_finished: false, pause: millis(1), lifetime: secs(2) };

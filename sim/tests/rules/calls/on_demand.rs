@@ -313,7 +313,7 @@ fn a_removal_as_dormant_does_not_end_a_last_save() {
 /// joined, so the winning version is sent to the previous owner.
 #[test]
 fn a_large_version_that_wins_reaches_the_owner() {
-    needs(Rule::LargeWinnersAreSent, |rules| {
+    assert_holds(|rules| {
         // The caller's check would deliver it too, but only after 0.4 s.
         run_scenario("on-demand-large-version-wins", rules.and(Rule::CallersCheckTheirVersion))
     });

@@ -76,7 +76,7 @@ fn assert_all_answered(cluster: &Cluster) {
 
 #[test]
 fn a_join_and_a_leave_stop_no_parked_actor() {
-    needs(Rule::ParkedActorsStay, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, ids) = with_idle(rules, 300, plain);
         join_third(&mut cluster, &ids);
         if idle_stops(&cluster) > 0 {

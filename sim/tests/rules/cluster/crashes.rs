@@ -224,7 +224,7 @@ fn throttle(cluster: &mut Cluster, nodes: &[NodeIdx], periods: u64) {
 /// Goal: a CPU limit on the only witness delays a failover by a few of its periods.
 #[test]
 fn a_throttled_node_confirms_a_crash() {
-    needs(Rule::ThrottledChecksContinue, |rules| {
+    assert_holds(|rules| {
         let mut cluster = watching(rules, &["a", "b", "c"]);
         cluster.crash(C);
         cluster.run_for(millis(5));

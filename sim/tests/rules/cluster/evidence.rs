@@ -54,7 +54,7 @@ fn stored_suspects_wait_longer_once_a_process_has_joined() {
 /// Goal: a deploy that kills its processes holds no child up. Method: five nodes are killed in turn, and each is back before the next.
 #[test]
 fn suspects_start_at_once_on_a_new_process() {
-    scenario_needs(Rule::DeploysHoldNoSuspect, "deploy-kills-its-processes");
+    assert_holds(|rules| run_scenario("deploy-kills-its-processes", rules));
 }
 
 /// Goal: a crash that a child did not cause shortens its quarantine. Method: a node crashes during the child's first long pause.
@@ -104,7 +104,7 @@ fn crashed_three_times(rules: Rules, nodes: &[NodeIdx]) -> Cluster {
 /// Goal: downs that half of the nodes share are not their fault. Method: two of four crash together, three times.
 #[test]
 fn shared_downs_make_no_reserve() {
-    needs(Rule::SharedDownsDoNotCount, |rules| {
+    assert_holds(|rules| {
         let cluster = crashed_three_times(rules, &[C, NodeIdx(3)]);
         let has_children = cluster.journal().runs().iter().any(|run| run.node == C && run.is_running());
         if has_children { Ok(()) } else { Err("c has got no children back".into()) }
@@ -126,7 +126,7 @@ fn a_drained_node_that_restarts_is_not_flapping() {
 /// Goal: a join moves no children between other nodes. Method: the newcomer is the first to tell a member of that member's earlier crashes.
 #[test]
 fn a_node_that_has_taken_its_share_keeps_it() {
-    scenario_needs(Rule::LateDownsMakeNoReserve, "node-learns-late-of-its-downs");
+    assert_holds(|rules| run_scenario("node-learns-late-of-its-downs", rules));
 }
 
 /// Goal: a trial ends at the same time on all members. Method: the child's owner joins while it is being tried on another node.

@@ -73,7 +73,7 @@ fn a_seed_that_has_left_is_not_awaited() {
 /// Goal: the exclusive children of a node that is back at once do not wait for pulls. Method: two nodes of a large cluster restart.
 #[test]
 fn a_quick_restart_delays_no_exclusive_child() {
-    scenario_needs(Rule::SettlingEndsResync, "node-restarts-at-once-in-a-large-cluster");
+    assert_holds(|rules| run_scenario("node-restarts-at-once-in-a-large-cluster", rules));
 }
 
 /// Goal: a node whose datagrams are lost never becomes a member, because all members would wait for its answers. Method: a new node is

@@ -85,7 +85,7 @@ fn no_round_trip_delays_a_start_for_long() {
 /// children start, and watches while they are updated.
 #[test]
 fn waiters_hear_of_a_run_at_once() {
-    needs(Rule::WaitersFollowClaims, |rules| {
+    assert_holds(|rules| {
         let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
         let config = Config { profile: Profile::Lan, ..Config::default() };
         let options = Options { sabotage: rules, config, fanout: Fanout::at_most(2), ..Options::default() };

@@ -92,12 +92,9 @@ fn an_exchange_reports_a_missed_death() {
         cluster.expect(RECOVERY, "the third one notices", |cluster| cluster.members(C).len() < 8);
         cluster.now().since(first)
     };
-    let total = |rules| -> Duration { (0..8).map(|seed| lag(rules, seed)).sum() };
-    let by_probes = total(Rules::without(Rule::ExchangeTable));
-    needs(Rule::ExchangeTable, |rules| {
-        let lag = total(rules);
-        if lag * 3 < by_probes * 2 { Ok(()) } else { Err(format!("it takes {lag:?}, and {by_probes:?} by probes")) }
-    });
+    let total: Duration = (0..8).map(|seed| lag(Rules::default(), seed)).sum();
+    // By its own probes alone, the node would need about 17 s in all.
+    assert!(total < secs(11), "it takes {total:?}");
 }
 
 /// Checks that one of five nodes declares no member down while it receives nothing for `duration`.
@@ -210,7 +207,7 @@ fn pauses_are_noticed_alike(rules: Rules, names: &[&str], pause: Duration, betwe
 #[test]
 #[ignore = "slow"]
 fn a_second_pause_is_noticed_as_fast_as_the_first() {
-    needs(Rule::OneLateMemberIsNoOverload, |rules| {
+    assert_holds(|rules| {
         [3, 5, 2].into_iter().try_for_each(|nodes| pauses_are_noticed_alike(rules, &FIVE[..nodes], secs(7), secs(4)))
     });
 }
@@ -218,7 +215,7 @@ fn a_second_pause_is_noticed_as_fast_as_the_first() {
 /// Goal: the same holds for its heartbeats, which it slows down after pauses in quick succession. Method: pauses of 4 s, 3 s apart.
 #[test]
 fn a_member_that_announces_few_heartbeats_is_probed() {
-    needs(Rule::HeartbeatsAreExpectedSoon, |rules| pauses_are_noticed_alike(rules, &FIVE, secs(4), secs(3)));
+    assert_holds(|rules| pauses_are_noticed_alike(rules, &FIVE, secs(4), secs(3)));
 }
 
 /// All nodes are restarted in turn on their addresses, one or two at once. Members may contact a new process before it has joined, and

@@ -61,7 +61,7 @@ fn starts_a_batch(rules: Rules, part: f64, within: Duration) -> Guarantee {
 #[test]
 #[ignore = "slow"]
 fn a_batch_starts_although_members_are_busy() {
-    needs(Rule::BusyAreAskedOnce, |rules| starts_a_batch(rules, 20.0, secs(25)));
+    assert_holds(|rules| starts_a_batch(rules, 20.0, secs(25)));
 }
 
 /// Goal: a batch starts although most permissions expire before they arrive. Method: as above, with a quarter of the CPU time.
@@ -110,7 +110,7 @@ fn a_lagging_node_considers_no_member_silent() {
 #[test]
 #[ignore = "slow"]
 fn a_busy_node_gets_its_children_back() {
-    needs(Rule::LatenessThinsAsks, |rules| (0..4).try_for_each(|seed| gets_its_children_back(rules, seed)));
+    assert_holds(|rules| (0..4).try_for_each(|seed| gets_its_children_back(rules, seed)));
 }
 
 fn gets_its_children_back(rules: Rules, seed: u64) -> Guarantee {

@@ -55,7 +55,7 @@ fn a_moved_child_rests() {
 /// Goal: the balancer moves the children that it may, and no others. Method: the four heaviest are bound in the four ways.
 #[test]
 fn bound_children_are_left_alone() {
-    needs(Rule::BoundChildrenAreNotBalanced, |rules| {
+    assert_holds(|rules| {
         let bind = |number, id: &str| match number {
             0 => spec(id, "").staying().unwrap(),
             1 => spec(id, "").restart(Restart::Temporary),
@@ -76,7 +76,7 @@ fn bound_children_are_left_alone() {
 #[test]
 #[ignore = "slow"]
 fn a_failing_node_attracts_no_child() {
-    needs(Rule::FailingNodesAttractNone, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, ids) = with_loads(rules, &[1.0; 12], |_, id| spec(id, "connects:run"));
         cluster.run_for(secs(225));
         cluster.children().lack(C, true);
@@ -94,7 +94,7 @@ fn a_failing_node_attracts_no_child() {
 #[test]
 #[ignore = "slow"]
 fn nothing_is_balanced_while_members_change() {
-    needs(Rule::BalanceWaitsForCalm, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, _) = with_loads(rules, &[1.0; 12], plain);
         for _ in 0..12 {
             let leave = cluster.leave(C);
@@ -171,7 +171,7 @@ fn a_deploy_without_balance_undoes_its_moves() {
 #[test]
 #[ignore = "slow"]
 fn equally_busy_nodes_keep_their_children() {
-    needs(Rule::OnlyIdlerNodesMakeRoom, |rules| {
+    assert_holds(|rules| {
         let mut cluster = Cluster::new(Options { sabotage: rules, ..Options::default() });
         let mut options = cluster.node_options();
         options.labels = [("@balance".into(), "0".into()), ("gpu".into(), "yes".into())].into();
@@ -197,7 +197,7 @@ fn equally_busy_nodes_keep_their_children() {
 #[test]
 #[ignore = "slow"]
 fn a_child_that_is_left_over_stays() {
-    needs(Rule::OnlyChildrenThatFitMakeRoom, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, _) = with_loads(rules, &[1.0; 7], plain);
         cluster.run_for(secs(1_000));
         has_moved(&cluster, 4)
@@ -257,7 +257,7 @@ pub(super) fn has_moved(cluster: &Cluster, expected: u64) -> Guarantee {
 #[test]
 #[ignore = "slow"]
 fn a_new_node_gets_its_share_of_balanced_children() {
-    needs(Rule::NewPlacesEndBalancing, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, ids) = with_loads(rules, &[1.0; 24], plain);
         cluster.run_for(secs(380));
         let before = cluster.journal().runs().len();
@@ -274,7 +274,7 @@ fn a_new_node_gets_its_share_of_balanced_children() {
 #[test]
 #[ignore = "slow"]
 fn overlapping_restarts_keep_the_balance() {
-    needs(Rule::VacantPlacesAreTold, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, ids) = with_loads(rules, &[1.0; 6], plain);
         cluster.run_for(secs(330));
         for node in [A, B] {

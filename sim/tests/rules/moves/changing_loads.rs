@@ -23,7 +23,7 @@ fn even(rules: Rules, age_secs: u64) -> (Cluster, Vec<String>) {
 #[test]
 #[ignore = "slow"]
 fn periodic_work_is_not_chased() {
-    needs(Rule::BalanceIsPatient, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, _) = even(rules, 70);
         cluster.scale_loads(50.0, Some(A), None);
         cluster.run_for(secs(180));
@@ -72,7 +72,7 @@ fn a_child_with_a_little_of_its_load_stays() {
 #[test]
 #[ignore = "slow"]
 fn a_slow_move_counts_once() {
-    needs(Rule::MovedChildrenStopCounting, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, _) = with_loads(rules, &[], plain);
         cluster.children().plan(stopping_in(secs(100)));
         for id in [("a", 38), ("b", 26), ("c", 26)].map(|(name, count)| ids_owned(&NAMES, name, count)).concat() {
@@ -100,7 +100,7 @@ fn deploy(rules: Rules, factor: f64) -> Guarantee {
 #[test]
 #[ignore = "slow"]
 fn a_deploy_moves_children_that_catch_up_once() {
-    needs(Rule::YoungRisesAreDoubted, |rules| deploy(rules, 5.0));
+    assert_holds(|rules| deploy(rules, 5.0));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_deploy_moves_children_that_warm_up_once() {
 #[test]
 #[ignore = "slow"]
 fn a_node_that_has_crashed_may_warm_up() {
-    needs(Rule::RestartedNodesAreDoubted, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, _) = even(rules, 500);
         cluster.crash(C);
         cluster.scale_loads(0.1, Some(C), Some(secs(300)));
@@ -127,7 +127,7 @@ fn a_node_that_has_crashed_may_warm_up() {
 #[test]
 #[ignore = "slow"]
 fn children_that_are_taken_over_may_catch_up() {
-    needs(Rule::YoungRisesAreDoubted, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, _) = even(rules, 500);
         cluster.scale_loads(5.0, Some(A), Some(secs(300)));
         cluster.crash(C);

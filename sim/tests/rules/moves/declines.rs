@@ -39,7 +39,7 @@ fn a_child_that_fails_on_one_node_moves_to_another() {
 /// Goal: such a host interrupts only a few children. Method: as above.
 #[test]
 fn few_children_are_taken_over_until_one_is_up() {
-    needs(Rule::FewAreTried, |rules| {
+    assert_holds(|rules| {
         let cluster = joined_by_a_broken_host(rules);
         let tried: BTreeSet<_> =
             cluster.journal().runs().iter().filter(|run| run.node == C).map(|run| &run.id).collect();
@@ -51,7 +51,7 @@ fn few_children_are_taken_over_until_one_is_up() {
 /// children.
 #[test]
 fn a_child_that_has_failed_on_two_nodes_stays() {
-    needs(Rule::TwiceFailedChildStays, |rules| {
+    assert_holds(|rules| {
         let names = ["a", "b", "c", "d", "e"];
         let mut cluster = cluster(rules, &names);
         for name in names {

@@ -83,7 +83,7 @@ fn a_transfer_does_not_delay_heartbeats() {
 /// Goal: a child runs until the link has room for its state. Method: 60 states that take five seconds together.
 #[test]
 fn each_child_is_down_only_briefly() {
-    needs(Rule::StopsArePaced, |rules| {
+    assert_holds(|rules| {
         let mut cluster = two_nodes(rules, 60, 100_000, secs(10));
         let began = cluster.now();
         leave(&mut cluster, A).map_err(|error| error.to_string())?;
@@ -109,7 +109,7 @@ fn each_child_is_down_only_briefly() {
 #[test]
 #[ignore = "slow"]
 fn children_that_wait_for_the_link_are_not_asked_for() {
-    needs(Rule::AsksArePaced, |rules| {
+    assert_holds(|rules| {
         let mut cluster = two_nodes(rules, 700, 10_000, secs(10));
         leave(&mut cluster, A).map_err(|error| error.to_string())?;
         all_inherit(&cluster, 700)?;

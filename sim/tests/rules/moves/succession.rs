@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use haulout::proto::{Rule, Rules};
+use haulout::proto::Rules;
 use haulout_sim::{Cluster, NodeIdx};
 
 use crate::support::*;
@@ -10,7 +10,7 @@ use crate::support::*;
 /// Goal: when a node is replaced, its children move once and no others move. Method: b joins with another version, then a leaves.
 #[test]
 fn a_newcomer_takes_the_place_of_an_older_node() {
-    needs(Rule::PlacesAreTaken, |rules| {
+    assert_holds(|rules| {
         let mut cluster = cluster(rules, &["a", "c"]);
         // The new node owns them under its own name, but not under the name of the leaving node.
         let ids = ids_owned(&["a", "c", "b"], "b", 9);
@@ -58,7 +58,7 @@ const OTHER_KINDS: [&[&str]; 2] = [&[], &["other"]];
 /// Goal: a node that is added without a new version takes its share at once, whatever the version of members that run none of its kinds.
 #[test]
 fn a_node_waits_for_no_place_of_a_member_with_other_kinds() {
-    needs(Rule::PlacesNeedACommonKind, |rules| {
+    assert_holds(|rules| {
         OTHER_KINDS.into_iter().try_for_each(|kinds| {
             let mut cluster = cluster(rules, &[]);
             add_with_kinds(&mut cluster, "gateway", "7", kinds);
@@ -107,7 +107,7 @@ fn a_place_goes_to_a_node_that_can_run_its_children() {
     };
     for kinds in OTHER_KINDS {
         for is_gateway_first in [false, true] {
-            needs(Rule::PlacesNeedACommonKind, |rules| deploys(rules, kinds, is_gateway_first));
+            assert_holds(|rules| deploys(rules, kinds, is_gateway_first));
         }
     }
 }
@@ -151,9 +151,7 @@ fn rolls_back(rules: Rules, order: [usize; 3], back_to: &str, after: Duration) -
 #[test]
 fn a_rollback_moves_each_child_once() {
     let orders = [[0, 2, 1], [2, 0, 1], [0, 1, 2], [1, 0, 2], [1, 2, 0], [2, 1, 0]];
-    needs(Rule::SuccessorsAreOfAnotherVersion, |rules| {
-        orders.into_iter().try_for_each(|order| rolls_back(rules, order, "1", SOON))
-    });
+    assert_holds(|rules| orders.into_iter().try_for_each(|order| rolls_back(rules, order, "1", SOON)));
 }
 
 /// Goal: the same holds if a third version replaces the second, and if the waiting node's 30 seconds expire meanwhile.
@@ -194,7 +192,7 @@ fn a_successor_keeps_its_place_until_the_old_node_drains() {
 #[test]
 #[ignore = "slow"]
 fn nodes_that_leave_a_large_cluster_together_all_find_successors() {
-    needs(Rule::PlacesAreAnnounced, |rules| {
+    assert_holds(|rules| {
         let names = Vec::from_iter((0..24).map(|number| format!("old-{number}")));
         let mut cluster = cluster(rules, &Vec::from_iter(names.iter().map(String::as_str)));
         for number in 0..100 {
@@ -230,7 +228,7 @@ fn update_that_waits_for_permits(rules: Rules) -> (Cluster, NodeIdx) {
 /// Goal: no healthy child is stopped while others are down for lack of permits. The node does take its share later.
 #[test]
 fn a_newcomer_takes_no_share_while_moved_children_wait_for_permits() {
-    needs(Rule::SharesAwaitPermits, |rules| {
+    assert_holds(|rules| {
         let (mut cluster, next) = update_that_waits_for_permits(rules);
         let has_share = |cluster: &Cluster| cluster.journal().alive().any(|run| run.node == next);
         cluster.run_for(secs(45));
@@ -246,7 +244,7 @@ fn a_newcomer_takes_no_share_while_moved_children_wait_for_permits() {
 #[test]
 fn a_newcomer_that_waits_for_permits_succeeds_a_crashed_node() {
     for crashed in [B, NodeIdx(3)] {
-        needs(Rule::CrashedAreSucceeded, |rules| {
+        assert_holds(|rules| {
             let (mut cluster, next) = update_that_waits_for_permits(rules);
             cluster.add_node("f");
             cluster.run_for(secs(3));

@@ -101,7 +101,7 @@ fn a_revision_counts_also_where_its_record_loses() {
 /// acknowledgement is dropped.
 #[test]
 fn a_lost_batch_of_starts_is_resent() {
-    needs(Rule::LostBatchesAreResent, |rules| {
+    assert_holds(|rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         cluster.run_for(secs(5));
         cluster.drop_if(|packet| {

@@ -1,13 +1,11 @@
 //! The rule that an owner decodes the arguments before it asks for a child.
 
-use haulout::proto::Rule;
-
 use crate::support::*;
 
 /// Goal: no child is stopped for a node that can't run it. Method: the child's new owner joins, but can't decode its arguments.
 #[test]
 fn arguments_are_read_before_a_child_is_stopped() {
-    needs(Rule::ReadBeforeAsked, |rules| {
+    assert_holds(|rules| {
         let mut cluster = cluster(rules, &["a"]);
         let id = id_owned(&["a", "b"], &[(1, "a"), (2, "b")]);
         run_child(&mut cluster, A, spec(&id, "new"));

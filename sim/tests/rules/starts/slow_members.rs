@@ -85,7 +85,7 @@ fn move_to(cluster: &mut Cluster, id: &str, name: &str) {
 
 #[test]
 fn a_slow_member_does_not_delay_an_actor() {
-    needs(Rule::SlowMembersAreSkipped, |rules| {
+    assert_holds(|rules| {
         let mut cluster = steady(rules);
         cluster.pause(C);
         if !starts_within(&mut cluster, millis(30)) {

@@ -115,7 +115,7 @@ fn calls_from_outside_get_one_level_of_the_reserve() {
 /// Goal: children that keep failing slowly do not delay a new child. Method: twenty of them on a single node.
 #[test]
 fn retries_leave_slots_to_first_attempts() {
-    needs(Rule::RetriesYield, |rules| {
+    assert_holds(|rules| {
         let mut options = Options { sabotage: rules, ..Options::default() };
         options.config.limits.starting_max = 4;
         options.config.backoff_max = secs(2);

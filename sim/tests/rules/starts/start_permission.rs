@@ -70,7 +70,7 @@ fn a_runner_stops_only_when_it_is_asked() {
         let runs = runs(&cluster, &id);
         runs[1].began.since(runs[0].ended.expect("it has moved"))
     };
-    needs(Rule::StopOnlyWhenAsked, |rules| {
+    assert_holds(|rules| {
         let gap = gap(rules);
         if gap < millis(10) {
             return Ok(());
@@ -479,7 +479,7 @@ fn a_staying_child_never_yields() {
 /// Goal: a slow `init` adds no downtime to a move. Method: a runs such a child, and its owner b joins.
 #[test]
 fn a_slow_init_runs_first() {
-    needs(Rule::InitFirst, |rules| {
+    assert_holds(|rules| {
         let mut cluster = cluster(rules, &["a", "c"]);
         let id = id_owned(&["a", "c", "b"], &[(2, "a"), (3, "b")]);
         cluster.children().plan_kind("kind", Plan { start_delay: Range::fixed(secs(5)), ..Plan::default() });

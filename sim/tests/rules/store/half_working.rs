@@ -179,7 +179,7 @@ fn a_brutal_stop_does_not_wait() {
 /// Goal: each child is down briefly. Method: the states of a leaving node take 10 s to save.
 #[test]
 fn only_a_few_children_save_at_a_time() {
-    needs(Rule::SavingStopsArePaced, |rules| {
+    assert_holds(|rules| {
         let mut cluster = saving_at_stops(rules, &["a"]);
         run_all(&mut cluster, &ids_owned(&["a"], "a", 500), SAVES_MUCH);
         cluster.set_store_path(A, slow(millis(1), Some(5_000_000)));

@@ -140,22 +140,20 @@ fn a_crash_in_the_middle_of_a_deployment_loses_nothing() {
     }
 }
 
-/// Goal: successors that do not answer do not delay a leave, with or without the rule. Method: the link between the two nodes is cut.
+/// Goal: successors that do not answer do not delay a leave. Method: the link between the two nodes is cut.
 #[test]
 fn a_node_leaves_without_a_successor_if_none_answers() {
-    for rules in [Rules::default(), Rules::without(Rule::PlacesAreTaken)] {
-        let mut cluster = cluster_with(Options { seed_nodes: 3, sabotage: rules, ..Options::seeded(5) }, 3);
-        let ids = start_many(&mut cluster, 30);
-        cluster.set_version("2");
-        cluster.add_node("d");
-        converge_to(&mut cluster, RECOVERY, &ids);
-        cluster.cut(B, D);
-        let from = cluster.now();
-        leave(&mut cluster, B);
-        assert!(cluster.now().since(from) < secs(3));
-        cluster.heal();
-        cluster.run_for(secs(40));
-        converge_to(&mut cluster, RECOVERY, &ids);
-        assert_no_overlap(&cluster);
-    }
+    let mut cluster = cluster_with(Options { seed_nodes: 3, ..Options::seeded(5) }, 3);
+    let ids = start_many(&mut cluster, 30);
+    cluster.set_version("2");
+    cluster.add_node("d");
+    converge_to(&mut cluster, RECOVERY, &ids);
+    cluster.cut(B, D);
+    let from = cluster.now();
+    leave(&mut cluster, B);
+    assert!(cluster.now().since(from) < secs(3));
+    cluster.heal();
+    cluster.run_for(secs(40));
+    converge_to(&mut cluster, RECOVERY, &ids);
+    assert_no_overlap(&cluster);
 }

@@ -214,12 +214,12 @@ impl Check {
     ///
     /// Under a CPU limit that would happen in every period. So further short delays only do not count, as long as the evidence is no older
     /// than in any other check.
-    pub(crate) fn tick(&mut self, now: Time, rules: Rules) {
+    pub(crate) fn tick(&mut self, now: Time) {
         let delay = now.since(self.next);
         let is_throttled = self.has_restarted && delay <= THROTTLED_MAX && now.since(self.began) < self.duration_max;
         if delay <= self.timeout() {
             self.ticks += 1;
-        } else if is_throttled && rules.obeys(Rule::ThrottledChecksContinue) {
+        } else if is_throttled {
             // An answer may be waiting unread, so the member gets one more probe.
             self.ticks = self.ticks.min(PROBES - 1);
         } else {
@@ -330,7 +330,7 @@ mod tests {
         check.choose_witnesses(vec![member(2), member(3), member(4)], |_| true);
         sign(&mut check);
         for _ in 0..ticks {
-            check.tick(check.next, Rules::default());
+            check.tick(check.next);
         }
         check
     }
@@ -388,10 +388,10 @@ mod tests {
     #[test]
     fn a_check_restarts_after_this_process_was_delayed() {
         let mut check = check(|check| check.refused(Time::ZERO), 3);
-        check.tick(check.next + Duration::from_millis(41), Rules::default());
+        check.tick(check.next + Duration::from_millis(41));
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Open);
         for _ in 0..4 {
-            check.tick(check.next, Rules::default());
+            check.tick(check.next);
         }
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Crashed);
     }
@@ -402,10 +402,10 @@ mod tests {
         for witness in 2..=4 {
             check.witnessed(member(witness), true);
         }
-        check.tick(check.next + Duration::from_millis(41), Rules::default());
+        check.tick(check.next + Duration::from_millis(41));
         assert_eq!(check.silent_witnesses().len(), 3);
         for _ in 0..4 {
-            check.tick(check.next, Rules::default());
+            check.tick(check.next);
         }
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
     }
@@ -453,7 +453,7 @@ mod tests {
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Unclear, "no member has asked");
         check.add_asker((member(9), 7));
         assert_eq!(check.conclusion(false, true, Rules::default()), Conclusion::Open);
-        check.tick(check.next, Rules::default());
+        check.tick(check.next);
         check.answered();
         assert_eq!(check.observation(Rules::default()), Some(false));
         assert_eq!(check.take_askers(), [(member(9), 7)]);
@@ -478,7 +478,7 @@ mod tests {
         }
         assert!(!check.closed());
         for _ in 0..4 {
-            check.tick(check.next, Rules::default());
+            check.tick(check.next);
         }
         assert_eq!(check.conclusion(true, true, Rules::default()), Conclusion::Alive, "the port still accepts");
     }

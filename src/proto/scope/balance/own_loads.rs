@@ -211,11 +211,11 @@ impl OwnLoads {
         for child in &self.report.heaviest {
             let key = ChildKey::new(child.id.clone());
             // Its move may wait for minutes, as for the tasks of an actor. Others must not be handed over in its stead.
-            if destination(cx, owners, &key).is_some() && cx.obeys(Rule::MovedChildrenStopCounting) {
+            if destination(cx, owners, &key).is_some() {
                 high -= child.load;
                 continue;
             }
-            let is_young = age_of_run(cx.now(), owners, &key) < YOUNG_FOR && cx.obeys(Rule::YoungRisesAreDoubted);
+            let is_young = age_of_run(cx.now(), owners, &key) < YOUNG_FOR;
             let load = match self.arrivals.get(&key) {
                 Some(arrival) if is_young => child.load.min(arrival.expected(self.mean)),
                 None if is_young && lacks_old_loads => 0.0,

@@ -52,7 +52,7 @@ impl<'a> Balancer<'a> {
             && preferences.has_room(Mover::Balancer, key)
             && self.table.is_owner(key)
             && self.placement.trial(key).is_none()
-            && (!is_bound || cx.lacks(Rule::BoundChildrenAreNotBalanced))
+            && !is_bound
             && (!is_resting || cx.lacks(Rule::MovedChildrenRest))
     }
 
@@ -60,8 +60,7 @@ impl<'a> Balancer<'a> {
     fn is_calm(&self, cx: &Context) -> bool {
         let is_changing =
             |member: &Member| !member.record.settled || member.lacks_place || member.is_leaving() && !member.is_drained;
-        let is_calm = cx.now() >= self.state.calm_from && !self.roster.iter().any(|(_, member)| is_changing(member));
-        is_calm || cx.lacks(Rule::BalanceWaitsForCalm)
+        cx.now() >= self.state.calm_from && !self.roster.iter().any(|(_, member)| is_changing(member))
     }
 
     /// Returns the members with which this node compares itself, and the result.

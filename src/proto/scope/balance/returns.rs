@@ -56,7 +56,7 @@ impl Balancer<'_> {
     pub(super) fn yield_to_new_places(&mut self, cx: &mut Context) {
         let newcomers = self.state.places.update(cx.now(), self.roster);
         let mut ends = Vec::new();
-        if !newcomers.is_empty() && cx.obeys(Rule::NewPlacesEndBalancing) {
+        if !newcomers.is_empty() {
             let owners = self.placement.owners(self.table, self.roster);
             let mut groups = OrdMap::new();
             let would_go = |key: &&ChildKey| {

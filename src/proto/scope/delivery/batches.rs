@@ -6,7 +6,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};
-use crate::proto::{Dot, Identity, InstanceId, Rule, Wakeup};
+use crate::proto::{Dot, Identity, InstanceId, Wakeup};
 
 /// The largest size of a record without its id, kind and payload.
 const RECORD_BYTES: usize = 112;
@@ -103,9 +103,6 @@ impl Delivery<'_> {
     pub(crate) fn retry_batch(&mut self, cx: &mut Context, last: Dot) {
         let Some(batch) = self.state.batches.take(last) else { return };
         // The children of a lost batch would otherwise start only after the next exchange.
-        if cx.lacks(Rule::LostBatchesAreResent) {
-            return;
-        }
         for (key, dot) in batch.versions {
             if self.table.holds(&key, dot) && !self.state.is_sending(&key) {
                 cx.count().directs_retried += 1;

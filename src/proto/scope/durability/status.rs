@@ -312,7 +312,7 @@ impl Durability<'_> {
     /// Publishes whether loads and saves work, and updates the status. It emits an event only if the status is of another variant than
     /// before, or names the cause of what was reported as a timeout.
     pub(super) fn report_status(&mut self, cx: &mut Context) {
-        let is_failing = self.store.saves.health.failing().is_some() || self.runner.is_unfit_for_store();
+        let is_failing = self.store.saves.health.failing().is_some() || self.runner.fitness.is_unfit_for_store();
         self.roster.change_store(cx, self.table, |store| store.is_failing = is_failing);
 
         let new = self.current_status(cx);

@@ -106,9 +106,7 @@ impl Evidence<'_> {
         let steady_for = STEADY_FOR.nth(downs.saturating_sub(SERIES_MIN));
         let end = flapping.steady_since + steady_for;
         // By then it has taken its share. As a reserve it would move those children away and back, which is what a reserve should avoid.
-        let is_too_late = !flapping.is_on()
-            && flapping.steady_for(cx.now()) > BEGINS_WITHIN
-            && cx.obeys(Rule::LateDownsMakeNoReserve);
+        let is_too_late = !flapping.is_on() && flapping.steady_for(cx.now()) > BEGINS_WITHIN;
         let is_flapping = is_enabled && downs >= SERIES_MIN && cx.now() < end && !is_too_late && !is_needed;
         let until = is_flapping.then_some(end);
         let before = std::mem::replace(&mut flapping.until, until);

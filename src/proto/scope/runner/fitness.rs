@@ -13,16 +13,24 @@
 //! | `takeovers` | decides whether this node takes a child that it owns |
 //! | `store_failures` | blames this node if only its loads and saves fail |
 //! | `declines` | tells the other members which children this node does not take |
+//!
+//! [`Fitness`] starts and stops nothing. Where a run has to end or a round has to be given up, it returns that, and `declining.rs` does it.
 
 use std::sync::Arc;
 
-use super::{Kinds, Runner, RunnerState};
+use super::Claims;
+use super::claims::DelayedClaims;
+use super::permission::prepare::Preparations;
 use crate::proto::Time;
 use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, HostBlame};
+use crate::proto::scope::placement::{Owners, Placement};
 use crate::proto::scope::roster::Roster;
-use crate::proto::scope::table::Local;
+use crate::proto::scope::stops::StopsState;
+use crate::proto::scope::store_client::StoreState;
+use crate::proto::scope::table::{Local, Table};
+use crate::proto::scope::waiters::Waiters;
 use crate::spec::Kind;
 
 mod declines;
@@ -35,14 +43,16 @@ mod store_failures;
 mod takeovers;
 mod witnesses;
 
+pub(super) use failures::Judgement;
 use record::{Blame, Cause, Record, Tests, WORKS_AFTER};
 use store_failures::StoreFitness;
+pub(super) use store_failures::Unfit;
 #[cfg(test)]
 pub(super) use takeovers::TRIED_MAX;
 
 /// The evidence about each kind on this node.
 #[derive(Debug, Default)]
-pub(super) struct Fitness {
+pub(crate) struct FitnessState {
     kinds: OrdMap<Kind, Record>,
     store: StoreFitness,
     /// The on-demand children that this node has declined because of their saved state, with the time of that.
@@ -55,6 +65,31 @@ pub(super) struct Fitness {
     has_timer: bool,
 }
 
+/// [`FitnessState`] with the parts that it uses. It declines children that have no run here, and takes them back.
+pub(crate) struct Fitness<'a> {
+    pub(super) state: &'a mut FitnessState,
+    pub(super) preparations: &'a Preparations,
+    pub(super) delayed_claims: &'a mut DelayedClaims,
+    pub(super) stops: &'a StopsState,
+    pub(super) table: &'a mut Table,
+    pub(super) roster: &'a Roster,
+    pub(super) placement: &'a mut Placement,
+    pub(super) store: Option<&'a mut StoreState>,
+    pub(super) waiters: &'a mut Waiters,
+}
+
+/// This node has just been blamed for a kind. The runner has to give up the rounds for its children, so that those stay where they run.
+#[derive(Debug)]
+#[must_use]
+pub(super) struct Blamed {
+    pub(super) kind: Kind,
+}
+
+/// The runner has to end a run whose code is not running, and decline its child with this error.
+#[derive(Debug)]
+#[must_use]
+pub(super) struct Decline(pub(super) Arc<str>);
+
 /// What to do with an idle child that this node owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Course {
@@ -66,42 +101,41 @@ enum Course {
     Decline(Arc<str>),
 }
 
-impl RunnerState {
+impl FitnessState {
     /// Whether this node may own children that it leaves on other members for now.
-    pub(crate) fn has_deferred(&self, roster: &Roster) -> bool {
-        roster.has_staged_leave() || self.fitness.has_deferred || self.fitness.store.has_deferred
+    pub(super) fn has_deferred(&self) -> bool {
+        self.has_deferred || self.store.has_deferred
     }
 
     /// The number of kinds that this node can't run although other members can.
     pub(crate) fn broken_kinds_len(&self) -> usize {
-        self.fitness.kinds.values().filter(|record| record.blame.is_some()).count()
+        self.kinds.values().filter(|record| record.blame.is_some()).count()
     }
 
     /// Returns what this node has concluded from the failed runs of a kind.
     pub(crate) fn host_blame(&self, kind: &Kind) -> HostBlame {
-        self.fitness.kinds.get(kind).map_or(HostBlame::None, Record::host_blame)
+        self.kinds.get(kind).map_or(HostBlame::None, Record::host_blame)
     }
 
     /// Whether a kind has worked here while this node's version was being deployed.
     pub(crate) fn has_proven(&self, kind: &Kind) -> bool {
-        self.fitness.proven.contains(kind)
+        self.proven.contains(kind)
     }
 
     /// Returns whether either has changed for any kind since the last call.
     pub(crate) fn take_blame_change(&mut self) -> bool {
-        std::mem::take(&mut self.fitness.has_blame_changed)
+        std::mem::take(&mut self.has_blame_changed)
     }
 
     /// Whether this node may yet take a child back to test whether it has recovered, given that nothing has changed since `calm_since`.
     pub(crate) fn has_pending_test(&self, calm_since: Time) -> bool {
         // A child is fit for a test only when it has worked for a while, so an earlier search that found none says nothing.
         let has_none = |tests: &Tests| tests.lacks_subject && tests.last >= calm_since + WORKS_AFTER;
-        self.fitness.kinds.values().any(|record| record.needs_tests() && !has_none(&record.tests))
+        self.kinds.values().any(|record| record.needs_tests() && !has_none(&record.tests))
     }
-}
 
-impl Fitness {
-    fn has_started(&self, kind: &Kind) -> bool {
+    /// Whether `init` has returned for a child of a kind on this node, which has not been blamed for the kind since.
+    pub(super) fn has_started(&self, kind: &Kind) -> bool {
         self.kinds.get(kind).is_some_and(|record| record.has_started)
     }
 
@@ -127,29 +161,33 @@ impl Fitness {
     }
 }
 
-impl Runner<'_> {
+impl Fitness<'_> {
+    fn claims(&mut self) -> Claims<'_> {
+        Claims { delayed: self.delayed_claims, stops: self.stops, table: self.table, waiters: self.waiters }
+    }
+
+    fn owners(&self) -> Owners<'_> {
+        self.placement.owners(self.table, self.roster)
+    }
+
+    fn place(&mut self, key: &ChildKey) {
+        self.placement.place(self.table, self.roster, key);
+    }
+
     /// Blames this node for a kind. It takes no more children of that kind, but those that run here stay.
-    fn blame_host(&mut self, cx: &mut Context, kind: &Kind, blame: Blame) {
-        let record = self.state.fitness.of(kind);
+    fn blame_host(&mut self, cx: &mut Context, kind: &Kind, blame: Blame) -> Blamed {
+        let record = self.state.of(kind);
         record.has_started = false;
         record.tried = Vec::new();
-        self.state.fitness.set_blame(kind, Some(blame));
-        // Children that have not been stopped for this node yet stay where they run.
-        for key in self.table.waiting() {
-            if self.table.record(&key).is_some_and(|record| record.value.spec.kind == *kind) {
-                self.stop_waiting(cx, &key);
-                self.table.mark(&key);
-            }
-        }
-        self.kinds().set_review_timer(cx);
+        self.state.set_blame(kind, Some(blame));
+        self.set_review_timer(cx);
+        Blamed { kind: kind.clone() }
     }
-}
 
-impl Kinds<'_> {
     /// Ends all blame on this node for a kind, and takes its children again. Unless one `has_started`, only a few are taken at first.
     fn restore(&mut self, cx: &mut Context, kind: &Kind, has_started: bool) {
-        self.state.fitness.set_blame(kind, None);
-        let declined = self.state.fitness.of(kind).reset(has_started);
+        self.state.set_blame(kind, None);
+        let declined = self.state.of(kind).reset(has_started);
         for key in &declined {
             self.withdraw_decline(cx, key);
         }
@@ -158,7 +196,7 @@ impl Kinds<'_> {
 
     /// Has the children of a kind looked at again that this node has left on other members.
     fn take_deferred(&mut self, kind: &Kind) {
-        let fitness = &mut self.state.fitness;
+        let fitness = &mut *self.state;
         if fitness.has_deferred {
             fitness.has_deferred = fitness.kinds.values().any(Record::may_defer);
             self.mark_deferred(|other| other == kind);

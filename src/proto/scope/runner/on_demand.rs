@@ -11,7 +11,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;
 use crate::proto::scope::table::{Phase, PublishedWait, Run};
-use crate::proto::{Epoch, Loss, Rule};
+use crate::proto::{Epoch, Loss};
 use crate::spec::Kind;
 use crate::status::reasons::StopReason;
 
@@ -30,7 +30,7 @@ impl Runner<'_> {
         self.stops.note_idle_stop(run);
         cx.count().stops_idle += 1;
         // A leaving node keeps the record, and still owns it if all members leave. Calls that the run has served must not wake it again.
-        if cx.is_draining() && cx.obeys(Rule::ServedCallsWakeNoActor) {
+        if cx.is_draining() {
             self.waiters.note_served(key);
         }
         self.stop_to_save(cx, key, StopReason::Idle);
@@ -100,7 +100,7 @@ impl Runner<'_> {
             has_admitted = true;
         }
         // The timer for the next search may be half a second away, if it was set while all children were busy.
-        if has_admitted && cx.obeys(Rule::AdmissionsSeekRoom) {
+        if has_admitted {
             self.stops().make_room(cx, kind);
         }
     }

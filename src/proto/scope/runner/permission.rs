@@ -8,7 +8,7 @@
 
 mod answering;
 pub(super) mod ask_queue;
-mod asking;
+pub(super) mod asking;
 pub(super) mod backlogs;
 pub(super) mod late_answers;
 pub(super) mod prepare;

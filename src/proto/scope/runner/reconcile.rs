@@ -7,6 +7,7 @@
 //! Events that are not such a change act directly: an Ask or an answer (`permission`), the end of a run (`supervision`), and the timers of
 //! restarts and stops (`restarts`, `stopping`).
 
+use super::safety::start::Recorded;
 use super::waits::Start;
 use super::{Decisions, Runner};
 use crate::proto::context::Context;
@@ -29,7 +30,7 @@ pub(super) enum Action {
     /// Its round is for an outdated version.
     RestartRound,
     /// It is temporary, and the store lets no other node run it any more. Its new owner would never permit the start.
-    StartRecorded,
+    StartRecorded(Recorded),
     Stop(StopReason),
     /// Its run has the right spec, and continues under this new version.
     Adopt(Dot),
@@ -73,9 +74,10 @@ impl Runner<'_> {
                 }
                 self.begin_round(cx, key, None);
             }
-            Action::StartRecorded => {
-                let silent = self.permissions().take_expired_permission(cx, key);
-                self.start_run(cx, key, silent);
+            Action::StartRecorded(recorded) => {
+                if let Some(permit) = self.permissions().permit_recorded(cx, key, *recorded) {
+                    self.start_run(cx, key, permit);
+                }
             }
             Action::Stop(reason) => self.stop_run(cx, key, reason.clone()),
             Action::Adopt(version) => {
@@ -117,7 +119,7 @@ impl Decisions<'_> {
 
     /// Decides whether the run of a child continues.
     fn decide_on_run(&self, cx: &Context, start: Start<'_>, run: &Run) -> Action {
-        let Start { key, child, record } = start;
+        let Start { key, record, .. } = start;
         let spec = &record.value.spec;
         let is_stopping = run.phase() == Phase::Stopping;
         // A racing call with other arguments is not an update, so a stop keeps waiting for its save.
@@ -130,8 +132,6 @@ impl Decisions<'_> {
             Action::Stop(StopReason::Superseded { by: None })
         } else if is_stopping {
             Action::Wait
-        } else if child.owner() != Some(self.table.me()) && cx.lacks(Rule::StopOnlyWhenAsked) {
-            Action::Stop(StopReason::Superseded { by: None })
         } else if run.version() != record.dot {
             Action::Adopt(record.dot)
         } else {
@@ -148,9 +148,12 @@ impl Decisions<'_> {
 
         let is_current = round.version == record.dot;
         let is_owner = child.owner() == Some(self.table.me());
-        let is_recorded = || is_current && self.may_be_runner(key) && !self.table.is_claimed_elsewhere(key);
         match wait {
-            Some(wait) if wait != StartWait::Suspension && !is_owner && is_recorded() => Action::StartRecorded,
+            Some(wait) if wait != StartWait::Suspension && !is_owner => {
+                let recorded =
+                    Recorded::check(self.may_be_runner(key), is_current, self.table.is_claimed_elsewhere(key));
+                recorded.map_or(Action::Yield(wait), Action::StartRecorded)
+            }
             Some(wait) => Action::Yield(wait),
             None if is_current => Action::Wait,
             None => Action::RestartRound,
@@ -189,7 +192,7 @@ impl Decisions<'_> {
                 let start = record.map(|record| Start { key, child, record });
                 start.is_some_and(|start| self.find_wait(cx, start, StartWait::BEFORE_ASKING).is_some())
             }
-            Action::Forget | Action::RestartRound | Action::StartRecorded | Action::Adopt(_) => false,
+            Action::Forget | Action::RestartRound | Action::StartRecorded(_) | Action::Adopt(_) => false,
         }
     }
 }

@@ -5,14 +5,15 @@
 
 use std::time::Duration;
 
-use super::Runner;
 use super::start_reason::reason_after_wait;
+use super::{Runner, expected};
 use crate::proto::base::backoff::Backoff;
 use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::{Phase, StartWait};
 use crate::proto::{Rule, RunId, Wakeup};
+use crate::spec::Spec;
 use crate::status::reasons::StartReason;
 use crate::status::{Event, Outcome};
 
@@ -21,20 +22,19 @@ const RESYNC_RETRY: Duration = Duration::from_millis(100);
 
 impl Runner<'_> {
     /// Restarts a child that has exited: at once while that is rare, otherwise after a backoff.
-    pub(super) fn restart(&mut self, cx: &mut Context, key: &ChildKey, outcome: &Outcome) {
+    pub(super) fn restart(&mut self, cx: &mut Context, key: &ChildKey, spec: &Spec, outcome: &Outcome) {
         // When the run of an actor fails, that says more about the request that it was handling than about this node.
-        let is_actor = self.table.run(key).is_some_and(|run| self.roster.kinds().is_actor(&run.spec().kind));
+        let is_actor = self.roster.kinds().is_actor(&spec.kind);
         let has_failed = outcome.error().is_some() && !is_actor && cx.obeys(Rule::FailingRunsMove);
         let is_declined = if has_failed { self.decline_if_failing(cx, key) } else { self.decline_if_unfit(cx, key) };
         if is_declined {
             return;
         }
-        let Some(run) = self.table.run_mut(key) else { return };
+        let Some(run) = expected(self.table.run_mut(key)) else { return };
         if !has_failed {
             run.end_failures();
         }
-        let window = run.spec().max_restart_window;
-        let max_restarts = run.spec().max_restarts;
+        let window = spec.max_restart_window;
         let started = run.started();
         let history = run.history();
         while history.recent.front().is_some_and(|restart| cx.now().since(*restart) > window) {
@@ -46,7 +46,7 @@ impl Runner<'_> {
         }
 
         // After a backoff, a child gets one try per backoff until a run has outlasted the window.
-        let is_too_often = history.backoffs > 0 || history.recent.len() >= max_restarts as usize;
+        let is_too_often = history.backoffs > 0 || history.recent.len() >= spec.max_restarts as usize;
         // After a rejoin, another member may have taken the child over, so it must not restart before the states are compared.
         if self.sync.is_resyncing() || (is_too_often && cx.obeys(Rule::IntensityIsLimited)) {
             self.back_off(cx, key);
@@ -74,7 +74,7 @@ impl Runner<'_> {
         if self.renews_permission(cx, key) {
             return;
         }
-        let Some(run) = self.table.run_mut(key) else { return };
+        let Some(run) = expected(self.table.run_mut(key)) else { return };
         let has_slot = match run.attempt() {
             Attempt::First => cx.budget().may_take(),
             Attempt::Retry => cx.budget().may_retry(!self.state.ask_queue.is_empty()),
@@ -108,14 +108,14 @@ impl Runner<'_> {
     /// Lets a child wait before its next run, twice as long as the last time. It gives up its room meanwhile.
     pub(super) fn back_off(&mut self, cx: &mut Context, key: &ChildKey) {
         let fraction = cx.fraction();
-        let Some(run) = self.table.run_mut(key) else { return };
+        let Some(run) = expected(self.table.run_mut(key)) else { return };
         let backoffs = &mut run.history().backoffs;
         let doubled = Backoff { min: cx.config().backoff_min, max: cx.config().backoff_max }.nth(*backoffs);
         // A jitter of 25 % keeps children that failed together from restarting together.
         let delay = doubled.mul_f64(0.75 + fraction / 2.0);
         *backoffs = backoffs.saturating_add(1);
         // Retries get only a share of the start slots, so that new children do not wait behind ones that keep failing.
-        run.set_attempt(if cx.lacks(Rule::RetriesYield) { Attempt::First } else { Attempt::Retry });
+        run.set_attempt(Attempt::Retry);
 
         let timer = ScopeTimer::Backoff(key.clone(), run.id());
         cx.count().backoffs += 1;

@@ -1,5 +1,7 @@
 //! Why a run starts, as far as this node can tell from what it has seen of the previous one.
 
+use std::sync::Arc;
+
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::{PreviousRun, RunEnd, Table, has_run};
@@ -29,4 +31,9 @@ pub(super) fn reason_after_wait(table: &Table, roster: &Roster, key: &ChildKey) 
     let wait = table.run(key)?.waiting_start()?;
     let is_outdated = wait.previous.is_some() || wait.reason == StartReason::FirstKnown;
     Some(if is_outdated { start_reason(table, roster, key) } else { wait.reason.clone() })
+}
+
+/// Returns the error of a failed start. A child that returns `Ok` from there has none of its own.
+pub(super) fn start_error(error: Option<&Arc<str>>) -> Arc<str> {
+    error.cloned().unwrap_or_else(|| Arc::from("ended before it had started"))
 }

@@ -3,8 +3,9 @@
 //! The round becomes a run (`start_run`), and the runtime is told to start the run's code (`launch`). A restart in place needs no round,
 //! and only takes the second step.
 
+use super::safety::start::{Grounds, StartPermit};
 use super::start_reason::{reason_after_wait, start_reason};
-use super::{Permissions, Runner};
+use super::{Permissions, Runner, expected};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::{Confirmation, Permission, Phase, PublishedWait, Run, StartWait};
@@ -14,9 +15,10 @@ use crate::status::reasons::StartReason;
 use crate::status::{Event, SilentMember};
 
 impl Runner<'_> {
-    /// Starts a child for which all members have given permission, except the `silent` ones.
-    pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, silent: Vec<InstanceId>) {
-        let Some(record) = self.table.record(key) else { return };
+    /// Turns the round of a child into a run. No run comes to a node in any other way.
+    pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, permit: StartPermit) {
+        let Grounds { until, missing, silent, .. } = permit.into_grounds();
+        let Some(record) = expected(self.table.record(key)) else { return };
         let epoch = Epoch { birth: record.birth, run: record.value.run };
         // A temporary child gets one run. Its node may have crashed or stopped it, so it is the next owner that removes it.
         if record.value.spec.restart == Restart::Temporary && epoch.run > 0 {
@@ -32,17 +34,12 @@ impl Runner<'_> {
         let version = record.dot;
         self.permissions().end_round(cx, key);
         let reason = start_reason(self.table, self.roster, key);
-        let Some(round) = self.table.round_mut(key) else { return };
-        // Without other members there is no answer that could expire, and the permission lasts as long as one would.
-        let until = round.first_expiry().unwrap_or(cx.now() + cx.config().profile.ask_ttl());
+        let Some(round) = expected(self.table.round_mut(key)) else { return };
         // A start that has had to ask again continues as the same run, which may hold room or a lock already.
         let mut run = round.waiting_run.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
         // The run remembers which member has sent its state. If that one is leaving, it waits for the claim of this run.
         run.take_over(round, self.states.source(key), !silent.is_empty());
-        // A recorded temporary child starts without asking again, so more answers may be missing than those of the silent members.
-        let active = cx.membership().active().keys().copied();
-        let missing = active.filter(|member| round.free_until(*member).is_none()).collect();
-        run.confirm(Confirmation { at: cx.now(), last_epoch: epoch, missing });
+        run.confirm(Confirmation { at: cx.now(), last_epoch: epoch, missing: missing.into() });
         self.state.downtimes.begin(run.downtime_mut(), cx.now());
         self.table.set_run(key, run);
 
@@ -69,11 +66,11 @@ impl Runner<'_> {
             return;
         }
 
-        let Some(record) = self.table.record(key) else { return };
+        let Some(record) = expected(self.table.record(key)) else { return };
         let version = record.dot;
         let last = Epoch { birth: record.birth, run: record.value.run };
         let prepared = self.permissions().take_prepared(cx, key, version);
-        let Some(run) = self.table.run_mut(key) else { return };
+        let Some(run) = expected(self.table.run_mut(key)) else { return };
         let waited_for = run.waiting_start().and_then(|wait| match &wait.published {
             Some(PublishedWait::Lock(holder)) => Some(holder.clone()),
             _ => None,
@@ -103,24 +100,23 @@ impl Runner<'_> {
         cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.claims().write_claim(cx, key, ClaimState::Starting);
         if let Some(permission) = &permission {
-            self.permissions().report_unconfirmed(cx, key, &permission.silent);
+            self.permissions().report_unconfirmed(cx, key, epoch, &permission.silent);
         }
     }
 }
 
 impl Permissions<'_> {
     /// Reports a start without the permission of silent members, which may run a duplicate.
-    fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, silent: &[InstanceId]) {
+    fn report_unconfirmed(&self, cx: &mut Context, key: &ChildKey, epoch: Epoch, silent: &[InstanceId]) {
         if silent.is_empty() {
             return;
         }
-        let Some(run) = self.table.run(key) else { return };
         let silent = silent.iter().filter_map(|instance| cx.membership().identity_of(*instance)).map(|member| {
             let name = self.roster.name_of(member.instance).unwrap_or_else(|| member.addr.to_string().into());
             SilentMember { name, addr: member.addr, instance: member.instance }
         });
 
-        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch: run.epoch(), silent: silent.collect() };
+        let event = Event::StartedUnconfirmed { id: key.id().clone(), epoch, silent: silent.collect() };
         cx.count().starts_without_answer += 1;
         cx.event(self.table.scope(), event);
     }

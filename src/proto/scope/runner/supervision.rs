@@ -6,28 +6,25 @@
 
 use std::sync::Arc;
 
-use super::Runner;
+use super::start_reason::start_error;
 use super::store_requests::restarts_after_superseded;
+use super::{Runner, expected};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::delivery::Notice;
+use crate::proto::scope::stops::{Due, Purpose};
 use crate::proto::scope::store_client::Action;
 use crate::proto::scope::table::{Phase, PreviousRun, Run, RunEnd};
 use crate::proto::stats::nanos;
 use crate::proto::transport::state_transfer::Missing;
 use crate::proto::wire::Verdict;
-use crate::proto::{ChildEvent, Epoch, Output, Rule, RunId, Time};
-use crate::spec::{Restart, Shutdown};
+use crate::proto::{ChildEvent, Epoch, Output, Progress, Rule, RunId, Time};
+use crate::spec::{Restart, Shutdown, Spec};
 use crate::status::reasons::StopReason;
 use crate::status::{Event, Outcome};
 
 /// After how many consecutive `Ok` returns a permanent child is reported. Once may be a deliberate restart.
 const RETURNS_REPORTED: u32 = 2;
-
-/// Returns the error of a failed start. A child that returns `Ok` from there has none of its own.
-pub(super) fn start_error(error: Option<&Arc<str>>) -> Arc<str> {
-    error.cloned().unwrap_or_else(|| Arc::from("ended before it had started"))
-}
 
 impl Runner<'_> {
     /// Tells a run to stop now. If it is stopping already, its stop no longer waits for its save. A run whose code is not running, such as
@@ -45,7 +42,7 @@ impl Runner<'_> {
         shutdown: Option<Shutdown>,
     ) {
         self.transfers().note_survivor(cx, key);
-        self.kinds().note_end_of_run(cx.now(), key);
+        self.fitness().note_end_of_run(cx.now(), key);
         let Some(run) = self.table.run(key) else { return };
         let id = run.id();
         match run.phase() {
@@ -67,7 +64,7 @@ impl Runner<'_> {
                 self.stops.unpark_unless_closed(id);
                 // The run's saves were repeated through an outage for the sake of its work, which ends here.
                 if had_work {
-                    self.kinds().update_patience(cx, id);
+                    self.fitness().update_patience(cx, id);
                 }
                 if cx.lacks(Rule::ReleaseAwaitsExit) {
                     self.store_requests().release(cx, key);
@@ -129,7 +126,7 @@ impl Runner<'_> {
             ChildEvent::Load => {
                 let is_queued = self.store_requests().load(cx, key, run);
                 // A run that can't load here has no state to lose, and may go to a member whose store works.
-                if is_queued && self.state.is_unfit_for_store() {
+                if is_queued && self.state.fitness.is_unfit_for_store() {
                     self.review_store(cx);
                 }
             }
@@ -142,13 +139,13 @@ impl Runner<'_> {
                 None => cx.output(Output::Found { run, number, result: Err(crate::error::LoadError::NoStore) }),
             },
             ChildEvent::CheckToken => {
-                let may_fail = self.kinds().is_better_off_elsewhere(run);
+                let may_fail = self.fitness().is_better_off_elsewhere(run);
                 self.store_requests().check_token(cx, key, run, may_fail);
             }
             ChildEvent::HasGrace(period) => self.stops().add_grace(cx, run, period),
             ChildEvent::Work(workload) => {
                 self.stops.set_workload(run, workload);
-                self.kinds().update_patience(cx, run);
+                self.fitness().update_patience(cx, run);
             }
             ChildEvent::WorkEnded => {
                 if let Some(due) = self.stops().end_grace(cx, run) {
@@ -187,7 +184,7 @@ impl Runner<'_> {
     }
 
     fn run_started(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.table.run_mut(key) else { return };
+        let Some(run) = expected(self.table.run_mut(key)) else { return };
         // Even if it was told to stop meanwhile, it has run, so the state that it was given is outdated.
         run.note_up();
         self.states.forget(key);
@@ -204,10 +201,23 @@ impl Runner<'_> {
             run.discount_permit_wait(cx.now());
         }
         cx.event(self.table.scope(), Event::ChildStarted { id: key.id().clone(), epoch });
-        self.stall_if_retried(key, &spec.kind);
+        self.fitness().stall_if_retried(key, &spec.kind);
         self.claims().write_claim(cx, key, ClaimState::Running);
-        self.kinds().note_started(cx, key, &spec.kind);
+        self.fitness().note_started(cx, key, &spec.kind);
         self.table.mark(key);
+    }
+
+    /// Handles what a run reports about an attempt at its work.
+    fn handle_progress(&mut self, cx: &mut Context, key: &ChildKey, progress: Progress) {
+        let Some(run) = self.table.run(key).filter(|run| run.phase() == Phase::Running) else { return };
+        let has_attempt_ended = self.stops.note_progress(run.id(), &progress);
+        if let Some(reason) = self.fitness().judge_progress(cx, key, progress) {
+            self.stop_to_save(cx, key, reason);
+        }
+        // The next attempt may begin at once, so a move that has waited can't wait for the next ask.
+        if has_attempt_ended {
+            self.continue_stop(cx, Due { key: key.clone(), purpose: Purpose::Move(cx.now()) });
+        }
     }
 
     /// Handles a run that could not decode its arguments, or whose saved state is of a version that it can't read.
@@ -216,7 +226,7 @@ impl Runner<'_> {
             None => {}
             Some(Phase::Stopping) => self.end_run(cx, key),
             Some(Phase::Running) => {
-                self.kinds().note_unreadable_state(cx.now(), key);
+                self.fitness().note_unreadable_state(cx.now(), key);
                 self.decline_unreadable(cx, key, error);
             }
             Some(_) => self.decline_unreadable(cx, key, error),
@@ -225,13 +235,14 @@ impl Runner<'_> {
 
     /// Handles the end of a run. With `is_leaving`, it was about to be stopped for the leave of this node, and does not restart.
     fn run_exited(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome, is_leaving: bool) {
-        self.kinds().note_end_of_run(cx.now(), key);
+        self.fitness().note_end_of_run(cx.now(), key);
         let scope = self.table.scope();
-        let Some(run) = self.table.run_mut(key) else { return };
+        let Some(run) = expected(self.table.run_mut(key)) else { return };
         let id = key.id();
         let phase = run.phase();
         let epoch = run.epoch();
-        let restart = run.spec().restart;
+        let spec = run.spec().clone();
+        let restart = spec.restart;
         let is_given_up = run.past().is_some_and(|history| history.is_given_up);
         if let Some(error) = outcome.error() {
             run.history().last_error = Some(error.clone());
@@ -279,25 +290,26 @@ impl Runner<'_> {
         match phase {
             // The first arm that fits decides: a run that was told to stop does not restart in place, unless it was superseded.
             Phase::Stopping if run.is_stopped_as_idle() => self.end_idle(cx, key),
-            Phase::Stopping if is_given_up && !has_finished => self.pass_on_given_up(cx, key),
+            Phase::Stopping if is_given_up && !has_finished => self.pass_on_given_up(cx, key, &spec.kind),
             Phase::Stopping if may_restart && restarts_after_superseded(cx, self.table, key) => self.back_off(cx, key),
             Phase::Stopping if !has_finished => self.end_run(cx, key),
             Phase::Starting if is_leaving && restart != Restart::Temporary => self.end_run(cx, key),
             Phase::Running if is_leaving && !is_done => self.end_run(cx, key),
             Phase::Running if has_failed && !is_done && self.decline_for_older_version(cx, key) => {}
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
-            Phase::Starting | Phase::Running | Phase::Stopping if is_done => self.complete(cx, key, outcome),
-            Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key, &outcome),
+            Phase::Starting | Phase::Running | Phase::Stopping if is_done => {
+                self.complete(cx, key, &spec, epoch, outcome)
+            }
+            Phase::Starting | Phase::Running | Phase::Stopping => self.restart(cx, key, &spec, &outcome),
             Phase::Waiting(_) => debug_assert!(false, "a child that waits has no run"),
         }
     }
 
     /// Removes a child that is done, so that no node starts it again.
-    fn complete(&mut self, cx: &mut Context, key: &ChildKey, outcome: Outcome) {
-        let Some(run) = self.table.run(key) else { return };
+    fn complete(&mut self, cx: &mut Context, key: &ChildKey, spec: &Spec, epoch: Epoch, outcome: Outcome) {
         // After an update, the new spec has not had its run, so the child stays.
-        if self.table.record(key).is_some_and(|record| record.value.spec.is_same(run.spec())) {
-            self.waiters.outcomes().note(key, run.epoch(), outcome.clone());
+        if self.table.record(key).is_some_and(|record| record.value.spec.is_same(spec)) {
+            self.waiters.outcomes().note(key, epoch, outcome.clone());
             let event = Event::ChildCompleted { id: key.id().clone(), outcome };
             self.writer().remove(cx, key, Some(Notice::Event(Box::new(event))));
         }

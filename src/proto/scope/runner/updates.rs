@@ -35,7 +35,7 @@ impl Runner<'_> {
                 self.state.expiry.note_unplaced(&record.value.spec);
             }
             if is_idle && self.sync.is_settled() {
-                self.kinds().withdraw_stale_decline(cx, key, Some(version));
+                self.fitness().withdraw_stale_decline(cx, key, Some(version));
                 self.permissions().drop_prepared_unless_for(cx, key, version);
             }
         }
@@ -59,13 +59,13 @@ impl Runner<'_> {
         match action {
             Action::Forget if was_idle => {
                 self.placement.forget_staying(key);
-                self.kinds().withdraw_stale_decline(cx, key, None);
+                self.fitness().withdraw_stale_decline(cx, key, None);
             }
             Action::Yield(StartWait::Suspension) => {
                 self.transfers().copy_suspended_state(cx, key);
             }
             Action::Yield(_) if was_idle && self.state.unplaced_since.contains(key) => {
-                self.kinds().withdraw_last_decline(cx, key);
+                self.fitness().withdraw_last_decline(cx, key);
             }
             Action::Run => {
                 self.hurry_if_awaited(cx, key);

@@ -4,11 +4,13 @@
 //! start therefore asks again. It keeps its room and its lock meanwhile, or it would have to wait for them once more, and might never have
 //! all at the same time.
 
-use super::{Claims, Decisions, Permissions, Runner};
+use super::permission::asking::tally;
+use super::safety::start::{Recorded, StartPermit};
+use super::{Claims, Decisions, Permissions, Runner, expected};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::{Phase, PublishedWait, Run, StartWait, WaitingStart, has_run};
-use crate::proto::{InstanceId, Rule, Time};
+use crate::proto::{Rule, Time};
 use crate::status::reasons::StartReason;
 
 impl Runner<'_> {
@@ -98,15 +100,16 @@ impl Claims<'_> {
 }
 
 impl Permissions<'_> {
-    /// Takes the expired permission of a temporary child that starts without asking again, and returns the members that were silent then.
-    /// Such a member may still run an earlier version, so the start is as unconfirmed as it was.
-    pub(super) fn take_expired_permission(&mut self, cx: &Context, key: &ChildKey) -> Vec<InstanceId> {
-        let waiting_run = self.table.round_mut(key).and_then(|round| round.waiting_run.as_mut());
-        let expired = waiting_run.and_then(|run| run.waiting_start_mut()?.permission.take());
-        match expired {
+    /// Returns the permit of a temporary child that starts without asking again. The members that were silent when the child got its
+    /// expired permission may still run an earlier version, so the start is as unconfirmed as it was then.
+    pub(super) fn permit_recorded(&mut self, cx: &Context, key: &ChildKey, recorded: Recorded) -> Option<StartPermit> {
+        let round = expected(self.table.round_mut(key))?;
+        let expired = round.waiting_run.as_mut().and_then(|run| run.waiting_start_mut()?.permission.take());
+        let silent = match expired {
             Some(permission) if cx.obeys(Rule::RecordedStartsStayUnconfirmed) => permission.silent,
             _ => Vec::new(),
-        }
+        };
+        Some(recorded.permit(tally(cx, round), silent))
     }
 
     /// Lets the permissions of all waiting starts expire now.

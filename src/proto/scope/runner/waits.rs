@@ -48,7 +48,7 @@ impl<'a> Decisions<'a> {
             // A round that has begun for a call goes on when the call has ended.
             StartWait::Demand => matches!(child.local(), Local::Idle(_)) && self.lacks_demand(cx, key, record),
             StartWait::Decoding => self.state.preparations.is_decoding(key),
-            StartWait::Fitness => self.may_have_deferred(key, spec),
+            StartWait::Fitness => self.state.fitness.may_have_deferred(self.table, key, spec),
             StartWait::Preparation => self.state.preparations.contains(key),
             StartWait::Turn => self.awaits_turn(key),
             StartWait::Permission => self.unpermitting(cx, key).next().is_some(),
@@ -95,7 +95,7 @@ impl Runner<'_> {
     /// what it needs, or queue the start for that.
     fn reach(&mut self, cx: &mut Context, key: &ChildKey, wait: StartWait, arrival: Option<&StartReason>) -> bool {
         let is_held = match wait {
-            StartWait::Fitness => self.kinds().defers_or_declines(cx, key),
+            StartWait::Fitness => self.fitness().defers_or_declines(cx, key),
             StartWait::Preparation => self.permissions().waits_for_preparation(cx, key),
             StartWait::Room => {
                 let is_woken = arrival.is_some_and(|reason| self.decisions().wakes_from_dormancy(cx, key, reason));

@@ -12,7 +12,7 @@ use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Asker, Phase};
-use crate::proto::{InstanceId, Rule, Time};
+use crate::proto::{InstanceId, Time};
 use crate::spec::Kind;
 
 /// How many windows of state may wait for one member. A window takes about 50 ms.
@@ -85,7 +85,7 @@ impl States {
     /// Whether a child of this kind that moves to a member has to keep running for now. If all children stopped at once, the last one
     /// would be down until every state has been sent.
     pub(crate) fn is_link_full(&self, cx: &Context, kind: &Kind, to: InstanceId) -> bool {
-        let is_paced = self.sizes.expected(kind).is_some() && cx.obeys(Rule::StopsArePaced);
+        let is_paced = self.sizes.expected(kind).is_some();
         is_paced && self.routes.get(to).is_some_and(|route| !route.has_room(cx))
     }
 }
@@ -102,9 +102,6 @@ impl Transfers<'_> {
     pub(crate) fn pace_stop(&mut self, cx: &mut Context, key: &ChildKey, is_deferred: bool) {
         let (Some(run), Some(to)) = (self.table.run(key), self.table.owner(key)) else { return };
         let Some(bytes) = self.states.sizes.expected(&run.spec().kind) else { return };
-        if cx.lacks(Rule::StopsArePaced) {
-            return;
-        }
 
         let route = self.states.routes.to(cx, to);
         if is_deferred {

@@ -255,7 +255,7 @@ impl Waits<'_> {
         let is_full = match purpose {
             // Nothing waits for such a stop, so it leaves half of the window to the others.
             Purpose::Unused => window.is_half_full(),
-            _ => window.is_full() && cx.obeys(Rule::SavingStopsArePaced),
+            _ => window.is_full(),
         };
         if is_full {
             return Some(Wait::OtherSaves);

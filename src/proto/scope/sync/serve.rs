@@ -11,7 +11,7 @@ use crate::proto::crdt::replica::{Span, Value};
 use crate::proto::crdt::{Comparison, Desired, Key, Owned, RecordStore, Replica, trie};
 use crate::proto::scope::table::Replicas;
 use crate::proto::wire::{Exchange, FRAME_BYTES_TARGET, Message, Opening, Snap, Turn};
-use crate::proto::{Dot, Identity, InstanceId, Rule, Site, Time};
+use crate::proto::{Dot, Identity, InstanceId, Site, Time};
 
 /// How many pulls a node serves per scope at once. A further peer tries again, or asks another member.
 const SERVED_MAX: usize = 16;
@@ -146,7 +146,7 @@ impl Syncer<'_> {
     ) -> bool {
         let scope = self.table.scope();
         // A node that has missed a death would otherwise detect it only by its own probes.
-        if members != cx.membership().hash() && cx.obeys(Rule::ExchangeTable) {
+        if members != cx.membership().hash() {
             cx.send(from, &Message::Table(cx.membership().table()));
         }
 

@@ -267,9 +267,7 @@ impl Syncer<'_> {
             self.state.queue.clear();
             // A node that replaces a process at its address takes a new identity while it joins. It has no run that a member could have
             // taken over, so its starts must not wait for the pulls that were just dropped.
-            if cx.obeys(Rule::SettlingEndsResync) {
-                self.state.resync.clear();
-            }
+            self.state.resync.clear();
         }
         true
     }

@@ -151,6 +151,11 @@ impl Round {
         Some(until)
     }
 
+    /// Whether a member has not answered Free in this round, or its answer has expired.
+    pub(crate) fn lacks_free(&self, instance: InstanceId, now: Time) -> bool {
+        self.free_until(instance).is_none_or(|until| until <= now)
+    }
+
     /// Returns when the first Free expires.
     pub(crate) fn first_expiry(&self) -> Option<Time> {
         self.frees.iter().map(|(_, until)| *until).min()
@@ -205,6 +210,8 @@ mod tests {
         round.add_free(two, at(4));
         assert_eq!((round.free_until(two), round.frees_len()), (Some(at(5)), 2));
         assert_eq!(round.permitted(at(3)).as_slice(), [two]);
+        assert_eq!([2, 3].map(|secs| round.lacks_free(one, at(secs))), [false, true]);
+        assert!(round.lacks_free(InstanceId::new(3), at(1)));
         assert_eq!((round.expire_frees(at(3)), round.free_until(one)), (1, None));
         round.void_free(two);
         assert_eq!(round.frees_len(), 0);

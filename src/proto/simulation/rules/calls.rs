@@ -192,17 +192,6 @@ subject! {
     /// - Profile: `swarm`
     ClaimsWakeWatchers,
 
-    /// In a large cluster, a node that waits for a child or watches it asks to be sent its claims directly.
-    ///
-    /// Without it: In a large cluster, a wait or a watch hears of a run only by gossip.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/waiters/following.rs` `follow`
-    /// - Test: `sim/tests/rules/cluster/large.rs` `waiters_hear_of_a_run_at_once`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a waiter hears of a run up to a second later
-    WaitersFollowClaims,
-
     /// Before a child is reported as gone to a watcher, the members are asked for its outcome.
     ///
     /// Without it: Outcomes are reported on one node only, and a child that was just started is reported as gone.

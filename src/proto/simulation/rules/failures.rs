@@ -9,31 +9,10 @@ subject! {
     /// Without it: Children stay down on a host that cannot start them, although other hosts could.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/fitness/failures.rs` `decline_if_failing`
+    /// - Code: `src/proto/scope/runner/fitness/failures.rs` `judge_failure`
     /// - Test: `sim/tests/rules/moves/declines.rs` `a_child_that_fails_on_one_node_moves_to_another`
     /// - Profile: `swarm`
     FailingIsDeclined,
-
-    /// A node on which no child of a kind has started yet takes over only a few that run elsewhere.
-    ///
-    /// Without it: A host that cannot start a kind of child interrupts its whole share of that kind when it joins.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/fitness/takeovers.rs` `course`
-    /// - Test: `sim/tests/rules/moves/declines.rs` `few_children_are_taken_over_until_one_is_up`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a host that can start no child briefly interrupts more of them when it joins
-    FewAreTried,
-
-    /// A child that has failed on two nodes stays on the second.
-    ///
-    /// Without it: A child that cannot start anywhere keeps moving through the cluster.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/fitness/failures.rs` `is_childs_fault`
-    /// - Test: `sim/tests/rules/moves/declines.rs` `a_child_that_has_failed_on_two_nodes_stays`
-    /// - Profile: `faulty`
-    TwiceFailedChildStays = TroubleStays,
 
     /// If all nodes have declined a child, those on which it failed to start withdraw their refusal.
     ///
@@ -62,7 +41,7 @@ subject! {
     /// Without it: A singleton fails for ever on a replica with a wrong password, beside replicas that could run it.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/fitness/failures.rs` `decline_if_failing`
+    /// - Code: `src/proto/scope/runner/fitness/failures.rs` `judge_failure`
     /// - Test: `sim/tests/rules/moves/singletons.rs` `the_only_child_of_a_kind_leaves_a_faulty_host`
     /// - Scenario: `sim/regressions/singletons-meet-a-faulty-host.toml`
     /// - Profile: `singletons`
@@ -117,7 +96,7 @@ subject! {
     /// Without it: The actors that a release can't load fail their calls, although an older node could run them.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/fitness/releases.rs` `decline_for_older_version`
+    /// - Code: `src/proto/scope/runner/fitness/releases.rs` `fall_back_to_older_version`
     /// - Test: `sim/tests/rules/moves/singletons.rs` `a_child_whose_state_a_new_version_cannot_read_falls_back`
     /// - Profile: `on-demand`
     /// - Unnoticed in random runs: their children read every saved state
@@ -323,17 +302,6 @@ subject! {
     /// - Profile: `faulty`
     DrainedNodesDoNotFlap,
 
-    /// A node that has been steady for some seconds does not become a reserve when it learns of earlier downs.
-    ///
-    /// Without it: A node that learns of its downs only after it has taken its share moves its children away and back.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/evidence/flapping.rs` `review_flapping`
-    /// - Test: `sim/tests/rules/cluster/evidence.rs` `a_node_that_has_taken_its_share_keeps_it`
-    /// - Scenario: `sim/regressions/node-learns-late-of-its-downs.toml`
-    /// - Profile: `faulty`
-    LateDownsMakeNoReserve,
-
     /// On the only live member, children that are suspected of ending processes wait for a second member.
     ///
     /// Without it: A suspect ends the last process.
@@ -367,17 +335,6 @@ subject! {
     /// - Scenario: `sim/regressions/killer-ends-a-process-that-has-joined.toml`
     /// - Profile: `faulty`
     JoinsProlongLoneWaits,
-
-    /// Until a deploy is ruled out, suspects start together and at once on a process that has started since their first crash.
-    ///
-    /// Without it: A deploy that kills its processes keeps harmless children down for 12 s.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/evidence/trials.rs` `takes_at_once`
-    /// - Test: `sim/tests/rules/cluster/evidence.rs` `suspects_start_at_once_on_a_new_process`
-    /// - Scenario: `sim/regressions/deploy-kills-its-processes.toml`
-    /// - Profile: `faulty`
-    DeploysHoldNoSuspect,
 
     /// A crash that no suspect explains takes back one conviction of each quarantined child, and postpones the first of any other.
     /// After several such crashes, suspects that are not convicted wait only briefly to be tried apart.
@@ -424,14 +381,4 @@ subject! {
     /// - Scenario: `sim/regressions/node-crashes-beside-a-reserve.toml`
     /// - Profile: `faulty`
     CrashesEndReserves,
-
-    /// A down that half of the members share does not count against them.
-    ///
-    /// Without it: A fault of the network or of a zone idles healthy nodes.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/evidence/downs.rs` `attribute_shared`
-    /// - Test: `sim/tests/rules/cluster/evidence.rs` `shared_downs_make_no_reserve`
-    /// - Profile: `faulty`
-    SharedDownsDoNotCount,
 }

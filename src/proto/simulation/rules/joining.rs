@@ -14,17 +14,6 @@ subject! {
     /// - Profile: `swarm`
     SettleByExchange,
 
-    /// A node of a large cluster that has taken a new identity before it settles needs no pulls beyond the one with which it settles.
-    ///
-    /// Without it: On a node that restarts at once at the same address, exclusive children start up to 3 s late.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/sync/settling.rs` `end_settling`
-    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_quick_restart_delays_no_exclusive_child`
-    /// - Scenario: `sim/regressions/node-restarts-at-once-in-a-large-cluster.toml`
-    /// - Profile: `store`
-    SettlingEndsResync,
-
     // Joining the cluster
     // Explained in: mechanisms.md#joining-the-cluster
 
@@ -174,18 +163,4 @@ subject! {
     /// - Profile: `swarm`
     /// - Unnoticed in random runs: they have no outdated member
     OutdatedMembersAreRefused,
-
-    // Exchanges
-    // Explained in: mechanisms.md#exchanges
-
-    /// An exchange carries the member table.
-    ///
-    /// Without it: A node that missed a death detects it only by its own probes.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/sync/serve.rs` `serve_pull`
-    /// - Test: `sim/tests/rules/cluster/membership.rs` `an_exchange_reports_a_missed_death`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a member's own probes find a death that it missed, so members agree later, but within the healing bound
-    ExchangeTable,
 }

@@ -107,17 +107,6 @@ subject! {
     /// - Profile: `swarm`
     RefusalExpires,
 
-    /// Repeated short delays of a node restart its crash check only once.
-    ///
-    /// Without it: A node under a CPU limit confirms no crash, and the failover takes seconds.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/detector/crashes/checks.rs` `tick`
-    /// - Test: `sim/tests/rules/cluster/crashes.rs` `a_throttled_node_confirms_a_crash`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: the crash is still found by its silence
-    ThrottledChecksContinue,
-
     /// After dead witnesses were replaced, a crash is declared only while far more members are alive than dead.
     ///
     /// Without it: Nodes with a broken network replace every witness that could contradict them.
@@ -129,28 +118,6 @@ subject! {
     /// - Unnoticed in random runs: a few nodes with a broken network declare more of the others crashed, ahead of SWIM; this needs a fault,
     ///   and rejoining heals it
     WitnessReplacementNeedsMajority = MostLiveToReplace,
-
-    /// Late answers slow a node down only if they persist and come from more than one member.
-    ///
-    /// Without it: After a member was paused, its next pause takes several times longer to detect.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/membership/probes.rs` `confirmed`
-    /// - Test: `sim/tests/rules/cluster/membership.rs` `a_second_pause_is_noticed_as_fast_as_the_first`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a second pause is detected later, but within the healing bound
-    OneLateMemberIsNoOverload,
-
-    /// A node probes a member that announces far fewer heartbeats than the node itself sends.
-    ///
-    /// Without it: A member that was paused repeatedly slows down its heartbeats, and its next pause is detected later.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/detector/silence.rs` `handle_heartbeat`
-    /// - Test: `sim/tests/rules/cluster/membership.rs` `a_member_that_announces_few_heartbeats_is_probed`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: as without `Rule::OneLateMemberIsNoOverload`
-    HeartbeatsAreExpectedSoon,
 
     /// A silent member is declared down before its suspicion expires only if other members can't reach it either.
     ///

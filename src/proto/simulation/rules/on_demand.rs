@@ -21,22 +21,11 @@ subject! {
     /// version, which replaces the run.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/api/on_demand.rs` `start_on_demand`; `src/proto/scope/runner/permission/answering.rs` `handle_ask`
+    /// - Code: `src/proto/scope/api/on_demand.rs` `start_on_demand`; `src/proto/scope/runner/safety/answer.rs` `respond`
     /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_member_that_has_missed_the_record_does_not_start_the_child_again`
     /// - Scenario: `sim/regressions/on-demand-joiner-misses-a-start.toml`
     /// - Profile: `on-demand`
     UnmergedAsksCount,
-
-    /// A node that is asked for a version sends the one of its own that has replaced it, even if that is large.
-    ///
-    /// Without it: After racing calls with large arguments, the owner gets the winning version only after the caller has waited for 0.4 s.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/answering.rs` `send_other_version`
-    /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_large_version_that_wins_reaches_the_owner`
-    /// - Profile: `on-demand`
-    /// - Unnoticed in random runs: the child starts 0.4 s later
-    LargeWinnersAreSent,
 
     /// A node whose call has waited long sends its version of an on-demand child to the owner, which answers if it has been removed.
     ///
@@ -121,17 +110,6 @@ subject! {
     /// - Test: `sim/tests/rules/calls/on_demand.rs` `a_new_child_waits_for_room`
     /// - Profile: `on-demand`, within a few seeds
     OnDemandIsLimited,
-
-    /// When a waiting child gets room, the search for the next idle child is no longer delayed by earlier searches that found none.
-    ///
-    /// Without it: After a time without idle children, the queue for room waits up to half a second for the next search.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/on_demand.rs` `admit_waiting`
-    /// - Test: `sim/tests/rules/calls/kinds_and_room.rs` `a_queue_for_room_moves_on_after_a_long_wait`
-    /// - Profile: `on-demand`
-    /// - Unnoticed in random runs: a queue for room pauses once more, for up to half a second
-    AdmissionsSeekRoom,
 
     /// A child that backs off does not count towards `on_demand_max`.
     ///
@@ -265,17 +243,6 @@ subject! {
     /// - Profile: `on-demand`
     LateLeavesKeepActorsDormant,
 
-    /// A node keeps the parked actors that belong elsewhere, and its farewell releases them.
-    ///
-    /// Without it: A join or a leave stops every idle actor, and all members hear of each stop.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/stops/dormancy.rs` `keeps_parked`
-    /// - Test: `sim/tests/rules/calls/parked_actors.rs` `a_join_and_a_leave_stop_no_parked_actor`
-    /// - Profile: `on-demand`
-    /// - Unnoticed in random runs: the actors become dormant either way
-    ParkedActorsStay,
-
     /// The calls report the first request for an unused actor that belongs elsewhere, and the actor then moves.
     ///
     /// Without it: An actor in use stays on a node that does not own it, and the end of a leave cuts it off.
@@ -356,17 +323,6 @@ subject! {
     /// - Profile: `on-demand`
     DormantActorsWaitForRoom,
 
-    /// A leaving node forgets which calls have waited for an actor when it stops that as idle.
-    ///
-    /// Without it: While all members leave, an evicted actor starts again without a call, and evicts the next.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/on_demand.rs` `stop_idle`
-    /// - Test: `sim/tests/rules/calls/dormant_actors.rs` `an_evicted_actor_stays_down_in_the_last_leave`
-    /// - Profile: `on-demand`
-    /// - Unnoticed in random runs: the needless runs do no harm, and only one seed in hundreds has an eviction that nothing else explains
-    ServedCallsWakeNoActor,
-
     /// The on-demand children of a kind that no member has had for 10 minutes are removed.
     ///
     /// Without it: The actors of a removed kind are unplaced for ever.
@@ -377,17 +333,6 @@ subject! {
     /// - Profile: `on-demand`
     /// - Unnoticed in random runs: records stay beyond 10 minutes, which is longer than a run
     RemovedKindsAreForgotten,
-
-    /// An actor with `skip_slow_members` starts without the answers of slow members.
-    ///
-    /// Without it: One member that stalls delays first calls on all others.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `skip_slow`
-    /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_slow_member_does_not_delay_an_actor`
-    /// - Profile: `on-demand`
-    /// - Unnoticed in random runs: a start may wait for `confirm_timeout`
-    SlowMembersAreSkipped,
 
     /// Only an actor with that option skips members.
     ///
@@ -405,7 +350,7 @@ subject! {
     /// Without it: A node that the majority has declared down starts an actor that runs there.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/skipping.rs` `is_majority`
+    /// - Code: `src/proto/scope/runner/safety/start.rs` `is_majority`
     /// - Test: `sim/tests/rules/starts/slow_members.rs` `a_minority_skips_nobody`
     /// - Profile: `on-demand`
     /// - Unnoticed in random runs: it needs a first call at the end of a partition that only one side has noticed

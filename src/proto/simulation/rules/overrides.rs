@@ -108,17 +108,6 @@ subject! {
     /// - Profile: `overrides`
     PreferencesAreCompared,
 
-    /// The balancer moves no child that stays, is temporary, waits for its node or was placed by an operator.
-    ///
-    /// Without it: The balancer picks children that will not move.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/balance/relief.rs` `may_move`
-    /// - Test: `sim/tests/rules/moves/balance.rs` `bound_children_are_left_alone`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: the balancer wastes a step on children that stay where they are
-    BoundChildrenAreNotBalanced,
-
     /// The balancer leaves a moved child alone for 10 minutes.
     ///
     /// Without it: A child is passed around while loads change.
@@ -128,39 +117,6 @@ subject! {
     /// - Test: `sim/tests/rules/moves/balance.rs` `a_moved_child_rests`
     /// - Profile: `balance`
     MovedChildrenRest,
-
-    /// The balancer gives no children to a node on which children fail.
-    ///
-    /// Without it: Healthy children are moved to a node on which they fail.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/balance.rs` `take_turn`
-    /// - Test: `sim/tests/rules/moves/balance.rs` `a_failing_node_attracts_no_child`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: a child fails a few times on that node, which then passes it on
-    FailingNodesAttractNone,
-
-    /// The balancer moves nothing while members change.
-    ///
-    /// Without it: Children are balanced in the middle of a deploy.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/balance/relief.rs` `is_calm`
-    /// - Test: `sim/tests/rules/moves/balance.rs` `nothing_is_balanced_while_members_change`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: a child may move once more during a deploy
-    BalanceWaitsForCalm,
-
-    /// A node hands children over only when it has been too busy for 4 minutes without a break.
-    ///
-    /// Without it: Periodic work is interrupted by moves that come too late to help.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/placement/balancing.rs` `update`
-    /// - Test: `sim/tests/rules/moves/changing_loads.rs` `periodic_work_is_not_chased`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: needless moves violate no invariant
-    BalanceIsPatient,
 
     /// A moved child counts with its old load until it has shown that, and a node takes no more while a fifth of its share has not shown.
     ///
@@ -172,39 +128,6 @@ subject! {
     /// - Profile: `balance`
     MovesMustShow,
 
-    /// A child stops counting on its node as soon as it belongs elsewhere.
-    ///
-    /// Without it: While a slow move is under way, the node hands over more children than it has to.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/balance/own_loads.rs` `count_reported`
-    /// - Test: `sim/tests/rules/moves/changing_loads.rs` `a_slow_move_counts_once`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: needless moves violate no invariant
-    MovedChildrenStopCounting,
-
-    /// For 8 minutes after a move or a takeover, no more than its old load lets a child make its node too busy.
-    ///
-    /// Without it: Children that catch up after a start are moved again, and catch up again.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/balance/own_loads.rs` `count_reported`
-    /// - Test: `sim/tests/rules/moves/changing_loads.rs` `a_deploy_moves_children_that_catch_up_once`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: needless moves violate no invariant
-    YoungRisesAreDoubted,
-
-    /// A node that starts soon after a crash takes no children for 8 minutes.
-    ///
-    /// Without it: It attracts children while its own warm up, and is too busy afterwards.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/balance.rs` `begin`
-    /// - Test: `sim/tests/rules/moves/changing_loads.rs` `a_node_that_has_crashed_may_warm_up`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: needless moves violate no invariant
-    RestartedNodesAreDoubted,
-
     /// A node gives back the children whose loads do not show on it, and then takes none for a growing time.
     ///
     /// Without it: A node on which children hang gains a few more each hour.
@@ -215,50 +138,6 @@ subject! {
     /// - Profile: `balance`
     /// - Unnoticed in random runs: a run is shorter than an hour
     FailedMovesAreUndone,
-
-    /// Only a partner that is idler by a factor of 1.2 is expected to make room for a heavy child.
-    ///
-    /// Without it: Equally busy nodes pass heavy children around for ever.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/placement/balancing.rs` `plan`
-    /// - Test: `sim/tests/rules/moves/balance.rs` `equally_busy_nodes_keep_their_children`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: needless moves violate no invariant
-    OnlyIdlerNodesMakeRoom,
-
-    /// A node offers room for a heavy child only as far as its own children are light, or would fit on a partner.
-    ///
-    /// Without it: Nodes that can't be balanced any better take turns at being too busy, and move a child every 4 minutes for ever.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/placement/balancing.rs` `spare_load`
-    /// - Test: `sim/tests/rules/moves/balance.rs` `a_child_that_is_left_over_stays`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: their loads are seldom alike, and `rests` sees only a move in the last 25 s
-    OnlyChildrenThatFitMakeRoom,
-
-    /// A preference of the balancer ends when the child would go to a new place without it.
-    ///
-    /// Without it: Nodes that are added get none of the children that were ever balanced.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/balance/returns.rs` `yield_to_new_places`
-    /// - Test: `sim/tests/rules/moves/balance.rs` `a_new_node_gets_its_share_of_balanced_children`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: the balancer fills the new node later
-    NewPlacesEndBalancing,
-
-    /// Members that balance tell each other which places are vacant.
-    ///
-    /// Without it: A node that has started during the restart of another takes that for a new place, and undoes the balance.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/balance.rs` `handle`
-    /// - Test: `sim/tests/rules/moves/balance.rs` `overlapping_restarts_keep_the_balance`
-    /// - Profile: `balance`
-    /// - Unnoticed in random runs: needless moves violate no invariant
-    VacantPlacesAreTold,
 
     /// A moved child that waits for its node prefers the name of that node, and not its place.
     ///

@@ -373,17 +373,6 @@ subject! {
     /// - Profile: `swarm`
     AppliedInTurn,
 
-    /// The starts of an unacknowledged batch are sent again one by one.
-    ///
-    /// Without it: The children in a lost batch (*parcel*) start only after the next exchange.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/delivery/batches.rs` `retry_batch`
-    /// - Test: `sim/tests/rules/replication/sets.rs` `a_lost_batch_of_starts_is_resent`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: children of a set whose records were lost start after the next exchange
-    LostBatchesAreResent = ParcelsAreRepeated,
-
     // Claims and member records
     // Explained in: mechanisms.md#claims-and-member-records
 

@@ -19,7 +19,7 @@ subject! {
     /// Without it: A draining runner is not asked, and the child runs twice.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/sending.rs` `choose_targets`
+    /// - Code: `src/proto/scope/runner/safety/start.rs` `may_start`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `every_member_is_asked_even_one_that_drains`
     /// - Profile: `swarm`, within a few seeds
     AskAll,
@@ -29,7 +29,7 @@ subject! {
     /// Without it: A lost Ask counts as permission.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/asking.rs` `check_answers`
+    /// - Code: `src/proto/scope/runner/safety/start.rs` `may_start`
     /// - Test: `sim/tests/rules/replication/bookkeeping.rs` `only_answers_count`
     /// - Profile: `swarm`, within a few seeds
     OnlyAnswersCount,
@@ -39,21 +39,10 @@ subject! {
     /// Without it: The child starts while its previous run is still stopping.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/answering.rs` `yield_run`
+    /// - Code: `src/proto/scope/runner/safety/answer.rs` `verdict`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `free_is_sent_only_when_the_child_has_stopped`
     /// - Profile: `swarm`, within a few seeds
     FreeOnlyWhenStopped,
-
-    /// A node stops a child only when the owner asks, not when it sees that it is no longer the owner.
-    ///
-    /// Without it: The runner stops too early, and the child runs nowhere for a while.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/reconcile.rs` `decide_on_run`
-    /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_runner_stops_only_when_it_is_asked`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a child that moves stops before its successor may start, so it is down for longer
-    StopOnlyWhenAsked,
 
     /// Answers summarise the sender's members, and a Free counts only once the asker knows them.
     ///
@@ -148,22 +137,11 @@ subject! {
     /// epochs decrease.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/permission/answering.rs` `has_uncounted_runs`
+    /// - Code: `src/proto/scope/runner/safety/answer.rs` `respond`; `src/proto/scope/runner/permission/answering.rs` `untold`
     /// - Test: `sim/tests/rules/replication/desired_state.rs` `an_answer_waits_until_it_can_carry_the_run_number`
     /// - Scenario: `sim/regressions/concurrent-version-is-too-large-for-its-ask.toml`
     /// - Profile: `swarm`
     AnswersAwaitRunNumbers,
-
-    /// Asks are not relayed to a member that is answering other requests.
-    ///
-    /// Without it: Members that are busy with a batch of starts receive every Ask three times, and the batch takes minutes.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/sending.rs` `send_asks`
-    /// - Test: `sim/tests/rules/cluster/overload.rs` `a_batch_starts_although_members_are_busy`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a batch of starts takes longer under CPU contention
-    BusyAreAskedOnce,
 
     /// An Ask is not repeated while late answers show that it still waits in the queue of a leaving member.
     ///
@@ -234,29 +212,6 @@ subject! {
     /// - Profile: `swarm`
     DependenciesGoFirst,
 
-    /// Starts after a backoff leave most start slots to first attempts.
-    ///
-    /// Without it: A new child waits behind children that fail repeatedly.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/restarts.rs` `back_off`
-    /// - Test: `sim/tests/rules/starts/start_budget.rs` `retries_leave_slots_to_first_attempts`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a new child waits longer for a start slot
-    RetriesYield,
-
-    /// Under overload, fewer start rounds run at once, and they retry less often the more there are.
-    ///
-    /// Without it: An overloaded node that should take over hundreds of children sends Asks faster than it reads the answers, and starts
-    /// few of them.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/ask_queue.rs` `asking_max`, `overload_pause`
-    /// - Test: `sim/tests/rules/cluster/overload.rs` `a_busy_node_gets_its_children_back`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: a batch of moves takes longer under CPU contention
-    LatenessThinsAsks,
-
     /// A gossiped claim never blocks a start.
     ///
     /// Without it: If the release of a claim is lost, the child never starts.
@@ -295,7 +250,7 @@ subject! {
     /// Without it: After a partition, both runs continue, or one side tries to start the child forever.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/duplicates.rs` `challenge`
+    /// - Code: `src/proto/scope/runner/safety/duplicate.rs` `resolve`; `src/proto/scope/runner/duplicates.rs` `challenge`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `the_owner_asks_others_that_have_its_child_to_stop`
     /// - Profile: `swarm`
     /// - Covered by: `Rule::YieldToLaterRun`, because the earlier of two runs yields as soon as its node learns of the other
@@ -306,7 +261,7 @@ subject! {
     /// Without it: After a partition, the run with the lower epoch may survive.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/duplicates.rs` `resolve_duplicate`
+    /// - Code: `src/proto/scope/runner/safety/duplicate.rs` `resolve`
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_run_yields_to_a_later_one`
     /// - Profile: `swarm`
     /// - Covered by: `Rule::Challenge`, because the owner asks any other node that runs its child to stop it
@@ -343,16 +298,6 @@ subject! {
     /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_staying_child_never_yields`
     /// - Profile: `swarm`
     StayingStays,
-
-    /// A child may be prepared on its new node before the old one is asked to stop.
-    ///
-    /// Without it: A moving child is down during its `init`, although that `init` may overlap the old run.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/prepare.rs` `waits_for_preparation`
-    /// - Test: `sim/tests/rules/starts/start_permission.rs` `a_slow_init_runs_first`
-    /// - Profile: `swarm`
-    InitFirst,
 
     /// A child that has completed is never started again.
     ///
@@ -414,17 +359,4 @@ subject! {
     /// - Scenario: `sim/regressions/pause-during-a-leave.toml`
     /// - Profile: `swarm`
     PausedChildrenAreNotStuck,
-
-    // Unreadable arguments
-    // Explained in: mechanisms.md#unreadable-arguments
-
-    /// A node asks to take over a child only if it can decode the child's arguments.
-    ///
-    /// Without it: During a deployment, children are stopped for nodes that cannot run them, and then restart on their old nodes.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/prepare.rs` `waits_for_preparation`
-    /// - Test: `sim/tests/rules/starts/argument_decoding.rs` `arguments_are_read_before_a_child_is_stopped`
-    /// - Profile: `swarm`
-    ReadBeforeAsked,
 }

@@ -126,28 +126,6 @@ subject! {
     /// - Profile: `swarm`
     ProgressResetsStateTimeout,
 
-    /// Children are stopped for a move only as fast as their states can be sent.
-    ///
-    /// Without it: The last child is down until all states have been sent.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/state/pacing.rs` `is_link_full`
-    /// - Test: `sim/tests/rules/moves/state_transfer.rs` `each_child_is_down_only_briefly`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: children that move are down for longer
-    StopsArePaced,
-
-    /// A member that sends states is asked for only a few running children at a time.
-    ///
-    /// Without it: The owner sends ten Asks a second for every child that is waiting for the link.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/runner/permission/ask_queue.rs` `park_round`
-    /// - Test: `sim/tests/rules/moves/state_transfer.rs` `children_that_wait_for_the_link_are_not_asked_for`
-    /// - Profile: `swarm`
-    /// - Unnoticed in random runs: more start permission requests are sent
-    AsksArePaced,
-
     /// A leaving node stays until the next runs have the states that it holds.
     ///
     /// Without it: A node exits while states are still in flight.

@@ -78,7 +78,7 @@ subject! {
     /// Without it: If the store records the node late, a start beside a silent member is not reported as `StartedUnconfirmed`.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/waiting_start.rs` `take_expired_permission`
+    /// - Code: `src/proto/scope/runner/waiting_start.rs` `permit_recorded`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_recorded_start_reports_the_silent_members`
     /// - Scenario: `sim/regressions/temporary-start-waits-into-a-leave.toml`
     /// - Profile: `store`
@@ -292,7 +292,7 @@ subject! {
     /// Without it: A former owner waits for ever for the lock of a child that runs elsewhere.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/duplicates.rs` `resolve_duplicate`
+    /// - Code: `src/proto/scope/runner/safety/duplicate.rs` `waits_in_vain`
     /// - Test: `sim/tests/rules/store/locks.rs` `only_the_owner_waits_for_a_held_lock`
     /// - Scenario: `sim/regressions/lock-is-awaited-beside-a-failing-owner.toml`
     /// - Profile: `store`
@@ -518,18 +518,6 @@ subject! {
     /// - Profile: `store`, within a few seeds
     /// - Part of: P1 and F1 in `docs/internals/store.md`
     MovesAwaitStore,
-
-    /// Only a few runs that may save are stopped at a time.
-    ///
-    /// Without it: Thousands of children are down while their saves are queued.
-    ///
-    /// - Protects: speed
-    /// - Code: `src/proto/scope/stops/waits.rs` `wait_for_turn`
-    /// - Test: `sim/tests/rules/store/half_working.rs` `only_a_few_children_save_at_a_time`
-    /// - Profile: `store`
-    /// - Unnoticed in random runs: children that save when they stop are down for longer
-    /// - Part of: P2 in `docs/internals/store.md`
-    SavingStopsArePaced,
 
     /// The shutdown timeout of a run that haulout has chosen to stop does not run while it saves.
     ///

@@ -5,64 +5,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Fitness;
 use super::record::Tests;
-use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
-use crate::proto::scope::runner::{Kinds, Runner};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Rule, Time};
-use crate::status::Event;
 
 /// For how long an on-demand child stays listed whose saved state no member can read. Its calls fail at once meanwhile.
 const UNREADABLE_FOR: Duration = Duration::from_secs(15);
 
-impl Runner<'_> {
-    /// Declines a child that is active here, until its kind works here.
-    pub(super) fn decline_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
-        if self.table.record(key).is_some() {
-            self.kinds().note_decline(cx, key);
-            self.decline_run(cx, key, error);
-        }
-    }
-
-    /// Declines a version whose arguments or saved state can't be read here.
-    pub(in super::super) fn decline_unreadable(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
-        cx.count().declines += 1;
-        line!(
-            SCOPE,
-            [id = key.id().clone(), error = error.clone()],
-            warn!(child = %id, %error, "child can't run here, so another node is tried; see its error")
-        );
-        if self.table.run(key).is_some() {
-            self.decline_run(cx, key, error);
-            return;
-        }
-        self.kinds().decline_idle(cx, key, &error);
-        cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
-    }
-
-    /// Declines a child that is active here.
-    fn decline_run(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
-        let Some(run) = self.table.run_mut(key) else { return };
-        run.history().last_error = Some(error.clone());
-        if run.waiting_start().is_some() {
-            // A decline that replaces a claim says that a run has ended, and this one has not begun.
-            self.claims().release_claim(cx, key);
-        }
-        self.claims().write_claim(cx, key, ClaimState::Declined);
-        if let Some(mut run) = self.table.take_run(key, cx.budget_mut()) {
-            self.state.downtimes.end(run.downtime_mut(), cx.now());
-            self.store_requests().release(cx, key);
-            self.release_room(cx, key, &run);
-            self.offers().offer_after(cx, key, &run);
-        }
-        cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
-        self.kinds().pass_to_next_owner(cx, key);
-    }
-}
-
-impl Kinds<'_> {
+impl Fitness<'_> {
     /// Declines a child that is idle here, until its kind works here.
     pub(super) fn decline_idle_for_now(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
         self.note_decline(cx, key);
@@ -70,9 +23,9 @@ impl Kinds<'_> {
     }
 
     /// Remembers a decline, so that a later test of the kind can end it.
-    fn note_decline(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(super) fn note_decline(&mut self, cx: &mut Context, key: &ChildKey) {
         let Some(record) = self.table.record(key) else { return };
-        let record = self.state.fitness.of(&record.value.spec.kind);
+        let record = self.state.of(&record.value.spec.kind);
         if !record.needs_tests() {
             // The pause before the first test counts from here.
             record.tests = Tests { last: cx.now(), ..Tests::default() };
@@ -84,7 +37,7 @@ impl Kinds<'_> {
     /// Remembers a child whose saved state can't be read here, if it is on demand.
     pub(in super::super) fn note_unreadable_state(&mut self, now: Time, key: &ChildKey) {
         if self.table.run(key).is_some_and(|run| run.spec().is_on_demand()) {
-            self.state.fitness.unreadable.insert(key.clone(), now);
+            self.state.unreadable.insert(key.clone(), now);
         }
     }
 
@@ -92,7 +45,7 @@ impl Kinds<'_> {
     /// idle, so they would stay listed for ever.
     pub(crate) fn unreadable_everywhere(&mut self, now: Time) -> Vec<ChildKey> {
         let table = &*self.table;
-        let unreadable = &mut self.state.fitness.unreadable;
+        let unreadable = &mut self.state.unreadable;
         unreadable.retain(|key, _| {
             table
                 .live(key)
@@ -110,7 +63,7 @@ impl Kinds<'_> {
     }
 
     /// Declines a child that is idle here.
-    fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
+    pub(in super::super) fn decline_idle(&mut self, cx: &mut Context, key: &ChildKey, error: &str) {
         let Some(record) = self.table.record(key) else { return };
         let version = record.dot;
         let epoch = Epoch { birth: record.birth, run: record.value.run };
@@ -129,7 +82,7 @@ impl Kinds<'_> {
     }
 
     /// Places a child that this node has declined. In a large cluster the new owner is informed directly.
-    fn pass_to_next_owner(&mut self, cx: &mut Context, key: &ChildKey) {
+    pub(in super::super) fn pass_to_next_owner(&mut self, cx: &mut Context, key: &ChildKey) {
         let owned = OwnedKey::claim(key, self.table.me());
         self.table.set_declined(&owned, true);
         self.place(key);
@@ -151,7 +104,7 @@ impl Kinds<'_> {
     /// Withdraws a decline because of failed starts, if every eligible member has declined the child: it must keep being tried somewhere.
     /// Not while it runs elsewhere, because then its preparation has failed here and would fail again and again.
     pub(in super::super) fn withdraw_last_decline(&mut self, cx: &mut Context, key: &ChildKey) {
-        let has_declined = self.state.fitness.kinds.values().any(|record| record.declined.contains(key));
+        let has_declined = self.state.kinds.values().any(|record| record.declined.contains(key));
         // The opposite of the condition for declining, or the two would alternate forever within one input. A missing owner is not
         // enough: a child in a group has none until a member that waits for a place has taken one.
         let is_last = || {
@@ -166,7 +119,7 @@ impl Kinds<'_> {
 
     /// Marks the children without an owner that this node has declined, because the member that could have taken them may be gone.
     pub(crate) fn mark_declined_without_owner(&mut self) {
-        let declined = self.state.fitness.kinds.values().flat_map(|record| &record.declined);
+        let declined = self.state.kinds.values().flat_map(|record| &record.declined);
         let unplaced: Vec<ChildKey> = declined.filter(|key| self.table.owner(key).is_none()).cloned().collect();
         self.table.mark_all(unplaced);
     }
@@ -181,7 +134,7 @@ impl Kinds<'_> {
     }
 
     pub(super) fn withdraw_decline(&mut self, cx: &mut Context, key: &ChildKey) {
-        for record in self.state.fitness.kinds.values_mut() {
+        for record in self.state.kinds.values_mut() {
             record.declined.remove(key);
         }
         let was_declined = self.table.set_declined(&OwnedKey::claim(key, self.table.me()), false);

@@ -10,12 +10,12 @@ use std::time::Duration;
 use super::failures::share_new_version;
 use super::record::{Attribution, Blame, Cause, FAILURES_MAX, Record, WORKS_AFTER, never_moves_back};
 use super::witnesses::Witness;
+use super::{Blamed, Fitness};
 use crate::logging::line;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, HostBlame};
 use crate::proto::scope::roster::Roster;
-use crate::proto::scope::runner::supervision::start_error;
-use crate::proto::scope::runner::{Kinds, Runner};
+use crate::proto::scope::runner::start_reason::start_error;
 use crate::proto::scope::table::{Phase, Table};
 use crate::proto::{Dot, Rule, Time, Wakeup};
 use crate::spec::Kind;
@@ -45,44 +45,42 @@ fn follow(now: Time, table: &Table, roster: &Roster, key: &ChildKey, seen: Optio
     }
 }
 
-impl Runner<'_> {
-    /// Handles the timer that runs while this node leaves children to others.
-    pub(crate) fn review_fitness(&mut self, cx: &mut Context) {
-        self.state.fitness.has_timer = false;
-        for kind in self.state.fitness.kinds_where(needs_review) {
-            // The failed children of this kind that wait for their next run have had nowhere to go so far, but another member may have
-            // joined.
-            if self.state.fitness.cause(&kind).is_some() && cx.obeys(Rule::FailingIsDeclined) {
-                self.pass_on_waiting(cx, &kind);
-            }
-            if !self.state.fitness.of(&kind).needs_tests() {
-                continue;
-            }
-            if let Some(error) = self.kinds().review_cases(cx, &kind) {
-                self.confirm_blame(cx, &kind, error);
-            }
-            self.kinds().review_test(cx, &kind);
-        }
-        self.kinds().set_review_timer(cx);
-    }
-
-    /// Handles a child that has failed here with this error, and has now worked on another member.
-    fn confirm_blame(&mut self, cx: &mut Context, kind: &Kind, error: Arc<str>) {
-        if self.state.fitness.cause(kind).is_some() {
-            self.state.fitness.set_blame(kind, Some(Blame { error, cause: Cause::Runs { is_confirmed: true } }));
-        } else if !self.kinds().works_here(cx.now(), kind) {
-            self.blame_for_runs(cx, kind, error, true);
-        }
-    }
-}
-
 fn needs_review(record: &Record) -> bool {
     record.blame.is_some() || record.needs_tests()
 }
 
-impl Kinds<'_> {
-    pub(super) fn set_review_timer(&mut self, cx: &mut Context) {
-        let fitness = &mut self.state.fitness;
+impl Fitness<'_> {
+    /// Handles the timer that runs while this node leaves children to others. Returns the kinds to review.
+    pub(in super::super) fn begin_review(&mut self) -> Vec<Kind> {
+        self.state.has_timer = false;
+        self.state.kinds_where(needs_review)
+    }
+
+    /// Whether the failing children of a kind should go to other members.
+    pub(in super::super) fn is_blamed(&self, cx: &Context, kind: &Kind) -> bool {
+        self.state.cause(kind).is_some() && cx.obeys(Rule::FailingIsDeclined)
+    }
+
+    /// Whether this node has to find out when it can run a kind again.
+    pub(in super::super) fn needs_tests(&self, kind: &Kind) -> bool {
+        self.state.kinds.get(kind).is_some_and(Record::needs_tests)
+    }
+
+    /// Follows the children of a kind that were passed on, and blames this node if one of them has worked on another member.
+    pub(in super::super) fn review_blame(&mut self, cx: &mut Context, kind: &Kind) -> Option<Blamed> {
+        let error = self.review_cases(cx, kind)?;
+        if self.state.cause(kind).is_some() {
+            self.state.set_blame(kind, Some(Blame { error, cause: Cause::Runs { is_confirmed: true } }));
+            return None;
+        }
+        if self.works_here(cx.now(), kind) {
+            return None;
+        }
+        Some(self.blame_for_runs(cx, kind, error, true))
+    }
+
+    pub(in super::super) fn set_review_timer(&mut self, cx: &mut Context) {
+        let fitness = &mut *self.state;
         if !fitness.has_timer && fitness.kinds.values().any(needs_review) {
             fitness.has_timer = true;
             cx.set_scope_timer(self.table.scope(), REVIEW_INTERVAL, Wakeup::Backoff, ScopeTimer::Fitness);
@@ -91,7 +89,7 @@ impl Kinds<'_> {
 
     /// Forgets the verdicts that have expired, and those on versions that no longer exist.
     pub(crate) fn expire_verdicts(&mut self, now: Time) {
-        for record in self.state.fitness.kinds.values_mut() {
+        for record in self.state.kinds.values_mut() {
             record.cases.retain(|key, case| !case.has_expired(now) && self.table.holds(key, case.version));
         }
     }
@@ -100,7 +98,7 @@ impl Kinds<'_> {
     fn review_cases(&mut self, cx: &mut Context, kind: &Kind) -> Option<Arc<str>> {
         let now = cx.now();
         let me = self.table.me();
-        let record = self.state.fitness.of(kind);
+        let record = self.state.of(kind);
         let mut faulty = Vec::new();
         let mut error = None;
         let may_blame = !record.reports_progress;
@@ -142,9 +140,9 @@ impl Kinds<'_> {
     }
 
     /// Ends the test that is under way if it has shown anything, or begins the next.
-    fn review_test(&mut self, cx: &mut Context, kind: &Kind) {
+    pub(in super::super) fn review_test(&mut self, cx: &mut Context, kind: &Kind) {
         let now = cx.now();
-        let tests = &mut self.state.fitness.of(kind).tests;
+        let tests = &mut self.state.of(kind).tests;
         let Some(key) = tests.subject.clone() else {
             if tests.is_move_due(now) && cx.obeys(Rule::HostsTestThemselves) {
                 self.move_for_test(cx, kind);
@@ -154,7 +152,7 @@ impl Kinds<'_> {
 
         let run = self.table.run(&key).filter(|run| run.stall().is_none());
         if run.is_some_and(|run| run.phase() == Phase::Running && now.since(run.started()) >= WORKS_AFTER) {
-            if self.state.fitness.cause(kind).is_some() {
+            if self.state.cause(kind).is_some() {
                 line!(
                     SCOPE,
                     [kind],
@@ -168,7 +166,7 @@ impl Kinds<'_> {
             tests.last = Time::ZERO;
         } else if self.table.is_idle(&key)
             && now.since(tests.last) >= BEGINS_WITHIN
-            && !self.state.preparations.contains(&key)
+            && !self.preparations.contains(&key)
         {
             tests.end_in_vain(now);
         }
@@ -187,14 +185,14 @@ impl Kinds<'_> {
             return;
         }
         if halts_rollout {
-            let tests = &mut self.state.fitness.of(kind).tests;
+            let tests = &mut self.state.of(kind).tests;
             tests.end_in_vain(now);
             tests.lacks_subject = true;
             return;
         }
         self.withdraw_untestable(cx, kind);
         let mut away = self.deferred(|other| other == kind);
-        let record = self.state.fitness.of(kind);
+        let record = self.state.of(kind);
         away.extend(record.declined.iter().cloned());
         away.retain(|key| {
             self.table.is_claimed_elsewhere(key)
@@ -246,16 +244,16 @@ impl Kinds<'_> {
     fn end_untestable_blame(&mut self, kind: &Kind, away: &[ChildKey]) {
         for key in away {
             if let Some(desired) = self.table.live(key) {
-                self.state.fitness.of(kind).set_verdict(key, desired.dot, Attribution::Node);
+                self.state.of(kind).set_verdict(key, desired.dot, Attribution::Node);
             }
         }
-        self.state.fitness.set_blame(kind, None);
+        self.state.set_blame(kind, None);
     }
 
     /// Withdraws the declines of the running children that no test may stop. Their verdicts keep them where they are, but this node now
     /// learns when one has to start anyway.
     fn withdraw_untestable(&mut self, cx: &mut Context, kind: &Kind) {
-        let record = self.state.fitness.of(kind);
+        let record = self.state.of(kind);
         let mut untestable: Vec<(ChildKey, Dot)> = Vec::new();
         for key in &record.declined {
             let Some(desired) = self.table.live(key) else { continue };
@@ -265,7 +263,7 @@ impl Kinds<'_> {
             }
         }
         for (key, version) in untestable {
-            self.state.fitness.of(kind).set_verdict(&key, version, Attribution::Node);
+            self.state.of(kind).set_verdict(&key, version, Attribution::Node);
             self.withdraw_decline(cx, &key);
         }
     }

@@ -6,31 +6,30 @@
 use std::sync::Arc;
 
 use super::record::{WORKS_AFTER, never_moves_back};
+use super::{Decline, Fitness};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, names_unreadable_state, retry_reason};
-use crate::proto::scope::runner::{Kinds, Runner};
 use crate::proto::scope::table::{Phase, Stall};
 use crate::proto::{Rule, Time};
 use crate::spec::{Kind, Spec};
 
-impl Runner<'_> {
-    /// Declines an on-demand child whose run has failed to read its saved state, if an older version can run it. Returns whether it has.
+impl Fitness<'_> {
+    /// Returns the decline of an on-demand child whose run has failed to read its saved state, if an older version can run the child.
     /// Restarts would keep the child's callers waiting, and end with its removal.
-    pub(in super::super) fn decline_for_older_version(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let Some(run) = self.table.run(key).filter(|run| run.spec().is_on_demand()) else { return false };
-        let Some(error) = run.last_error().filter(|error| names_unreadable_state(error)).cloned() else { return false };
+    pub(in super::super) fn fall_back_to_older_version(&mut self, cx: &Context, key: &ChildKey) -> Option<Decline> {
+        let run = self.table.run(key).filter(|run| run.spec().is_on_demand())?;
+        let error = run.last_error().filter(|error| names_unreadable_state(error))?.clone();
         if !self.roster.may_fall_back(self.table.me(), run.spec()) || cx.lacks(Rule::UnreadableActorsFallBack) {
-            return false;
+            return None;
         }
-        self.kinds().note_unreadable_state(cx.now(), key);
-        self.decline_unreadable(cx, key, error);
-        true
+        self.note_unreadable_state(cx.now(), key);
+        Some(Decline(error))
     }
 
     /// Marks a run that has just started as stalled, if it retries work that has failed here. A periodic job would otherwise pass its test
     /// merely by waiting for its next tick.
     pub(in super::super) fn stall_if_retried(&mut self, key: &ChildKey, kind: &Kind) {
-        let Some(record) = self.state.fitness.kinds.get(kind).filter(|record| record.reports_progress) else { return };
+        let Some(record) = self.state.kinds.get(kind).filter(|record| record.reports_progress) else { return };
         if record.tests.subject.as_ref() == Some(key)
             && let Some(error) = &record.tests.retried_error
             && let Some(run) = self.table.run_mut(key)
@@ -38,17 +37,14 @@ impl Runner<'_> {
             run.history().stall = Some(Stall::Failed(retry_reason(error)));
         }
     }
-}
 
-impl Kinds<'_> {
     /// Notes that a run ends or is told to stop, which proves its kind if it has been up for long enough. A run that reports its progress
     /// proves its kind only by that.
     pub(in super::super) fn note_end_of_run(&mut self, now: Time, key: &ChildKey) {
         let Some(run) = self.table.run(key).filter(|run| run.phase() == Phase::Running) else {
             return;
         };
-        let reports_progress =
-            || self.state.fitness.kinds.get(&run.spec().kind).is_some_and(|record| record.reports_progress);
+        let reports_progress = || self.state.kinds.get(&run.spec().kind).is_some_and(|record| record.reports_progress);
         if now.since(run.started()) >= WORKS_AFTER && !reports_progress() {
             let spec = run.spec().clone();
             self.note_worked(&spec);
@@ -57,7 +53,7 @@ impl Kinds<'_> {
 
     /// Notes that a child has worked here. One that is on demand proves little, because it may have had no saved state to read.
     pub(super) fn note_worked(&mut self, spec: &Spec) {
-        let fitness = &mut self.state.fitness;
+        let fitness = &mut *self.state;
         if !spec.is_on_demand()
             && !fitness.proven.contains(&spec.kind)
             && self.roster.may_fall_back(self.table.me(), spec)
@@ -70,7 +66,7 @@ impl Kinds<'_> {
     /// Whether this node has the version that is being deployed, and has declined only children that no ordinary test may stop, one of
     /// which runs on an older version. Those declines are what halts the update, so they must not end merely because time has passed.
     pub(super) fn halts_rollout(&self, kind: &Kind) -> bool {
-        let Some(record) = self.state.fitness.kinds.get(kind) else { return false };
+        let Some(record) = self.state.kinds.get(kind) else { return false };
         let mut runs_on_older = false;
         for key in &record.declined {
             let Some(desired) = self.table.live(key) else { continue };
@@ -80,14 +76,14 @@ impl Kinds<'_> {
             }
             runs_on_older |= self.table.up_elsewhere(key).is_some_and(|other| !self.roster.may_fall_back(other, spec));
         }
-        runs_on_older && !self.state.fitness.proven.contains(kind)
+        runs_on_older && !self.state.proven.contains(kind)
     }
 
     /// Takes one of the children back whose declines [halt a rollout](Self::halts_rollout), although that interrupts the child.
     /// Returns `false` if none may move.
     pub(super) fn retry_for_rollout(&mut self, cx: &mut Context, kind: &Kind) -> bool {
         let now = cx.now();
-        let record = self.state.fitness.of(kind);
+        let record = self.state.of(kind);
         let may_move = |key: &&ChildKey| {
             let is_movable = self.table.live(key).is_some_and(|desired| !never_moves_back(&desired.value.spec));
             let is_up = self.table.up_elsewhere(key).is_some();

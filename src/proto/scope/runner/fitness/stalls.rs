@@ -8,95 +8,75 @@
 
 use std::sync::Arc;
 
+use super::Fitness;
 use super::record::{Attribution, FAILURES_MAX};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimWait};
-use crate::proto::scope::runner::{Kinds, Runner};
-use crate::proto::scope::stops::{Due, Purpose};
-use crate::proto::scope::table::{Phase, Stall};
+use crate::proto::scope::table::Stall;
 use crate::proto::{Progress, Rule};
 use crate::spec::Kind;
 use crate::status::reasons::StopReason;
 
-impl Runner<'_> {
-    /// Handles what a run reports about an attempt.
-    pub(in super::super) fn handle_progress(&mut self, cx: &mut Context, key: &ChildKey, progress: Progress) {
-        let Some(run) = self.table.run_mut(key).filter(|run| run.phase() == Phase::Running) else { return };
-        self.state.fitness.of(&run.spec().kind).reports_progress = true;
-        let has_attempt_ended = self.stops.note_progress(run.id(), &progress);
+impl Fitness<'_> {
+    /// Records what a running child reports about an attempt. Returns a reason if the run has to be stopped, to go to another member.
+    #[must_use]
+    pub(in super::super) fn judge_progress(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        progress: Progress,
+    ) -> Option<StopReason> {
+        let run = self.table.run_mut(key)?;
+        self.state.of(&run.spec().kind).reports_progress = true;
         match progress {
             Progress::Began => {}
-            Progress::Scheduled { has_retries } => self.state.fitness.of(&run.spec().kind).lacks_retries = !has_retries,
+            Progress::Scheduled { has_retries } => self.state.of(&run.spec().kind).lacks_retries = !has_retries,
             Progress::Made => {
                 run.end_failures();
                 let spec = run.spec().clone();
                 self.claims().set_stall(cx, key, None);
-                self.kinds().note_worked(&spec);
+                self.note_worked(&spec);
             }
             Progress::Unproven => self.claims().set_stall(cx, key, Some(Stall::Unproven)),
             Progress::Failed(error) => {
                 run.count_failure(cx.now(), false);
                 self.claims().set_stall(cx, key, Some(Stall::Failed(error.clone())));
-                self.give_up_if_failing(cx, key, error);
+                return self.give_up_if_failing(cx, key, error);
             }
         }
-        // The next attempt may begin at once, so a move that has waited can't wait for the next ask.
-        if has_attempt_ended {
-            self.continue_stop(cx, Due { key: key.clone(), purpose: Purpose::Move(cx.now()) });
-        }
+        None
     }
 
-    /// Stops a run whose attempts keep failing, if some member has not tried the child.
-    fn give_up_if_failing(&mut self, cx: &mut Context, key: &ChildKey, error: Arc<str>) {
-        let Some(run) = self.table.run(key) else { return };
+    /// Gives a run up whose attempts keep failing, if some member has not tried the child. Returns the reason for its stop.
+    fn give_up_if_failing(&mut self, cx: &Context, key: &ChildKey, error: Arc<str>) -> Option<StopReason> {
+        let run = self.table.run(key)?;
         let next = self.owners().next_other(key, run.spec(), run.version());
-        let tests = &mut self.state.fitness.of(&run.spec().kind).tests;
+        let tests = &mut self.state.of(&run.spec().kind).tests;
         // The attempts before the test have failed here already, so one more is enough.
         let is_test = tests.subject.as_ref() == Some(key);
         if !is_test && run.failures() < FAILURES_MAX || cx.lacks(Rule::StalledChildrenMove) {
-            return;
+            return None;
         }
         let Some(next) = next else {
             if is_test {
                 tests.end_in_vain(cx.now());
             }
-            return;
+            return None;
         };
 
-        if let Some(run) = self.table.run_mut(key) {
-            let history = run.history();
-            history.is_given_up = true;
-            history.last_error = Some(error);
-        }
-        self.stop_to_save(cx, key, StopReason::Moved { to: self.roster.display_name(next) });
+        let history = self.table.run_mut(key)?.history();
+        history.is_given_up = true;
+        history.last_error = Some(error);
+        Some(StopReason::Moved { to: self.roster.display_name(next) })
     }
 
-    /// Declines a child whose stalled run has ended. If anything else has happened to the child meanwhile, that takes precedence.
-    pub(in super::super) fn pass_on_given_up(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(run) = self.table.run(key) else { return };
-        let kind = run.spec().kind.clone();
-        let is_unchanged = self.table.holds(key, run.version()) && run.asker().is_none() && !cx.is_draining();
-        let is_declined = is_unchanged && self.pass_on(cx, key);
-        if !is_declined {
-            self.end_run(cx, key);
-        }
-
-        // This follows the decline, which would otherwise begin the pauses between the tests anew.
-        let tests = &mut self.state.fitness.of(&kind).tests;
-        if tests.subject.as_ref() == Some(key) {
-            tests.end_in_vain(cx.now());
-        }
-    }
-}
-
-impl Kinds<'_> {
     /// Takes the place of a test if a child that this node has declined is stalled on another member, and returns whether one is.
     ///
     /// This node may have declined the child in an outage of all nodes, and may be the only one that has recovered. So it withdraws its
     /// decline after a while, and the other member passes the child on at its next failure. If the decline `halts_rollout`, a run that
     /// has merely not proved itself yet is no reason for that.
     pub(super) fn review_stalled(&mut self, cx: &mut Context, kind: &Kind, halts_rollout: bool) -> bool {
-        let record = self.state.fitness.of(kind);
+        let record = self.state.of(kind);
         let counts =
             |claim: &Claim| claim.is_stalled() && (!halts_rollout || claim.wait() != Some(ClaimWait::FirstAttempt));
         let is_stalled = |key: &&ChildKey| self.table.foreign_claims(key).any(|(_, claim)| counts(claim));
@@ -114,7 +94,7 @@ impl Kinds<'_> {
         for key in &stalled {
             // The verdict keeps this node from interrupting an attempt that is under way there.
             if let Some(desired) = self.table.live(key) {
-                self.state.fitness.of(kind).set_verdict(key, desired.dot, Attribution::Node);
+                self.state.of(kind).set_verdict(key, desired.dot, Attribution::Node);
             }
             self.withdraw_decline(cx, key);
         }

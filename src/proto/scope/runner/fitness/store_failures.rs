@@ -8,16 +8,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Blame, Cause, Course, Record};
+use super::{Blame, Blamed, Cause, Course, Fitness, FitnessState, Record};
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::base::backoff::Backoff;
-use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
-use crate::proto::scope::runner::{Kinds, Runner, RunnerState};
 use crate::proto::scope::store_client::Health;
-use crate::proto::{Rule, RunId, Time};
+use crate::proto::scope::table::Run;
+use crate::proto::{InstanceId, Rule, RunId, Time};
 use crate::spec::{Kind, Restart};
 use crate::status::reasons::StopReason;
 
@@ -53,103 +52,91 @@ enum Standing {
     Unfit { error: StoreError, since: Time, healthy_since: Option<Time>, period: Duration },
 }
 
-impl RunnerState {
+/// What the runner has to do because this node can't load or save.
+#[derive(Debug)]
+#[must_use]
+pub(in super::super) struct Unfit {
+    /// The kinds that have just been blamed. Their children that have no run are to be declined.
+    pub(in super::super) blamed: Vec<Blamed>,
+    /// The error, while requests still fail. The runs that wait for their first load are then to be given up.
+    pub(in super::super) failure: Option<StoreError>,
+}
+
+impl FitnessState {
     /// Whether this node is at fault, and has not been healthy for long enough since.
     pub(crate) fn is_unfit_for_store(&self) -> bool {
-        matches!(self.fitness.store.standing, Standing::Unfit { .. })
+        matches!(self.store.standing, Standing::Unfit { .. })
     }
 }
 
-impl Runner<'_> {
-    /// Declines a child that would have to start again, if only other members can load it. Returns whether it has.
-    pub(in super::super) fn decline_if_unfit(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        if !self.state.is_unfit_for_store() {
-            return false;
-        }
-        let Some(run) = self.table.run(key) else { return false };
-        if self.state.fitness.cause(&run.spec().kind) != Some(Cause::Store) {
-            return false;
-        }
-        self.pass_on(cx, key)
+impl Fitness<'_> {
+    /// Whether a child that would have to start again here can only be loaded on other members.
+    pub(in super::super) fn is_unfit_for(&self, key: &ChildKey) -> bool {
+        let is_blamed = |run: &Run| self.state.cause(&run.spec().kind) == Some(Cause::Store);
+        self.state.is_unfit_for_store() && self.table.run(key).is_some_and(is_blamed)
     }
 
-    /// Acts on a change of this node's requests, or of what the members say about theirs.
-    pub(crate) fn review_store(&mut self, cx: &mut Context) {
+    /// Follows a change of this node's requests, or of what the members say about theirs. Returns `None` if this node is fit.
+    pub(in super::super) fn review_store(&mut self, cx: &mut Context) -> Option<Unfit> {
         if cx.obeys(Rule::StoreFailuresAreDeclined) {
-            self.kinds().update_standing(cx);
+            self.update_standing(cx);
         }
-        self.kinds().review_work(cx);
+        self.review_work(cx);
 
-        if let Standing::Unfit { error, healthy_since, .. } = &self.state.fitness.store.standing {
-            let error = error.clone();
-            let is_failing = healthy_since.is_none();
-            self.break_kinds(cx, &error);
-            if is_failing {
-                self.give_up_loads(cx, &error);
+        let Standing::Unfit { error, healthy_since, .. } = &self.state.store.standing else {
+            if self.state.store.has_deferred && self.health().is_some_and(|health| health.is_confirmed(cx.now())) {
+                self.state.store.has_deferred = false;
+                let roster = self.roster;
+                self.mark_deferred(|kind| roster.kinds().uses_store(kind));
             }
-            if let Some(store) = &mut self.store {
-                // With its children gone, this node sends no requests that would show its recovery.
-                store.saves.health.probe_at(cx.now() + PROBE_INTERVAL);
-            }
-        } else if self.state.fitness.store.has_deferred
-            && self.kinds().health().is_some_and(|health| health.is_confirmed(cx.now()))
-        {
-            self.state.fitness.store.has_deferred = false;
-            let roster = self.roster;
-            self.kinds().mark_deferred(|kind| roster.kinds().uses_store(kind));
+            return None;
+        };
+        let error = error.clone();
+        let is_failing = healthy_since.is_none();
+        let blamed = self.break_kinds(cx, &error);
+        if let Some(store) = &mut self.store {
+            // With its children gone, this node sends no requests that would show its recovery.
+            store.saves.health.probe_at(cx.now() + PROBE_INTERVAL);
         }
+        Some(Unfit { blamed, failure: is_failing.then_some(error) })
     }
 
-    /// Marks this node's kinds that use the store as broken, and declines their children that have no run.
-    fn break_kinds(&mut self, cx: &mut Context, error: &StoreError) {
-        let Some(me) = self.roster.get(self.table.me()) else { return };
+    /// Blames this node for its kinds that use the store. Returns those for which it was not blamed yet.
+    fn break_kinds(&mut self, cx: &mut Context, error: &StoreError) -> Vec<Blamed> {
+        let Some(me) = self.roster.get(self.table.me()) else { return Vec::new() };
         let kinds = self.roster.kinds().using_store().filter(|kind| me.record.kinds.binary_search(kind).is_ok());
-        let new: Vec<&Kind> = kinds.filter(|kind| self.state.fitness.cause(kind) != Some(Cause::Store)).collect();
+        let new: Vec<&Kind> = kinds.filter(|kind| self.state.cause(kind) != Some(Cause::Store)).collect();
         if new.is_empty() {
-            return;
+            return Vec::new();
         }
 
         // The text goes into the decline of every child, so it is kept short.
         let mut error = format!("its node can't load or save: {error}");
         error.truncate(error.floor_char_boundary(256));
         let error = Arc::<str>::from(error);
+        let mut blamed = Vec::new();
         for kind in new {
-            self.blame_host(cx, kind, Blame { error: error.clone(), cause: Cause::Store });
+            blamed.push(self.blame_host(cx, kind, Blame { error: error.clone(), cause: Cause::Store }));
         }
-        for key in self.table.unstable() {
-            if self.table.run(&key).is_some_and(|run| run.phase().is_waiting()) {
-                self.decline_if_unfit(cx, &key);
-            }
-        }
+        blamed
     }
 
-    /// Stops the runs that wait for their first load, which have no state to lose. Their children are declined when they have ended.
-    fn give_up_loads(&mut self, cx: &mut Context, error: &StoreError) {
-        let mut given_up = self.store.as_ref().map(|store| store.saves.first_loads()).unwrap_or_default();
-        given_up.retain(|(_, key)| {
-            let Some(run) = self.table.run(key) else { return false };
-            if run.spec().restart == Restart::Temporary {
-                return false;
+    /// Returns the runs that wait for their first load and could go to a member whose store works, each with the reason for its stop.
+    /// They have no state to lose.
+    pub(in super::super) fn loads_to_give_up(&self) -> Vec<(RunId, ChildKey, StopReason)> {
+        let Some(store) = &self.store else { return Vec::new() };
+        let mut given_up = Vec::new();
+        for (run, key) in store.saves.first_loads() {
+            if let Some(next) = self.next_with_store(&key) {
+                given_up.push((run, key, StopReason::Moved { to: self.roster.display_name(next) }));
             }
-            let Some(next) = self.owners().next_with_store(key, run.spec(), run.version()) else { return false };
-            self.stop_run(cx, key, StopReason::Moved { to: self.roster.display_name(next) });
-            true
-        });
-
-        sort_by(&mut given_up, Ord::cmp);
-        if let Some(store) = &mut self.store
-            && !given_up.is_empty()
-        {
-            let is_given_up = |run| given_up.binary_search_by_key(&run, |(run, _)| *run).is_ok();
-            store.saves.fail_loads(cx, is_given_up, error);
         }
+        given_up
     }
-}
 
-impl Kinds<'_> {
     /// Decides whether the saves and reads of a run are repeated for as long as the store is away (T5).
     pub(in super::super) fn update_patience(&mut self, cx: &Context, run: RunId) {
-        let is_given_up = self.state.fitness.store.gives_up_work && self.can_restart_elsewhere(run);
+        let is_given_up = self.state.store.gives_up_work && self.can_restart_elsewhere(run);
         let outlasts_outages = self.stops.has_work(run) && !is_given_up && cx.obeys(Rule::WorkOutlastsOutages);
         if let Some(store) = &mut self.store {
             store.saves.set_outlasts_outages(run, outlasts_outages);
@@ -165,16 +152,20 @@ impl Kinds<'_> {
 
     /// Whether the child of a run would go to a member whose loads and saves work, if the run failed.
     fn can_restart_elsewhere(&self, run: RunId) -> bool {
-        let Some(key) = self.table.child_of(run) else { return false };
-        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary);
-        run.is_some_and(|run| self.owners().next_with_store(key, run.spec(), run.version()).is_some())
+        self.table.child_of(run).is_some_and(|key| self.next_with_store(key).is_some())
+    }
+
+    /// Returns the member with a working store that would get a child which runs here. A temporary child gets no second run.
+    fn next_with_store(&self, key: &ChildKey) -> Option<InstanceId> {
+        let run = self.table.run(key).filter(|run| run.spec().restart != Restart::Temporary)?;
+        self.owners().next_with_store(key, run.spec(), run.version())
     }
 
     /// Lets the saves of runs with work fail once this node has been unfit for a lease (F5). After a failover, it may only be the last
     /// to find the new server.
     pub(crate) fn review_work(&mut self, cx: &Context) {
         let Some(store) = &mut self.store else { return };
-        let fitness = &mut self.state.fitness.store;
+        let fitness = &mut self.state.store;
         let gives_up = match fitness.standing {
             Standing::Unfit { since, healthy_since: None, .. } => {
                 cx.now().since(since) >= store.lease.length() && cx.obeys(Rule::CutOffWorkEnds)
@@ -210,7 +201,7 @@ impl Kinds<'_> {
 
     /// Leaves a child where it is until a request to the store has succeeded.
     pub(super) fn defer_for_store(&mut self, cx: &Context) -> Course {
-        self.state.fitness.store.has_deferred = true;
+        self.state.store.has_deferred = true;
         if !self.state.is_unfit_for_store()
             && let Some(store) = &mut self.store
         {
@@ -223,7 +214,7 @@ impl Kinds<'_> {
         let Some(health) = self.store.as_ref().map(|store| &store.saves.health) else { return };
         let other_works = || self.roster.others().any(|(_, member)| member.is_candidate() && member.is_store_working());
         let now = cx.now();
-        let fitness = &mut self.state.fitness.store;
+        let fitness = &mut self.state.store;
         match (&mut fitness.standing, health.failing()) {
             (Standing::Unfit { healthy_since, .. }, _) if health.has_failure() => *healthy_since = None,
             (Standing::Unfit { healthy_since, period, .. }, _) => {
@@ -262,10 +253,10 @@ impl Kinds<'_> {
             info!(scope = &*scope, "loads and saves work again, so this node takes its share")
         );
         let is_broken = |record: &Record| record.blame.as_ref().is_some_and(|blame| blame.cause == Cause::Store);
-        for kind in self.state.fitness.kinds_where(is_broken) {
+        for kind in self.state.kinds_where(is_broken) {
             self.restore(cx, &kind, false);
         }
         // The children that have stayed elsewhere without a decline are marked with the next successful request.
-        self.state.fitness.store.has_deferred = true;
+        self.state.store.has_deferred = true;
     }
 }

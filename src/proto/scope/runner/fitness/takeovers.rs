@@ -3,37 +3,30 @@
 //! A host that can't start a kind interrupts every running child that it takes over. So a node takes only a few before one of them has
 //! started, and none while it is blamed, apart from its tests.
 
-use super::Course;
 use super::record::{Attribution, Cause};
+use super::{Course, Fitness, FitnessState};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::runner::{Decisions, Kinds};
-use crate::proto::{Dot, InstanceId, Rule};
+use crate::proto::scope::table::Table;
+use crate::proto::{Dot, InstanceId};
 use crate::spec::{Kind, Restart, Spec};
 
 /// How many running children of a kind are taken over before one of them is up here. A host that can start none interrupts these, so they
 /// are few. There is more than one because a single child may be faulty itself.
 pub(in super::super) const TRIED_MAX: usize = 3;
 
-impl Decisions<'_> {
+impl FitnessState {
     /// Whether this node may have left a child that it owns on another member.
-    pub(in super::super) fn may_have_deferred(&self, key: &ChildKey, spec: &Spec) -> bool {
-        let fitness = &self.state.fitness;
-        let record = fitness.kinds.get(&spec.kind);
+    pub(in super::super) fn may_have_deferred(&self, table: &Table, key: &ChildKey, spec: &Spec) -> bool {
+        let record = self.kinds.get(&spec.kind);
         let may_defer = spec.restart == Restart::Temporary
             || record.is_none_or(|record| !record.has_started || record.cases.contains_key(key))
-            || fitness.store.has_deferred;
-        may_defer && self.table.is_claimed_elsewhere(key)
-    }
-
-    /// Whether a child waits for its next start here, and none of its kind has been up here.
-    pub(in super::super) fn would_fail_again(&self, key: &ChildKey) -> bool {
-        let run = self.table.run(key).filter(|run| run.phase().is_waiting());
-        run.is_some_and(|run| !self.state.fitness.has_started(&run.spec().kind))
+            || self.store.has_deferred;
+        may_defer && table.is_claimed_elsewhere(key)
     }
 }
 
-impl Kinds<'_> {
+impl Fitness<'_> {
     /// Leaves an idle child that this node owns to another member, if its kind may fail here. Returns whether it has.
     pub(in super::super) fn defers_or_declines(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
         let Some(record) = self.table.record(key) else { return false };
@@ -53,7 +46,7 @@ impl Kinds<'_> {
     /// Decides what to do with an idle child that this node owns.
     fn course(&mut self, cx: &Context, key: &ChildKey, spec: &Spec, version: Dot) -> Course {
         let doubts_store = self.doubts_store_for(cx, &spec.kind);
-        let record = self.state.fitness.kinds.get(&spec.kind);
+        let record = self.state.kinds.get(&spec.kind);
         let is_kept_away =
             record.is_some_and(|record| matches!(record.verdict(cx.now(), key, version), Some(Attribution::Node)));
         if record.is_some_and(|record| record.has_started) && !doubts_store && !is_kept_away {
@@ -87,15 +80,14 @@ impl Kinds<'_> {
             }
             (None, Some((other, ClaimState::Backoff))) => self.take_faulty(cx, key, spec, version, other),
             (None, Some(_)) if is_kept_away => Course::Defer,
-            (None, Some(_)) if cx.lacks(Rule::FewAreTried) => Course::Take,
             // Only a few running children are taken over at first, so that a host that can't start them does not interrupt its share.
             (None, Some((_, ClaimState::Running))) => self.take_as_trial(key, &spec.kind),
             (_, Some(_)) => Course::Defer,
         };
 
         if course == Course::Defer {
-            self.state.fitness.has_deferred = true;
-            let record = self.state.fitness.of(&spec.kind);
+            self.state.has_deferred = true;
+            let record = self.state.of(&spec.kind);
             // The next test can take this child, although the last one found none.
             if record.may_test(spec) {
                 record.tests.lacks_subject = false;
@@ -106,7 +98,7 @@ impl Kinds<'_> {
 
     /// Makes a child that has to start anyway the subject of a test, if one is due. Returns whether it has.
     fn begins_free_test(&mut self, cx: &Context, key: &ChildKey, spec: &Spec) -> bool {
-        let tests = &mut self.state.fitness.of(&spec.kind).tests;
+        let tests = &mut self.state.of(&spec.kind).tests;
         // A temporary child would be lost if the test failed.
         let is_due = spec.restart != Restart::Temporary && tests.is_free_test_due(cx.now());
         if is_due {
@@ -117,14 +109,14 @@ impl Kinds<'_> {
 
     /// A child that is backing off elsewhere loses nothing by a move. If it fails here too, that says nothing about this node.
     fn take_faulty(&mut self, cx: &Context, key: &ChildKey, spec: &Spec, version: Dot, other: InstanceId) -> Course {
-        self.state.fitness.of(&spec.kind).set_verdict(key, version, Attribution::Child { other, since: cx.now() });
+        self.state.of(&spec.kind).set_verdict(key, version, Attribution::Child { other, since: cx.now() });
         Course::Take
     }
 
     /// A running child is taken over only if it is one of the first few.
     fn take_as_trial(&mut self, key: &ChildKey, kind: &Kind) -> Course {
         let has_room = self.has_room_for_trial(kind);
-        let record = self.state.fitness.of(kind);
+        let record = self.state.of(kind);
         if !has_room {
             record.has_deferred = true;
             return Course::Defer;
@@ -145,19 +137,19 @@ impl Kinds<'_> {
     }
 
     fn has_room_for_trial(&mut self, kind: &Kind) -> bool {
-        let mut tried = std::mem::take(&mut self.state.fitness.of(kind).tried);
-        tried.retain(|key| !self.table.is_idle(key) || self.state.preparations.contains(key));
+        let mut tried = std::mem::take(&mut self.state.of(kind).tried);
+        tried.retain(|key| !self.table.is_idle(key) || self.preparations.contains(key));
         let has_room = tried.len() < TRIED_MAX;
-        self.state.fitness.of(kind).tried = tried;
+        self.state.of(kind).tried = tried;
         has_room
     }
 
     /// Records that `init` has returned for a child. Unless this node is blamed, it takes over what it has deferred.
     pub(in super::super) fn note_started(&mut self, cx: &Context, key: &ChildKey, kind: &Kind) {
-        if self.state.fitness.has_started(kind) {
+        if self.state.has_started(kind) {
             return;
         }
-        let record = self.state.fitness.of(kind);
+        let record = self.state.of(kind);
         match record.blame.as_ref().map(|blame| blame.cause) {
             None => {
                 record.has_started = true;
@@ -174,14 +166,14 @@ impl Kinds<'_> {
 
     /// Takes over further children as a trial, if the first ones were terminated before they showed anything.
     pub(crate) fn continue_trials(&mut self) {
-        if !self.state.fitness.has_deferred {
+        if !self.state.has_deferred {
             return;
         }
-        for kind in self.state.fitness.kinds_where(|record| !record.has_started && record.blame.is_none()) {
+        for kind in self.state.kinds_where(|record| !record.has_started && record.blame.is_none()) {
             if !self.has_room_for_trial(&kind) {
                 continue;
             }
-            let record = self.state.fitness.of(&kind);
+            let record = self.state.of(&kind);
             if record.has_deferred {
                 record.has_deferred = false;
                 self.mark_deferred(|other| *other == kind);

@@ -1,14 +1,14 @@
 //! Answers the members that ask for permission to start a child.
 //!
-//! A Free promises that the child does not run here, and will not. So a node that runs the child answers Busy, and sends its Free only when
-//! the run has ended and its state has arrived at the asker. It stops the run only for the member that it too regards as the owner.
-//! Otherwise two members with different views could take the child from each other without end.
+//! [`respond`] decides what this node does about an Ask. This file collects the facts for that, gives up what has to be given up, and sends
+//! the answer. A Free is also held back until the child's state has arrived at the asker.
 
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Desired, Record};
+use crate::proto::scope::runner::safety::answer::{HeldRun, Holding, Response, Untold, respond};
 use crate::proto::scope::runner::{Permissions, Runner};
-use crate::proto::scope::stops::Purpose;
-use crate::proto::scope::table::{Asker, Local, Phase, Table};
+use crate::proto::scope::stops::{Purpose, Waits};
+use crate::proto::scope::table::{Asker, Local, Table};
 use crate::proto::wire::{Answer, Ask, Fate, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
 use crate::proto::{Identity, InstanceId, Rule};
 use crate::status::reasons::StopReason;
@@ -19,77 +19,98 @@ impl Runner<'_> {
         let Ask { ref key, round, attempt, version: asked, birth, .. } = *ask;
         let asker = Asker { instance: from, round, attempt, asked, birth, via: cx.via() };
         self.permissions().note_asker(cx, key, from);
-        // Racing calls may have written two versions. If the one here wins, this node can't say so before it has merged the asker's, and
-        // answers Busy. The asker gets the winner from its writer.
-        let wins = |held: &Record<Desired>| (held.birth, held.dot) > (birth, asked) && ask.over != Some(held.dot);
-        let is_contested = || {
-            !self.table.has_seen(asked)
-                && self.table.live(key).is_some_and(|held| held.value.spec.is_on_demand() && wins(held))
-        };
-        let verdict = match self.table.local(key) {
-            _ if is_contested() && cx.obeys(Rule::UnmergedAsksCount) => Verdict::Busy,
-            _ if has_uncounted_runs(self.table, ask) && cx.obeys(Rule::AnswersAwaitRunNumbers) => Verdict::Busy,
-            Local::Idle(_) => Verdict::Free,
-            // Two members ask for one child. Unless this node regards itself as the owner, it gives way.
-            Local::Waiting(_) if self.table.is_owner(key) => Verdict::Busy,
-            Local::Waiting(_) => {
-                self.stop_waiting(cx, key);
-                Verdict::Free
-            }
-            Local::Active(_) => self.yield_run(cx, key, &asker),
-        };
+
+        let holding = self.holding(cx, key, from);
+        let response = respond(holding, untold(self.table, ask), cx.rules());
+        let verdict = self.carry_out(cx, key, &asker, holding, response);
         self.expiry().update_after_ask(cx, key);
         self.permissions().answer(cx, key, &asker, verdict);
     }
 
-    /// Stops a run for a member that asks for the child, if that member is the owner and the run may move now.
+    /// Takes up an ask that has had to wait: stops the run if the asker is still the owner and the run may move now.
     pub(in super::super) fn yield_run(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker) -> Verdict {
-        let is_recorded = self.stops().waits().awaits_record(cx, key);
-        if is_recorded {
-            // The child has to start here. It has no claim yet, so its callers remind only the owner, and this node must note their demand.
-            self.waiters.demand_mut().add_wanted(cx.now(), self.table, key, 1);
-        }
+        let holding = self.holding(cx, key, asker.instance);
+        let response = respond(holding, Untold::default(), cx.rules());
+        self.carry_out(cx, key, asker, holding, response)
+    }
 
-        let awaits_stage = self.stops().waits().awaits_stage(cx, key);
-        let Some(run) = self.table.run(key) else { return Verdict::Free };
-        let is_owner = self.table.owner(key) == Some(asker.instance);
-        let is_postponed = run.phase() == Phase::Stopping || is_owner && awaits_stage || is_recorded;
-        // The child's code is not running, so there is nothing to stop.
-        if !is_postponed && is_owner && run.phase().is_waiting() {
-            self.end_run(cx, key);
-            return Verdict::Free;
+    /// Returns what this node does with a child that a member asks for.
+    fn holding(&self, cx: &Context, key: &ChildKey, asker: InstanceId) -> Holding {
+        let owners = self.owners();
+        let waits = Waits { state: self.stops, owners, states: self.states, store: self.store.as_deref() };
+        match self.table.local(key) {
+            Local::Idle(_) => Holding::Nothing,
+            Local::Waiting(_) => Holding::Round { is_owner: self.table.is_owner(key) },
+            Local::Active(run) => Holding::Run(HeldRun {
+                phase: run.phase(),
+                is_asker_owner: self.table.owner(key) == Some(asker),
+                may_move: owners.may_move(key, run, cx.is_draining()),
+                awaits_stage: waits.awaits_stage(cx, key),
+                awaits_record: waits.awaits_record(cx, key),
+            }),
         }
+    }
 
-        let stops = !is_postponed && is_owner && self.owners().may_move(key, run, cx.is_draining());
+    /// Does what a response says, and returns the answer.
+    fn carry_out(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        asker: &Asker,
+        holding: Holding,
+        response: Response,
+    ) -> Verdict {
         // The asker is remembered, so that it gets its Free when the run has ended and need not wait for its next attempt.
-        if (is_postponed || stops)
+        if let Response::Postpone | Response::StopRun = response
             && let Some(run) = self.table.run_mut(key)
         {
             run.set_asker(asker);
         }
-        if is_owner && awaits_stage {
+
+        match (response, holding) {
+            (Response::GiveUpRound, _) => self.stop_waiting(cx, key),
+            (Response::EndRun, _) => self.end_run(cx, key),
+            (Response::Postpone, Holding::Run(run)) => self.note_postponed(cx, key, run),
+            (Response::StopRun, _) => {
+                let has_stopped = self.stop_for_asker(cx, key, asker.instance);
+                if !has_stopped {
+                    return Verdict::Busy;
+                }
+            }
+            (Response::Permit | Response::Refuse | Response::Postpone, _) => {}
+        }
+        response.verdict(cx.rules())
+    }
+
+    /// Makes sure that the wait for which an ask is postponed comes to an end.
+    fn note_postponed(&mut self, cx: &Context, key: &ChildKey, run: HeldRun) {
+        if run.awaits_record {
+            // The child has to start here. It has no claim yet, so its callers remind only the owner, and this node must note their demand.
+            self.waiters.demand_mut().add_wanted(cx.now(), self.table, key, 1);
+        }
+        if run.is_asker_owner && run.awaits_stage {
             self.stops.note_early_ask(key);
         }
-        if !stops {
-            return Verdict::Busy;
-        }
+    }
+
+    /// Stops a run for the owner of its child, unless the stop has to wait. Returns whether it has.
+    fn stop_for_asker(&mut self, cx: &mut Context, key: &ChildKey, asker: InstanceId) -> bool {
         // If the asker has a run too, this one is a duplicate. Its stop is demanded, and waits for nothing.
-        let runs_there = self.decisions().duplicate_claims(cx, key).any(|(claimer, _)| claimer == asker.instance);
+        let runs_there = self.decisions().duplicate_claims(cx, key).any(|(claimer, _)| claimer == asker);
         let purpose = Purpose::Move(cx.now());
         if !runs_there && !self.stops().may_stop(cx, key, purpose) {
-            return Verdict::Busy;
+            return false;
         }
 
         cx.count().stops_for_move += 1;
-        let to = self.roster.display_name(asker.instance);
+        let to = self.roster.display_name(asker);
         if runs_there {
             self.stop_run(cx, key, StopReason::Superseded { by: Some(to) });
         } else {
             let reason = self.decisions().reason_for_move(cx, key, to);
             self.stop_to_save(cx, key, reason);
         }
-        // The Free follows when the run has ended, or the next run would overlap one that is still stopping.
-        if cx.lacks(Rule::FreeOnlyWhenStopped) { Verdict::Free } else { Verdict::Busy }
+        true
     }
 
     /// Stops the children that move to a member, as far as the link to it has room for their states.
@@ -158,15 +179,22 @@ impl Permissions<'_> {
     ) {
         if other.value.spec.payload_bytes() <= INLINE_SPEC_BYTES_MAX {
             self.delivery().reply(cx, to, asker.via, &[ScopeMessage::Put(key.clone(), other)]);
-        } else if other.dot.writer == self.table.me() && cx.obeys(Rule::LargeWinnersAreSent) {
+        } else if other.dot.writer == self.table.me() {
             cx.send_scoped(to, self.table.scope(), ScopeMessage::Put(key.clone(), other));
         }
     }
 }
 
-/// Whether the asker would repeat the run numbers of a concurrent version with the same logical clock. An answer carries them only
-/// once the asker's version is merged, which an open pull or a large spec delays.
-fn has_uncounted_runs(table: &Table, ask: &Ask) -> bool {
+/// Returns what an answer can't say until the asker's version is merged, which an open pull or a large spec delays.
+fn untold(table: &Table, ask: &Ask) -> Untold {
+    if table.has_seen(ask.version) {
+        return Untold::default();
+    }
+    // Racing calls may have written two versions. If the one here wins, the asker gets it from its writer.
+    let wins = |held: &Record<Desired>| (held.birth, held.dot) > (ask.birth, ask.version) && ask.over != Some(held.dot);
     let is_ahead = |held: &Record<Desired>| held.birth == ask.birth && held.value.run > ask.run;
-    ask.birth > 0 && !table.has_seen(ask.version) && table.record(&ask.key).is_some_and(is_ahead)
+    Untold {
+        has_winner: table.live(&ask.key).is_some_and(|held| held.value.spec.is_on_demand() && wins(held)),
+        has_run_numbers: ask.birth > 0 && table.record(&ask.key).is_some_and(is_ahead),
+    }
 }

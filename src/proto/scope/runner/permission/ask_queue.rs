@@ -10,7 +10,7 @@ use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Decisions, Permissions, Runner, RunnerState};
 use crate::proto::scope::table::Slot;
-use crate::proto::{InstanceId, Rule, Time, Wakeup};
+use crate::proto::{InstanceId, Time, Wakeup};
 
 /// How many rounds ask at once. More would queue up at the other members, until answers arrive after the next attempt and everything
 /// is asked twice.
@@ -75,7 +75,7 @@ pub(in super::super) fn shrink<T>(queue: &mut VecDeque<T>) {
 
 fn asking_max(cx: &Context) -> usize {
     // An overloaded node would otherwise send Asks faster than it reads the answers, and start few children.
-    let stretch = if cx.lacks(Rule::LatenessThinsAsks) { 1 } else { cx.membership().stretch() as usize };
+    let stretch = cx.membership().stretch() as usize;
     (ASKING_MAX / (stretch * stretch)).max(ASKING_MIN)
 }
 
@@ -179,7 +179,7 @@ impl Permissions<'_> {
     /// Returns the least time that a round waits before it asks again. It is random, so that the rounds spread out.
     pub(in super::super) fn overload_pause(&self, cx: &mut Context) -> Duration {
         let overload = cx.membership().stretch() - 1;
-        if overload == 0 || cx.lacks(Rule::LatenessThinsAsks) {
+        if overload == 0 {
             return Duration::ZERO;
         }
         let rounds = self.table.unstable_len().saturating_sub(self.state.ask_queue.queue.len());
@@ -190,7 +190,7 @@ impl Permissions<'_> {
 
     /// Parks a round if its child runs on a member that is busy sending states. Returns whether it has.
     pub(in super::super) fn park_round(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        if self.states.senders().is_empty() || cx.lacks(Rule::AsksArePaced) {
+        if self.states.senders().is_empty() {
             return false;
         }
         self.update_parking(cx, key);

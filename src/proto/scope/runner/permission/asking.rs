@@ -1,22 +1,21 @@
 //! Ask before start: the owner of a child asks every active member, and starts the child only when all have answered Free.
 //!
 //! New children, moves, failover, drains and the end of a partition all use this one mechanism. Claims are only hints here; safety rests
-//! on the answers. [`check_answers`](Permissions::check_answers) is that rule, and `docs/internals/protocol.md` shows why it is enough.
+//! on the answers. This file collects them, and [`may_start`] decides whether they are enough.
 
 use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
+use crate::proto::scope::runner::safety::start::{Absence, Leniency, StartPermit, Tally, may_start};
 use crate::proto::scope::runner::{Decisions, Permissions, Runner};
 use crate::proto::scope::table::{Round, Run, Skip, Slot, StartWait};
 use crate::proto::wire::{Answer, Fate, Verdict};
 use crate::proto::{Identity, InstanceId, Rule, Time};
 
-/// The members without whose answer a round may start its child. Usually there are none.
-struct Exceptions {
-    /// The members that are excused, because they have been silent for too long.
-    silent: Vec<InstanceId>,
-    /// How many slow members are skipped.
-    skipped: usize,
+/// Returns a round as it stands now.
+pub(in super::super) fn tally<'a>(cx: &'a Context, round: &'a Round) -> Tally<'a, impl Iterator<Item = InstanceId>> {
+    let others = cx.membership().active().keys().copied();
+    Tally { round, others, size: cx.size(), now: cx.now(), ask_ttl: cx.config().profile.ask_ttl() }
 }
 
 impl Runner<'_> {
@@ -27,9 +26,10 @@ impl Runner<'_> {
         let number = round.number;
         // A round that has a slot must not queue behind rounds that wait for one.
         let may_ask = round.is_counted || matches!(round.slot, Slot::Taken { .. } | Slot::Extra);
+        let unasked = StartPermit::for_mutant(tally(cx, &round), cx.rules());
         self.table.set_round(key, round);
-        if cx.lacks(Rule::Ask) {
-            self.start_run(cx, key, Vec::new());
+        if let Some(permit) = unasked {
+            self.start_run(cx, key, permit);
         } else if may_ask {
             if !self.permissions().requeue_if_crowded(cx, key) {
                 self.ask(cx, key, number);
@@ -122,13 +122,13 @@ impl Runner<'_> {
 
     /// Starts the child if the members have permitted that, and the start has nothing else to wait for. Returns whether it has.
     pub(in super::super) fn try_to_start(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> bool {
-        let Some(exceptions) = self.permissions().check_answers(cx, key, may_excuse) else { return false };
+        let Some(permit) = self.permissions().check_answers(cx, key, may_excuse) else { return false };
         let wait = self.pass_waits(cx, key, StartWait::BEFORE_STARTING, None);
         if wait.is_some() {
             return false;
         }
-        self.permissions().note_exceptions(cx, key, &exceptions);
-        self.start_run(cx, key, exceptions.silent);
+        self.permissions().note_exceptions(cx, key, &permit);
+        self.start_run(cx, key, permit);
         true
     }
 
@@ -199,57 +199,54 @@ impl Runner<'_> {
 }
 
 impl Permissions<'_> {
-    /// The rule on which safety rests: a child may start only when every other active member has answered Free in this round, and none of
-    /// those answers has expired. Returns `None` while an answer is missing. With `may_excuse`, silent and slow members may be left out.
-    fn check_answers(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> Option<Exceptions> {
+    /// Returns the permit to start a child, if its round has the answers for that. With `may_excuse`, each member has been asked for it.
+    fn check_answers(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> Option<StartPermit> {
         let round = self.table.round_mut(key)?;
         // This runs after every answer, so the usual case must not cost a pass over all members.
         if round.frees_len() < cx.membership().active().len() && !may_excuse {
             return None;
         }
-
+        // Expired answers are removed so that their members are counted as missing, and are asked again.
         let expired = round.expire_frees(cx.now());
         cx.count().frees_expired += expired as u64;
-        // Every active member counts, because even one that drains or runs other kinds may still run the child.
-        let active = cx.membership().active().keys().copied();
-        let mut missing: Vec<_> = active.filter(|member| round.free_until(*member).is_none()).collect();
-
-        // These are the mistakes that the simulator can make on purpose.
-        if cx.lacks(Rule::AskAll) {
-            missing.retain(|instance| self.roster.may_own(self.table, key, *instance));
-        }
+        // The release of a claim may have been lost, so a start that waited for it might never happen.
         if cx.lacks(Rule::ClaimsAreHints) && self.table.is_claimed_elsewhere(key) {
             return None;
         }
-        if cx.lacks(Rule::OnlyAnswersCount) && may_excuse {
-            missing.clear();
-        }
 
-        if !may_excuse && !missing.is_empty() {
-            return None;
-        }
-        let missing_len = missing.len();
-        if may_excuse {
-            self.skip_slow(cx, key, &mut missing);
-        }
-        if !self.are_excused(cx, key, missing.iter().copied()) {
-            return None;
-        }
-        Some(Exceptions { skipped: missing_len - missing.len(), silent: missing })
+        let leniency = if !may_excuse {
+            Leniency::Strict
+        } else if self.may_skip_any(cx, key) {
+            Leniency::ExcusesAndSkips
+        } else {
+            Leniency::Excuses
+        };
+        let absence_of = |member| {
+            let is_skippable = leniency == Leniency::ExcusesAndSkips && self.may_skip(cx, key, member);
+            Absence { is_skippable, ..self.absence_of(cx, key, member) }
+        };
+        may_start(tally(cx, self.table.round(key)?), leniency, absence_of, cx.rules())
     }
 
-    /// Whether these members have answered nothing for `confirm_timeout`, and neither claim the child nor are sending its state.
+    /// Returns what is known about a member whose Free is missing, in a round that skips no member.
+    fn absence_of(&self, cx: &Context, key: &ChildKey, member: InstanceId) -> Absence {
+        Absence {
+            is_silent: cx.is_silent(cx.unanswered(), member),
+            claims_child: self.table.foreign_claims(key).any(|(claimer, _)| claimer == member),
+            sends_state: self.states.awaits_state_from(cx, key, member),
+            is_skippable: false,
+            may_own: self.roster.may_own(self.table, key, member),
+        }
+    }
+
+    /// Whether a child may start without the answers of these members, because they are silent.
     pub(super) fn are_excused(
         &self,
         cx: &Context,
         key: &ChildKey,
         mut members: impl Iterator<Item = InstanceId>,
     ) -> bool {
-        members.all(|member| {
-            cx.is_silent(cx.unanswered(), member)
-                && !self.table.foreign_claims(key).any(|(claimer, _)| claimer == member)
-                && !self.states.awaits_state_from(cx, key, member)
-        })
+        members.all(|member| self.absence_of(cx, key, member).is_excused())
     }
 
     /// Adds a Free to its round. Returns `false` if the round is over or the answer has expired.
@@ -284,11 +281,12 @@ impl Permissions<'_> {
     }
 
     /// Records that a round ends although answers are missing. They may still arrive.
-    fn note_exceptions(&mut self, cx: &mut Context, key: &ChildKey, exceptions: &Exceptions) {
-        if exceptions.skipped > 0 {
+    fn note_exceptions(&mut self, cx: &mut Context, key: &ChildKey, permit: &StartPermit) {
+        let grounds = permit.grounds();
+        if grounds.skipped > 0 {
             cx.count().starts_with_skips += 1;
         }
-        let lacks_answers = exceptions.skipped > 0 || !exceptions.silent.is_empty();
+        let lacks_answers = grounds.skipped > 0 || !grounds.silent.is_empty();
         if lacks_answers && let Some(round) = self.table.round(key) {
             self.state.ended_rounds.insert(round);
         }
@@ -359,9 +357,7 @@ impl Decisions<'_> {
     /// Returns the active members whose Free is missing in the round of a child, or has expired.
     pub(in super::super) fn unpermitting(self, cx: &Context, key: &ChildKey) -> impl Iterator<Item = InstanceId> {
         let round = self.table.round(key);
-        let is_missing = move |member: &InstanceId| {
-            round.is_some_and(|round| round.free_until(*member).is_none_or(|until| until <= cx.now()))
-        };
+        let is_missing = move |member: &InstanceId| round.is_some_and(|round| round.lacks_free(*member, cx.now()));
         cx.membership().active().keys().copied().filter(is_missing)
     }
 

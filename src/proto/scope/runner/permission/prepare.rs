@@ -9,9 +9,9 @@ use std::collections::VecDeque;
 use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey, ClaimState};
-use crate::proto::scope::runner::supervision::start_error;
+use crate::proto::scope::runner::start_reason::start_error;
 use crate::proto::scope::runner::{Permissions, Runner};
-use crate::proto::{ChildEvent, Dot, Epoch, Output, Rule, RunId, StartChild};
+use crate::proto::{ChildEvent, Dot, Epoch, Output, RunId, StartChild};
 use crate::spec::Shutdown;
 use crate::status::Event;
 use crate::status::reasons::{StartReason, StateStatus, StopReason};
@@ -128,7 +128,7 @@ impl Runner<'_> {
                     [id = key.id().clone(), error = error.clone()],
                     warn!(child = %id, %error, "child can't start here, so it stays where it runs; see its error")
                 );
-                self.kinds().decline_unprepared(cx, key, &error);
+                self.fitness().decline_unprepared(cx, key, &error);
                 cx.event(self.table.scope(), Event::ChildDeclined { id: key.id().clone(), error });
             }
             Some(_) => self.table.mark(key),
@@ -161,12 +161,12 @@ impl Permissions<'_> {
         let is_elsewhere = || self.table.foreign_claims(key).any(|(_, claim)| claim.state != ClaimState::Stopping);
         // Both preparations precede the Asks, which stop the old run. The child then stays up during its `init`,
         // and is not stopped for a node that can't decode its arguments.
-        if replaces_run && cx.obeys(Rule::InitFirst) {
+        if replaces_run {
             self.state.preparations.set(key, version, Stage::Queued);
             self.state.preparations.queue.push_back(key.clone());
             self.prepare_more(cx);
             true
-        } else if !spec.args.is_empty() && is_elsewhere() && cx.obeys(Rule::ReadBeforeAsked) {
+        } else if !spec.args.is_empty() && is_elsewhere() {
             let run = cx.next_run();
             self.table.add_run_id(run, key);
             self.state.preparations.set(key, version, Stage::Decoding(run));

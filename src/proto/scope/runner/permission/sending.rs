@@ -10,7 +10,7 @@ use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;
-use crate::proto::scope::runner::Permissions;
+use crate::proto::scope::runner::{Permissions, expected};
 use crate::proto::scope::table::Slot;
 use crate::proto::wire::{Answer, Ask, INLINE_SPEC_BYTES_MAX, ScopeMessage, Verdict};
 use crate::proto::{Identity, InstanceId, Rule, Site};
@@ -28,7 +28,7 @@ impl Permissions<'_> {
     pub(super) fn choose_targets(&mut self, cx: &mut Context, key: &ChildKey) -> Vec<Identity> {
         let now = cx.now();
         let Some(round) = self.table.round(key) else { return Vec::new() };
-        let is_missing = |member: &&Identity| round.free_until(member.instance).is_none_or(|until| until <= now);
+        let is_missing = |member: &&Identity| round.lacks_free(member.instance, now);
         let mut targets: Vec<Identity> = cx.membership().active().values().filter(is_missing).copied().collect();
         if cx.lacks(Rule::AskAll) {
             targets.retain(|member| self.roster.may_own(self.table, key, member.instance));
@@ -88,7 +88,7 @@ impl Permissions<'_> {
 
         let expects_to_skip = self.expects_to_skip(cx, key) && cx.obeys(Rule::SkipsBeginNoSilence);
         let scope = self.table.scope();
-        let Some(round) = self.table.any_round_mut(key) else { return };
+        let Some(round) = expected(self.table.any_round_mut(key)) else { return };
         if let Some(put) = put
             && round.attempt == 0
         {
@@ -118,7 +118,7 @@ impl Permissions<'_> {
             };
             cx.ask(target, self.table.scope(), ask(target));
             // A member that answers other asks is reachable, and only busy.
-            let is_busy = || silent_for < cx.ask_retry(1) && cx.obeys(Rule::BusyAreAskedOnce);
+            let is_busy = || silent_for < cx.ask_retry(1);
             let is_silent = || !is_busy() && permitted.binary_search(&target.instance).is_err();
             if (attempt >= RELAY_FROM_ATTEMPT && is_silent()) || (attempt == 1 && cx.fires(Site::RelayAtOnce)) {
                 let relays = self.delivery().relay(cx, target, &[ask(target)]);
@@ -129,7 +129,7 @@ impl Permissions<'_> {
 
     /// Sets the timer for the next attempt of a round that has just sent its Asks.
     pub(super) fn plan_next_attempt(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(round) = self.table.any_round_mut(key) else { return };
+        let Some(round) = expected(self.table.any_round_mut(key)) else { return };
         round.are_claimers_asked = false;
         let attempt = round.attempt;
         let number = round.number;
@@ -170,7 +170,7 @@ impl Permissions<'_> {
     /// Asks the members that claim the child as soon as all others have answered Free. By the next attempt some permission may have
     /// expired, and in a larger cluster that would happen at every attempt.
     pub(super) fn ask_claimers_last(&mut self, cx: &mut Context, key: &ChildKey) {
-        let Some(round) = self.table.any_round_mut(key) else { return };
+        let Some(round) = expected(self.table.any_round_mut(key)) else { return };
         let missing = cx.membership().active().len().saturating_sub(round.frees_len());
         if missing == 0 || missing > CLAIMERS_MAX || round.are_claimers_asked || round.is_requeued {
             return;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use haulout::proto::Time;
+use haulout::proto::{Rule, Time};
 use haulout_sim::scenario::{Act, RunPlan, SpecPlan, Wrong};
 use haulout_sim::{Range, Scenario, Settings, run_with_cases};
 use released_stored::FILES;
@@ -100,6 +100,18 @@ fn the_other_scenarios_run_to_their_end() {
         let scenario = read(version, name);
         let ran = scenario.run();
         assert!(ran.cluster.now().since(Time::ZERO) >= scenario.duration, "{version} {name}: {:?}", ran.verdict);
+    }
+}
+
+/// Goal: a file that disables a rule of 0.1.9 still loads, whether the rule has been kept, renamed or removed. Method: one file names all.
+#[test]
+fn every_rule_of_0_1_9_can_be_named() {
+    let scenario = Scenario::read(format!("{FILES}/0.1.9/rules.toml")).unwrap();
+    let is_disabled = |name: &str| scenario.cluster.without.iter().any(|rule| rule == name);
+    assert!(is_disabled("Ask") && is_disabled("PauseAsks"));
+    assert!(!is_disabled("PlacesAreTaken") && !is_disabled("TroubleStays"));
+    for name in &scenario.cluster.without {
+        assert!(name.parse::<Rule>().is_ok(), "{name}");
     }
 }
 
