@@ -55,7 +55,7 @@ impl Runner<'_> {
         }
         for key in self.table.waiting() {
             let Some(round) = self.table.any_round_mut(&key) else { continue };
-            let is_void = down.iter().any(|instance| round.free_until(*instance).is_none());
+            let is_void = down.iter().any(|instance| round.lacks_free(*instance, cx.now()));
             if is_void && cx.obeys(Rule::DownVoidsRound) {
                 self.begin_round(cx, &key, None);
             } else {
