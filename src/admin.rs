@@ -31,6 +31,8 @@ pub use periodic::{AttemptOutcome, JobAttempt, JobInfo, Jobs, PeriodicStatus};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
 pub use rates::RateStatus;
+#[doc(hidden)]
+pub use status::rounded;
 #[cfg(feature = "runtime")]
 pub(crate) use status::{
     BlockingField, HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost, SingletonProblem,

@@ -1,6 +1,6 @@
 //! The configuration of a node, as plain data: one struct that serde can deserialize, and one check that reports all problems at once.
 //!
-//! This module uses no clock and no I/O. The runtime resolves addresses.
+//! This module uses no clock, and only `text_file` does I/O. The runtime resolves addresses.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -19,6 +19,7 @@ mod profile;
 pub(crate) mod redact;
 mod security;
 pub(crate) mod suggest;
+pub mod text_file;
 mod validation;
 mod value;
 

@@ -159,6 +159,8 @@ use runtime::for_actors;
 
 // What every service needs. Any other name belongs in the module of its subject.
 pub use config::Config;
+#[doc(hidden)]
+pub use config::text_file;
 #[cfg(feature = "runtime")]
 pub use error::BoxError;
 #[cfg(feature = "runtime")]

@@ -8,6 +8,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+/// The size limit of a file with services. It is enough for hundreds of thousands.
+const FILE_MIB_MAX: u64 = 16;
+
 /// A TCP service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Service {
@@ -19,11 +22,7 @@ pub(crate) struct Service {
 
 /// Reads one `host:port` per line; `#` begins a comment.
 pub(crate) fn from_file(path: &Path) -> Result<Vec<Service>, BoxError> {
-    let bytes = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| {
-        format!("{}: the file is UTF-16 or another unsupported encoding: save it as UTF-8", path.display())
-    })?;
+    let text = haulout::text_file::read(path, FILE_MIB_MAX).map_err(|error| format!("{} {error}", path.display()))?;
     parse(&text).map_err(|error| format!("{}: {error}", path.display()).into())
 }
 
@@ -31,8 +30,7 @@ fn parse(text: &str) -> Result<Vec<Service>, String> {
     let mut seen = BTreeSet::new();
     let mut services = Vec::new();
     let mut wrong = Vec::new();
-    // Some editors write a byte order mark.
-    for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+    for (index, line) in text.lines().enumerate() {
         let target = line.split('#').next().unwrap_or_default().trim();
         if target.is_empty() {
             continue;
@@ -87,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_file_may_hold_comments_and_blank_lines() -> Result<(), String> {
-        let services = parse("\u{feff}# mail\nmail.example:25\n\n  [::1]:80 # web\n")?;
+        let services = parse("# mail\nmail.example:25\n\n  [::1]:80 # web\n")?;
         let targets: Vec<_> = services.iter().map(|service| service.target.as_str()).collect();
         assert_eq!(targets, ["mail.example:25", "[::1]:80"]);
         Ok(())

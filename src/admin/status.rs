@@ -227,7 +227,7 @@ impl fmt::Display for OverdueMessages {
             count @ OVERDUE_MAX.. => write!(f, "{count} or more durable messages are overdue, the oldest by")?,
             count => write!(f, "{count} durable messages are overdue, the oldest by")?,
         }
-        write_rounded(f, self.oldest)
+        write!(f, " {}", rounded(self.oldest))
     }
 }
 
@@ -251,16 +251,17 @@ impl fmt::Display for UnmovedMessages {
             }
             count => write!(f, "{count} messages from outside wait to be moved, the oldest for")?,
         }
-        write_rounded(f, self.oldest)
+        write!(f, " {}", rounded(self.oldest))
     }
 }
 
-/// Writes a space, and a duration in the largest unit of which it has at least two.
-fn write_rounded(f: &mut fmt::Formatter<'_>, duration: Duration) -> fmt::Result {
+/// Formats a duration in the largest unit of which it has at least two, such as `12m`. It is public for the program `haulout`.
+#[doc(hidden)]
+pub fn rounded(duration: Duration) -> String {
     let secs = duration.as_secs();
     let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
     let (length, unit) = units.into_iter().find(|(length, _)| secs >= 2 * length).unwrap_or((1, "s"));
-    write!(f, " {}{unit}", secs / length)
+    format!("{}{unit}", secs / length)
 }
 
 impl MemberStatus {

@@ -1,7 +1,7 @@
 //! Loads keys from the file and the environment variable that the configuration names.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use zeroize::Zeroizing;
@@ -9,6 +9,10 @@ use zeroize::Zeroizing;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, Key, bare, encoding_error};
 use crate::config::{Security, words};
 use crate::error::StartNodeError;
+use crate::text_file::{self, TextError};
+
+/// A full keyring has less than 1 KiB. The rest is room for comments.
+const FILE_MIB_MAX: u64 = 1;
 
 /// Appends the keys from the file and the variable to those in the configuration.
 pub(crate) fn load(security: &mut Security) -> Result<(), StartNodeError> {
@@ -30,38 +34,32 @@ pub(crate) fn load(security: &mut Security) -> Result<(), StartNodeError> {
 }
 
 fn from_file(path: &Path) -> Result<Vec<Key>, StartNodeError> {
-    let read = || {
-        let mut file = File::open(path)?;
-        warn_of_readers(path, &file)?;
-        // Large enough to avoid reallocation, which would leave key material in freed memory.
-        let mut bytes = Zeroizing::new(Vec::with_capacity(64 << 10));
-        file.read_to_end(&mut bytes)?;
-        Ok(bytes)
-    };
-    let bytes = read().map_err(|source| StartNodeError::KeyFile { path: path.to_owned(), source })?;
-    let text = decode(&bytes)
-        .map_err(|reason| StartNodeError::KeyText { place: path.display().to_string(), reason: reason.into() })?;
-
+    let text = read_text(path)?;
     let mut keys = Vec::new();
     for (index, line) in text.lines().enumerate() {
-        let before_comment = line.split('#').next().unwrap_or_default();
-        for word in words(before_comment) {
+        // A carriage return alone also ends a comment. Otherwise the keys after it would be left out silently.
+        let before_comments = line.split('\r').filter_map(|part| part.split('#').next());
+        for word in before_comments.flat_map(words) {
             keys.push(read_key(word, || format!("{}, line {}", path.display(), index + 1))?);
         }
     }
     Ok(keys)
 }
 
-/// Returns the text of a file without its byte order mark, or says what the file contains instead.
-fn decode(bytes: &[u8]) -> Result<&str, &'static str> {
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => Ok(text.trim_start_matches('\u{feff}')),
-        _ if bytes.len() == 32 => Err("it contains 32 raw bytes: encode them with the program `base64`"),
-        _ if bytes.contains(&0) || bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) => {
-            Err("it is saved as UTF-16: save it as UTF-8")
-        }
-        _ => Err("it is not text: save it as UTF-8"),
-    }
+fn read_text(path: &Path) -> Result<Zeroizing<String>, StartNodeError> {
+    let unreadable = |source| StartNodeError::KeyFile { path: path.to_owned(), source };
+    let unusable = |reason| StartNodeError::KeyText { place: path.display().to_string(), reason };
+
+    let file = File::open(path).map_err(unreadable)?;
+    warn_of_readers(path, &file).map_err(unreadable)?;
+    let bytes = text_file::read_to_end(file, FILE_MIB_MAX).map_err(|error| match error {
+        TextError::Unreadable(source) => unreadable(source),
+        error => unusable(format!("it {error}")),
+    })?;
+    text_file::decode(&bytes).map_err(|error| match bytes.len() {
+        32 => unusable("it contains 32 raw bytes: encode them with the program `base64`".into()),
+        _ => unusable(format!("it {error}")),
+    })
 }
 
 /// Warns if the file is world-readable.
@@ -143,6 +141,7 @@ mod tests {
             format!("\u{feff}# keys\n\"{text}\"\n"),
             format!("'{text}' # old"),
             format!("\t{text},"),
+            format!("# keys\r{text}\r"),
         ] {
             let path = file("around", &written);
             let mut security = Security::Keyring { keys: Vec::new(), file: Some(path.clone()), env: None };
@@ -152,17 +151,29 @@ mod tests {
         }
     }
 
+    /// Goal: a file that Windows PowerShell has saved gives the same keys. Method: UTF-16 with a mark, in both byte orders.
+    #[test]
+    fn a_file_may_be_utf_16() {
+        let text = format!("\u{feff}# clé\r\n{}\r\n{}\r\n", key(2).to_base64(), key(3).to_base64());
+        for bytes_of in [u16::to_le_bytes, u16::to_be_bytes] {
+            let path = file("wide", Vec::from_iter(text.encode_utf16().flat_map(bytes_of)));
+            let keys = from_file(&path);
+            fs::remove_file(&path).expect("it is there");
+            assert_eq!(keys.expect("they are keys"), [key(2), key(3)]);
+        }
+    }
+
     /// Goal: the error says what a file contains instead of keys. Method: the output of programs that do not use base64 or UTF-8.
     #[test]
     fn what_a_file_holds_instead_of_keys_is_named() {
-        let utf16: Vec<u8> =
-            [0xff, 0xfe].into_iter().chain(key(2).to_base64().bytes().flat_map(|byte| [byte, 0])).collect();
+        let unmarked: Vec<u8> = key(2).to_base64().encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let huge = vec![b'\n'; (1 << 20) + 1];
         let hex = "0f".repeat(32).into_bytes();
         for (bytes, expected) in [
-            (&utf16[..], "it is saved as UTF-16: save it as UTF-8"),
-            (&utf16[2..], "it is saved as UTF-16"),
+            (&unmarked[..], "is UTF-16 without a byte order mark: save it as UTF-8"),
+            (&huge, "-instead: it is larger than the limit of 1 MiB"),
             (&[200; 32], "32 raw bytes"),
-            (&[200; 31], "it is not text"),
+            (&[200; 31], "in line 1 that is not UTF-8"),
             (b"", "it holds no key"),
             (b"# to do\n", "it holds no key"),
             (&hex, "line 1: a key must be base64, but this is hexadecimal"),

@@ -21,12 +21,17 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
+use zeroize::Zeroizing;
 
 use super::certificate::{self, Version1};
 use super::connect::Traffic;
 use super::settings::{Roots, Settings, SslMode};
 use crate::error::StoreError;
 use crate::runtime::store::invalid;
+use crate::text_file;
+
+/// A bundle of all public authorities has about a quarter of a MiB.
+const PEM_MIB_MAX: u64 = 16;
 
 /// Reads the certificates that the settings name. Each login calls this, so that it uses the files as they are then.
 pub(super) fn configure(settings: &Settings) -> Result<ClientConfig, StoreError> {
@@ -80,8 +85,8 @@ fn provider() -> Result<Arc<CryptoProvider>, StoreError> {
 
 /// Compares the keys itself, because rustls would reject a certificate of version 1 when it does.
 fn read_identity(chain: &Path, key: &Path, provider: &CryptoProvider) -> Result<SingleCertAndKey, StoreError> {
-    let key = PrivateKeyDer::from_pem_file(key)
-        .map_err(|_| invalid("sslkey must be a readable PEM file with an unencrypted key"))?;
+    let key = PrivateKeyDer::from_pem_slice(&read_pem(key, "sslkey")?)
+        .map_err(|_| invalid("sslkey must be a PEM file with an unencrypted key"))?;
     let key = provider.key_provider.load_private_key(key);
     let key = key.map_err(|error| invalid(format!("sslkey cannot be used ({error})")))?;
     let chain = read_certificates(chain, "sslcert")?;
@@ -93,10 +98,15 @@ fn read_identity(chain: &Path, key: &Path, provider: &CryptoProvider) -> Result<
 }
 
 fn read_certificates(file: &Path, parameter: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {
-    let pem =
-        std::fs::read(file).map_err(|error| invalid(format!("the file in {parameter} cannot be read ({error})")))?;
+    let pem = read_pem(file, parameter)?;
     let certificates: Result<_, _> = CertificateDer::pem_slice_iter(&pem).collect();
     certificates.map_err(|_| invalid(format!("{parameter} must be a file with certificates in PEM format")))
+}
+
+/// Returns bytes and not text, because the remarks between the sections of a PEM file may be in any encoding.
+fn read_pem(file: &Path, parameter: &str) -> Result<Zeroizing<Vec<u8>>, StoreError> {
+    let pem = text_file::read_bytes(file, PEM_MIB_MAX).and_then(|bytes| text_file::to_utf8(&bytes));
+    pem.map_err(|error| invalid(format!("the file in {parameter} {error}")))
 }
 
 #[derive(Debug)]

@@ -2,6 +2,8 @@
 //!
 //! In a malformed string any part may be a piece of the password, so no error quotes one.
 
+use percent_encoding::percent_decode_str;
+
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::invalid;
 
@@ -59,20 +61,9 @@ fn host_and_port(text: &str) -> Result<(&str, &str)> {
 }
 
 fn decode(text: &str) -> Result<String> {
-    let malformed = || invalid(format!("the URL has an invalid percent-encoding: {HOW_TO_ENCODE}"));
-    let mut bytes = text.bytes();
-    let mut decoded = Vec::new();
-    while let Some(byte) = bytes.next() {
-        if byte != b'%' {
-            decoded.push(byte);
-            continue;
-        }
-        let mut digit = || bytes.next().and_then(|byte| char::from(byte).to_digit(16)).ok_or_else(malformed);
-        let high = digit()?;
-        let low = digit()?;
-        decoded.push((high * 16 + low) as u8);
-    }
-    String::from_utf8(decoded).map_err(|_| malformed())
+    let decoded = percent_decode_str(text).decode_utf8();
+    let decoded = decoded.map_err(|_| invalid(format!("the URL has an invalid percent-encoding: {HOW_TO_ENCODE}")))?;
+    Ok(decoded.into_owned())
 }
 
 fn parse_pairs(mut text: &str) -> Result<Parameters> {

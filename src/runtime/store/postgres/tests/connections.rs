@@ -110,6 +110,24 @@ async fn old_certificates_and_protocol_versions_mean_what_they_do_in_libpq() {
     check("user=by_certificate sslcert=DIR/client-v1.crt sslkey=DIR/server-v1.key", "Config").await;
 }
 
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn pem_files_may_be_utf_16_or_have_remarks_in_latin_1() {
+    create_role("by_certificate", "SUPERUSER").await;
+    let directory = std::path::PathBuf::from(required("HAULOUT_TEST_POSTGRES_DIR"));
+    for name in ["ca.crt", "client.crt", "client.key"] {
+        let text = std::fs::read_to_string(directory.join(name)).unwrap();
+        let on_windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let wide = Vec::from_iter(on_windows.encode_utf16().flat_map(u16::to_le_bytes));
+        std::fs::write(directory.join(format!("wide-{name}")), wide).unwrap();
+        std::fs::write(directory.join(format!("latin-{name}")), [b"Caf\xe9\n", text.as_bytes()].concat()).unwrap();
+    }
+    for form in ["wide", "latin"] {
+        let identity = format!("user=by_certificate sslcert=DIR/{form}-client.crt sslkey=DIR/{form}-client.key");
+        check(&format!("sslmode=verify-ca sslrootcert=DIR/{form}-ca.crt {identity}"), "TLS").await;
+    }
+}
+
 #[test]
 #[ignore = "needs .ci/postgres"]
 fn a_version_1_certificate_must_be_intact_and_current() {

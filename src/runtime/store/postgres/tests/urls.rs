@@ -21,6 +21,7 @@ fn check(url: &str, variables: &[(&str, &str)], expected: &str) {
 fn both_forms_mean_what_they_do_in_libpq() {
     check("postgres://app@db/shop", &[], "app - db:5432 shop");
     check("postgresql://a%40b:p%2F%3Aw@one:1,[::1]:2,three/d%20b", &[], "a@b p/:w one:1,::1:2,three:5432 d b");
+    check("postgres://app:50%zz%25@db/shop", &[], "app 50%zz% db:5432 shop");
     check("postgres://app:p?w@x:y@db", &[], "app p?w@x:y db:5432 -");
     check("postgres://%2Frun%2Fpg/shop", &[], "- - /run/pg:5432 shop");
     check("postgres:///shop?host=/run/pg&port=7&user=a@b", &[], "a@b - /run/pg:7 shop");
@@ -75,7 +76,6 @@ fn no_error_quotes_a_piece_of_the_password() {
         "postgres://app:12/secret@db/shop",
         "postgres://app:secret?secret=secret@db/shop",
         "postgres://app:12?secret=secret@db/shop",
-        "postgres://app:secret%zz@db",
         "postgres://app:secret%ff@db",
         "postgres://app:secret%00@db",
         "postgres://app:secret",
