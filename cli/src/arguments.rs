@@ -9,6 +9,9 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use haulout::admin::Condition;
 use haulout::messages::MessageId;
 use haulout_console::json;
+use jiff::civil::Time;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 
 const EVENTS: &str = "started moved taken_over restarted stopped failed declined completed ran_twice removed state_lost start_requested \
                       terminated updated restart_requested applied member_joined member_left member_crashed member_down drained \
@@ -95,7 +98,7 @@ pub(crate) enum Command {
         #[arg(value_name = "JOB")]
         id: String,
         /// Repeats the tick with this time in UTC, as `describe` shows it, such as 2030-01-01T03:00:00Z
-        #[arg(long, value_name = "TIME", value_parser = humantime::parse_rfc3339_weak)]
+        #[arg(long, value_name = "TIME", value_parser = tick)]
         tick: Option<SystemTime>,
         /// Repeats the last tick that has failed
         #[arg(long, conflicts_with = "tick")]
@@ -613,31 +616,49 @@ impl Cli {
     }
 }
 
-/// Reads a duration before now, or a time as the program prints it. A time of day is the last one that has passed.
+/// Reads a duration before now, a date with an optional time, or a time of day in UTC. A time of day is the last one that has passed.
 fn since(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
     if let Ok(ago) = humantime::parse_duration(text) {
         return Ok(now.checked_sub(ago).unwrap_or(SystemTime::UNIX_EPOCH));
     }
-    let today = utc(&format!("{} {text}", &json::timestamp(now)[..10]));
-    let time = today.map(|time| if time > now { time - Duration::from_secs(86_400) } else { time });
-    time.or_else(|| utc(text)).ok_or("write it like 15m, or in UTC like 09:14 or 2026-03-01T09:14:00Z")
+    let time = last_time_of_day(text, now).or_else(|| instant(text));
+    time.ok_or("write it like 15m, or in UTC like 09:14 or 2026-03-01T09:14:00Z")
 }
 
 /// Reads a duration after now, or a date with an optional time.
 fn due(text: &str, now: SystemTime) -> Result<SystemTime, &'static str> {
     let time = match humantime::parse_duration(text) {
         Ok(delay) => now.checked_add(delay),
-        Err(_) => utc(text),
+        Err(_) => instant(text),
     };
     time.ok_or("use 15m or 2030-01-31 09:00")
 }
 
-fn utc(text: &str) -> Option<SystemTime> {
-    // The parser ignores an offset after a fraction of a second.
-    if text.trim_end_matches("+00:00").contains('+') {
+fn tick(text: &str) -> Result<SystemTime, &'static str> {
+    instant(text).ok_or("write it like 2030-01-01T03:00:00Z")
+}
+
+/// Reads a date since 1970 with an optional time, which is in UTC unless it has an offset.
+fn instant(text: &str) -> Option<SystemTime> {
+    let pieces = Pieces::parse(text).ok()?;
+    let offset = pieces.to_numeric_offset();
+    // The program has no database of time zones, and must not take a time in a named zone for UTC.
+    if offset.is_none() && pieces.time_zone_annotation().is_some() {
         return None;
     }
-    ["", ":00", " 00:00:00"].iter().find_map(|rest| humantime::parse_rfc3339_weak(&format!("{text}{rest}")).ok())
+    let civil = pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()));
+    let instant = offset.unwrap_or(Offset::UTC).to_timestamp(civil).ok()?;
+    SystemTime::try_from(instant).ok().filter(|time| *time >= SystemTime::UNIX_EPOCH)
+}
+
+/// Reads a time of day in UTC, and returns the last moment up to `now` that has this time.
+fn last_time_of_day(text: &str, now: SystemTime) -> Option<SystemTime> {
+    // `Time::from_str` would take a duration without a unit, such as 15, for an hour, and would ignore an offset.
+    let formats = ["%H:%M", "%H:%M:%S%.f", "%H:%M:%S%.fZ"];
+    let time = formats.iter().find_map(|format| Time::strptime(format, text).ok())?;
+    let now = Offset::UTC.to_datetime(now.try_into().ok()?);
+    let date = if time <= now.time() { now.date() } else { now.date().yesterday().ok()? };
+    Offset::UTC.to_timestamp(date.to_datetime(time)).ok()?.try_into().ok()
 }
 
 fn shutdown(text: &str) -> Result<haulout::Shutdown, humantime::DurationError> {
@@ -674,12 +695,31 @@ mod tests {
     fn since_takes_durations_and_printed_times() {
         let now = humantime::parse_rfc3339("2026-03-02T03:00:00Z").unwrap();
         let read = |text| since(text, now).ok().map(json::timestamp);
-        for text in ["3h", "00:00", "00:00:00", "2026-03-02", "2026-03-02 00:00:00", "2026-03-02T00:00:00.000Z"] {
+        for text in [
+            "3h",
+            "00:00",
+            "00:00:00",
+            "00:00:00.000Z",
+            "2026-03-02",
+            "2026-03-02 00:00:00",
+            "2026-03-02T00:00:00.000Z",
+        ] {
             assert_eq!(read(text).as_deref(), Some("2026-03-02T00:00:00.000Z"), "{text}");
         }
         assert_eq!(read("23:50").as_deref(), Some("2026-03-01T23:50:00.000Z"));
-        for text in ["", "15", "25:00", "2026-03-02T00:00:00+02:00", "2026-03-02T00:00:00.000+02:00"] {
+        for text in ["", "15", "25:00", "09:14+02:00", "2026-02-30", "1969-12-31", "2026-03-02T00:00[Europe/Berlin]"] {
             assert_eq!(read(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_date_is_in_utc_unless_it_has_an_offset() {
+        let expected = humantime::parse_rfc3339("2030-01-31T09:00:00Z").unwrap();
+        let now = SystemTime::UNIX_EPOCH;
+        for text in
+            ["2030-01-31 09:00", "2030-01-31T09:00:00Z", "2030-01-31 11:00+02:00", "2030-01-31T03:30:00.000-05:30"]
+        {
+            assert_eq!([since(text, now), due(text, now), tick(text)], [Ok(expected); 3], "{text}");
         }
     }
 

@@ -1,11 +1,14 @@
 //! Reads the configuration of a node from a file or from the environment.
 
-use std::fs;
+use std::path::Path;
 
-use haulout::{Config, Key};
+use haulout::{Config, Key, text_file};
 use serde::Deserialize;
 
 use crate::failure::Failure;
+
+/// The configuration of a node has about 1 KiB. The rest is room for the other tables of a service's file.
+const FILE_MIB_MAX: u64 = 4;
 
 /// Reads the configuration from this file, or from the environment if there is no file.
 pub(crate) fn load(file: Option<&str>) -> Result<Config, Failure> {
@@ -17,16 +20,9 @@ pub(crate) fn load(file: Option<&str>) -> Result<Config, Failure> {
 
 /// Reads a configuration file. Errors never quote its lines, which may contain a key.
 fn read(file: &str) -> Result<Config, String> {
-    let bytes = fs::read(file).map_err(|error| format!("cannot be read: {error}"))?;
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) || bytes.contains(&0) {
-        return Err("is saved as UTF-16: save it as UTF-8".into());
-    }
-    let text = str::from_utf8(&bytes).map_err(|error| {
-        let number = line_number(&bytes, error.valid_up_to());
-        format!("has a character in line {number} that is not UTF-8: save the file as UTF-8")
-    })?;
-    parse(text).map_err(|error| {
-        let number = line_number(&bytes, error.span().map_or(0, |span| span.start));
+    let text = text_file::read(Path::new(file), FILE_MIB_MAX).map_err(|error| error.to_string())?;
+    parse(&text).map_err(|error| {
+        let number = line_number(text.as_bytes(), error.span().map_or(0, |span| span.start));
         let line = text.lines().nth(number - 1).unwrap_or_default();
         let has_key = Key::hide_in(line) != line;
         let hint = if has_key { "; keys must be quoted and in a list: keys = [\"...\"]" } else { "" };

@@ -30,8 +30,9 @@ impl Context {
         if !self.common.hex || json::parse_id(text).is_ok_and(|id| id.as_bytes() != text.as_bytes()) {
             return Ok(json::parse_id(text)?);
         }
-        let bytes = json::from_hex(text.strip_prefix("0x").unwrap_or(text));
-        let bytes = bytes.ok_or_else(|| Failure::usage("with --hex, the id must be pairs of hexadecimal digits"))?;
+        // The decoder accepts the prefix `0x`, which an id has in the logs.
+        let bytes = const_hex::decode(text)
+            .map_err(|_| Failure::usage("with --hex, the id must be pairs of hexadecimal digits"))?;
         Ok(ChildId::new(bytes)?)
     }
 
@@ -39,7 +40,7 @@ impl Context {
         if let Some(config) = self.config.get() {
             return Ok(config.clone());
         }
-        warnings::print_from_now_on();
+        warnings::print_from_now_on(self.out);
         let config = configuration::load(self.common.config.as_deref())?;
         Ok(self.config.get_or_init(|| config).clone())
     }

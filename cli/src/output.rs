@@ -1,21 +1,29 @@
-//! Everything that is printed passes through here. It escapes control characters, keeps text within 80 columns, and cuts nothing off
+//! Everything that is printed passes through here. It escapes control characters, wraps text at 80 columns, and cuts nothing off
 //! silently.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
+use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
+pub(crate) use haulout::admin::rounded as span;
 use haulout_console::json::{self, is_unsafe};
 use serde_json::{Value, json};
-use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+use textwrap::WordSplitter;
+use unicode_width::UnicodeWidthStr;
 
 use crate::failure::Exit;
 
-const COLUMNS: usize = 80;
-/// The last column of a table gets at least this much. The others are narrowed for it.
+const COLUMNS: u16 = 80;
+/// The space between two columns of a table.
+const GAP: u16 = 2;
+/// The last column of a table, which often has sentences, is not narrowed below this width.
 const LAST_COLUMN_MIN: usize = 22;
+/// The other columns are not narrowed so far that a word of up to this width is broken, such as the name of a node.
+const WHOLE_WORD_MAX: usize = 40;
 
+#[derive(Clone, Copy)]
 pub(crate) struct Output {
     pub(crate) is_json: bool,
 }
@@ -59,68 +67,54 @@ fn escaped(text: &str) -> String {
     escaped
 }
 
-/// Breaks text into lines of a width: between words, and within a word that is longer.
-fn wrapped(text: &str, width: usize) -> Vec<String> {
-    let mut lines = Vec::new();
-    let mut line = String::new();
-    for word in text.split_inclusive(' ') {
-        if !line.is_empty() && line.width() + word.trim_end().width() > width {
-            lines.push(std::mem::take(&mut line));
-        }
-        let mut used = line.width();
-        for character in word.chars() {
-            if character != ' ' && used + character.width().unwrap_or(0) > width {
-                lines.push(std::mem::take(&mut line));
-                used = 0;
-            }
-            line.push(character);
-            used += character.width().unwrap_or(0);
-        }
-    }
-    lines.push(line);
-    lines
+/// Returns a paragraph in lines of at most 80 columns.
+fn paragraph(text: &str) -> String {
+    // Ids and options have hyphens, and are easier to copy from one line.
+    let options = textwrap::Options::new(COLUMNS.into()).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::fill(&escaped(text), options)
 }
 
-/// Lays out rows. A cell that is too wide for its column pushes the rest of its row to the next line.
-fn table(indent: usize, rows: &[Vec<String>], mut line: impl FnMut(&str) -> io::Result<()>) -> io::Result<()> {
-    let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(|cell| escaped(cell)).collect()).collect();
-    let widest =
-        |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.width()).max().unwrap_or(0);
-    let mut widths: Vec<_> = (0..rows.first().map_or(0, Vec::len)).map(widest).collect();
-    let last = widths.pop().unwrap_or(0).min(LAST_COLUMN_MIN);
-    while indent + widths.iter().map(|width| width + 2).sum::<usize>() + last > COLUMNS {
-        if let Some(width) = widths.iter_mut().max() {
-            *width -= 1;
-        }
+/// Returns the lines of a table. Cells are wrapped to fit into 80 columns, except in the columns with the given indices.
+fn table(indent: u16, id_columns: &[usize], rows: &[Vec<String>]) -> Vec<String> {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING);
+    table.set_content_arrangement(ContentArrangement::Dynamic);
+    table.set_width(COLUMNS);
+    for row in rows {
+        table.add_row(row.iter().map(|cell| escaped(cell)));
     }
 
-    for row in &rows {
-        let mut text = String::new();
-        let mut start = indent;
-        for (cell, width) in row.iter().zip(widths.iter().chain([&0])) {
-            for (number, part) in wrapped(cell, COLUMNS - start).iter().enumerate() {
-                if part.is_empty() {
-                    continue;
-                }
-                let is_column_taken = !text.is_empty() && text.width() >= start;
-                if number > 0 || is_column_taken {
-                    line(text.trim_end())?;
-                    text.clear();
-                }
-                text += &" ".repeat(start - text.width());
-                text += part;
-            }
-            start += width + 2;
+    let count = table.column_count();
+    for index in 0..count {
+        let left = if index == 0 { indent } else { GAP };
+        let cells = table.column_cells_iter(index).flatten().map(|cell| cell.content());
+        let constraint = if id_columns.contains(&index) {
+            ColumnConstraint::ContentWidth
+        } else {
+            let width = narrowest_width(cells, index == count - 1);
+            ColumnConstraint::LowerBoundary(Width::Fixed(left + width as u16))
+        };
+        if let Some(column) = table.column_mut(index) {
+            column.set_padding((left, 0));
+            column.set_constraint(constraint);
         }
-        line(text.trim_end())?;
     }
-    Ok(())
+    table.lines().map(|line| line.trim_end().to_owned()).collect()
+}
+
+/// Returns the width below which a column with these cells would be hard to read.
+fn narrowest_width(cells: impl Iterator<Item = String>, is_last: bool) -> usize {
+    if is_last {
+        return cells.map(|cell| cell.width()).max().unwrap_or(0).min(LAST_COLUMN_MIN);
+    }
+    let widest_word = cells.filter_map(|cell| cell.split(' ').map(str::width).max()).max();
+    widest_word.unwrap_or(0).min(WHOLE_WORD_MAX)
 }
 
 impl Output {
     /// Prints a paragraph.
     pub(crate) fn text(&self, text: impl Display) -> io::Result<()> {
-        self.table(0, &[vec![text.to_string()]])
+        writeln!(Stdout, "{}", paragraph(&text.to_string()))
     }
 
     /// Prints a line however long it is, for a script or for copying.
@@ -128,9 +122,17 @@ impl Output {
         writeln!(Stdout, "{}", escaped(&text.to_string()))
     }
 
-    pub(crate) fn table(&self, indent: usize, rows: &[Vec<String>]) -> io::Result<()> {
+    pub(crate) fn table(&self, indent: u16, rows: &[Vec<String>]) -> io::Result<()> {
+        self.table_with_ids(indent, &[], rows)
+    }
+
+    /// Prints a table in which the columns with these indices keep their full width, so that their cells can be copied. Long ids make the
+    /// table wider than 80 columns.
+    pub(crate) fn table_with_ids(&self, indent: u16, id_columns: &[usize], rows: &[Vec<String>]) -> io::Result<()> {
         let mut out = BufWriter::new(Stdout);
-        table(indent, rows, |line| writeln!(out, "{line}"))?;
+        for line in table(indent, id_columns, rows) {
+            writeln!(out, "{line}")?;
+        }
         out.flush()
     }
 
@@ -159,6 +161,17 @@ impl Output {
         }
     }
 
+    /// Prints text in a format that has its own escapes, such as that of Prometheus. Only a terminal gets further escapes.
+    pub(crate) fn for_parser(&self, text: &str) -> io::Result<()> {
+        if !io::stdout().is_terminal() {
+            return self.verbatim(text.as_bytes());
+        }
+        for line in text.lines() {
+            self.unwrapped(line)?;
+        }
+        Ok(())
+    }
+
     /// Prints the program's own text, such as a script.
     pub(crate) fn verbatim(&self, bytes: &[u8]) -> io::Result<()> {
         Stdout.write_all(bytes)?;
@@ -175,7 +188,7 @@ impl Output {
         if self.is_json {
             let _ = writeln!(io::stderr(), "{}", safe_json(&json!({"note": text.to_string()}).to_string()));
         } else {
-            warn(&text.to_string());
+            let _ = writeln!(io::stderr(), "{}", paragraph(&text.to_string()));
         }
     }
 
@@ -217,13 +230,6 @@ pub(crate) fn abridged(value: &str) -> String {
     }
 }
 
-/// Formats a duration in its largest unit, such as `12m`.
-pub(crate) fn span(duration: Duration) -> String {
-    let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
-    let (length, unit) = units.into_iter().find(|(length, _)| duration.as_secs() >= 2 * length).unwrap_or((1, "s"));
-    format!("{}{unit}", duration.as_secs() / length)
-}
-
 pub(crate) fn age(since: SystemTime) -> String {
     span(json::now().duration_since(since).unwrap_or_default())
 }
@@ -244,39 +250,45 @@ pub(crate) fn children(count: usize) -> String {
     format!("{count} {}", if count == 1 { "child" } else { "children" })
 }
 
-/// Prints a text to standard error.
-pub(crate) fn warn(text: &str) {
-    let _ = table(0, &[vec![text.into()]], |line| writeln!(io::stderr(), "{line}"));
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn lines(rows: &[Vec<String>]) -> Vec<String> {
-        let mut lines = Vec::new();
-        let collect = |line: &str| {
-            lines.push(line.to_owned());
-            Ok(())
-        };
-        table(2, rows, collect).unwrap();
-        lines
-    }
-
     #[test]
     fn columns_are_aligned() {
         assert_eq!(
-            lines(&[row!["ID", "NODE", "NOTE"], row!["海豹", "", "a\x1b[0m\n"]]),
+            table(2, &[0], &[row!["ID", "NODE", "NOTE"], row!["海豹", "", "a\x1b[0m\n"]]),
             ["  ID    NODE  NOTE", r"  海豹        a\u{1b}[0m\n"]
         );
     }
 
     #[test]
-    fn long_cells_stay_whole_and_within_80_columns() {
-        let rows = [row!["a".repeat(255), "b".repeat(70), "some words ".repeat(30)], row!["海".repeat(85), "c", "d"]];
-        let lines = lines(&rows);
-        assert!(lines.iter().all(|line| line.width() <= COLUMNS), "{lines:#?}");
-        assert_eq!(lines.concat().replace(' ', ""), rows.concat().concat().replace(' ', ""));
+    fn a_long_cell_is_wrapped_within_its_column() {
+        let lines = table(2, &[0], &[row!["job-7", "node-a", "some words ".repeat(10).trim()], row!["b", "c", "d"]]);
+        let expected = [
+            "  job-7  node-a  some words some words some words some words some words some",
+            "                 words some words some words some words some words",
+            "  b      c       d",
+        ];
+        assert_eq!(lines, expected);
+    }
+
+    #[test]
+    fn a_long_id_stays_on_one_line_and_squeezes_no_word() {
+        let id = "an id ".repeat(40) + "海";
+        let lines = table(0, &[0], &[row![id, "checkout-7d9f8b6c5d-x2k4q", "running"]]);
+        assert_eq!(lines, [format!("{id}  checkout-7d9f8b6c5d-x2k4q  running")]);
+    }
+
+    #[test]
+    fn a_table_without_rows_has_no_lines() {
+        assert_eq!(table(2, &[0], &[]), [""; 0]);
+    }
+
+    #[test]
+    fn a_paragraph_is_not_broken_at_a_hyphen() {
+        let start = "a".repeat(70);
+        assert_eq!(paragraph(&format!("{start} node-with-hyphens\n")), format!("{start}\nnode-with-hyphens\\n"));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
+use subtle::ConstantTimeEq;
 
 const TOKEN_CHARS_MIN: usize = 16;
 /// The page sends its token here, which leaves `Authorization` to a proxy.
@@ -66,8 +67,7 @@ impl Token {
 
     /// Takes as long wherever the first difference is.
     fn matches(&self, given: &[u8]) -> bool {
-        let differences = self.0.bytes().zip(given).fold(0, |all, (a, b)| std::hint::black_box(all | (a ^ b)));
-        differences == 0 && given.len() == self.0.len()
+        self.0.as_bytes().ct_eq(given).into()
     }
 }
 

@@ -39,11 +39,6 @@ pub fn time(time: SystemTime) -> Value {
     timestamp(time).into()
 }
 
-pub fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Vec<u32> = text.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
-    digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair.get(1)?).ok()).collect()
-}
-
 fn counts(counts: &Counts) -> Value {
     Condition::ALL
         .iter()
@@ -283,7 +278,7 @@ fn attempt(attempt: &JobAttempt) -> Value {
 
 pub fn job(job: &JobInfo) -> Value {
     json!({
-        "id": id_text(&job.id),
+        "id": id_json(&job.id),
         "schedule": job.schedule,
         "node": job.node,
         "is_suspended": job.is_suspended,

@@ -71,7 +71,7 @@ pub(super) async fn list(
     } else {
         let mut rows = vec![row!["ID", "KIND", "CONDITION", "NODE", "FOR", "RESTARTS"]];
         rows.extend(found.children.iter().map(child_row));
-        out.table(0, &rows)?;
+        out.table_with_ids(0, &[0], &rows)?;
     }
     if found.matched > found.children.len() {
         out.note(format_args!("--limit leaves out {}.", children(found.matched - found.children.len())));

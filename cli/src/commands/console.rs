@@ -58,7 +58,7 @@ async fn listen_and_serve(
     if show_state || database.store.is_some() {
         match open(context, database) {
             Ok(store) => console = console.store(store, context.config()?.cluster),
-            Err(Failure(_, why)) => crate::output::warn(&format!("saved states and messages are not shown: {why}")),
+            Err(Failure(_, why)) => context.out.note(format_args!("saved states and messages are not shown: {why}")),
         }
     }
 

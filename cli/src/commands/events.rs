@@ -154,6 +154,6 @@ impl Printer<'_> {
             let text = if names_scopes { format!("{}: {}", line.scope, line.text()) } else { line.text() };
             row![clock(line.first.at), format!("{:1$}", line.node(), self.node_width), text]
         });
-        self.out.table(0, &rows.collect::<Vec<_>>())
+        self.out.table_with_ids(0, &[0, 1], &rows.collect::<Vec<_>>())
     }
 }

@@ -43,7 +43,7 @@ fn print(out: &Output, scope: &str, Jobs { jobs, missing, .. }: &Jobs) -> io::Re
         out.text(format_args!("Periodic jobs in {scope}, with times in UTC:"))?;
         let mut rows = vec![row!["JOB", "SCHEDULE", "NODE", "LAST RESULT", "NEXT TICK"]];
         rows.extend(jobs.iter().map(job_row));
-        out.table(2, &rows)?;
+        out.table_with_ids(2, &[0], &rows)?;
     }
 
     let problem = |job: &JobInfo| Some(row!["-", format!("{} {}", id_text(&job.id), job.problem.as_ref()?)]);
@@ -153,8 +153,8 @@ pub(super) async fn run(context: &Context, id: ChildId, tick: Option<SystemTime>
             "runs".into()
         }
     };
+    let value = json!({"id": json::id_json(&id), "result": "requested", "tick": tick.map(json::time)});
     let id = id_text(&id);
-    let value = json!({"id": id, "result": "requested", "tick": tick.map(json::time)});
     context.out.either(
         &value,
         format_args!("{id} {what} as soon as no other attempt is running. See: haulout describe {id}"),
@@ -164,12 +164,13 @@ pub(super) async fn run(context: &Context, id: ChildId, tick: Option<SystemTime>
 
 pub(super) async fn abort(context: &Context, id: ChildId) -> Result {
     let was_running = context.client().await?.abort_attempt(&id).await?;
+    let in_json = json::id_json(&id);
     let id = id_text(&id);
     let (result, text) = if was_running {
         ("aborted", format!("The attempt of {id} was aborted, and counts as a failure."))
     } else {
         ("unchanged", format!("{id} has no running attempt."))
     };
-    context.out.either(&json!({"id": id, "result": result}), text)?;
+    context.out.either(&json!({"id": in_json, "result": result}), text)?;
     Ok(Exit::Fine)
 }

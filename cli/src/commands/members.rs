@@ -117,7 +117,7 @@ fn print_moves(out: &Output, moves: &[PlannedMove]) -> io::Result<()> {
         let to = planned.to.as_deref().unwrap_or("nowhere");
         rows.push(row![id_text(&planned.id), planned.kind, from, to]);
     }
-    out.table(0, &rows)
+    out.table_with_ids(0, &[0], &rows)
 }
 
 fn print_summary(out: &Output, plan: &ScopePlan<'_>) -> io::Result<()> {
@@ -222,10 +222,8 @@ fn print_drain(out: &Output, node: &str, progress: &DrainProgress) -> io::Result
     }
     if *stuck_count > 0 {
         out.text(format_args!("It still runs {} that can't move:", children(*stuck_count)))?;
-        out.table(
-            2,
-            &stuck.iter().map(|child| row![child.scope, id_text(&child.id), child.reason]).collect::<Vec<_>>(),
-        )?;
+        let rows: Vec<_> = stuck.iter().map(|child| row![child.scope, id_text(&child.id), child.reason]).collect();
+        out.table_with_ids(2, &[1], &rows)?;
     }
     if *stuck_count > stuck.len() {
         out.text(format_args!("and {} more, which `haulout children --node` lists.", stuck_count - stuck.len()))?;
@@ -249,9 +247,7 @@ pub(super) async fn metrics(context: &Context, node: &str) -> Result {
         let samples = samples.map(|(series, value)| (series.to_owned(), value.parse().unwrap_or(Value::Null)));
         context.out.json(&Value::Object(samples.collect()))?;
     } else {
-        for line in text.lines() {
-            context.out.unwrapped(line)?;
-        }
+        context.out.for_parser(&text)?;
     }
     Ok(Exit::Fine)
 }

@@ -61,7 +61,7 @@ fn print_suspended(out: &Output, status: &ScopeStatus) -> std::io::Result<()> {
             rows.push(row![json::id_text(&info.id), by, info.since.map_or("-".into(), age)]);
         }
     }
-    out.table(2, &rows)?;
+    out.table_with_ids(2, &[0], &rows)?;
     if count > SUSPENDED_MAX {
         out.table(2, &[row![format!("haulout children --condition suspended lists all {count}.")]])?;
     }

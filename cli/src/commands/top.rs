@@ -48,7 +48,7 @@ fn print(out: &Output, scope: &str, busiest: &BusyChildren) -> io::Result<()> {
             out.text(format_args!("{title} in {scope}:"))?;
             let mut rows = vec![row!["ID", "KIND", "NODE", "REQUESTS/MIN", "INBOX", "OLDEST"]];
             rows.extend(children.iter().map(child));
-            out.table(2, &rows)?;
+            out.table_with_ids(2, &[0], &rows)?;
         }
     }
     print_loads(out, scope, busiest)?;
@@ -82,5 +82,5 @@ fn print_loads(out: &Output, scope: &str, BusyChildren { members, by_load, .. }:
     out.text(format_args!("Heaviest children in {scope}:"))?;
     let mut rows = vec![row!["ID", "NODE", "LOAD"]];
     rows.extend(by_load.iter().map(|child| row![id_text(&child.id), child.node, amount(child.load)]));
-    out.table(2, &rows)
+    out.table_with_ids(2, &[0], &rows)
 }

@@ -15,43 +15,43 @@ pub(crate) fn is_deeper(value: &Value, levels: usize) -> bool {
 }
 
 /// Replaces the arrays and objects that are too deep for the parser by `null`, without recursion. Returns `None` if there are none.
-pub(crate) fn without_deep_parts(json: &[u8]) -> Option<Vec<u8>> {
-    let mut kept = Vec::new();
+pub(crate) fn without_deep_parts(json: &str) -> Option<String> {
+    let mut kept = String::new();
     let mut nesting = Nesting::default();
     let mut has_deep_parts = false;
-    for &byte in json {
+    for character in json.chars() {
         let was_deep = nesting.depth > PARSED_LEVELS_MAX;
-        nesting.take(byte);
+        nesting.take(character);
         if was_deep {
             continue;
         }
         if nesting.depth > PARSED_LEVELS_MAX {
-            kept.extend_from_slice(b"null");
+            kept.push_str("null");
             has_deep_parts = true;
         } else {
-            kept.push(byte);
+            kept.push(character);
         }
     }
     has_deep_parts.then_some(kept)
 }
 
-/// Follows the arrays and objects of a JSON text, byte by byte.
+/// Follows the arrays and objects of a JSON text, character by character.
 #[derive(Default)]
-pub(crate) struct Nesting {
+struct Nesting {
     /// How many are open.
-    pub(crate) depth: usize,
+    depth: usize,
     is_in_text: bool,
     is_escaped: bool,
 }
 
 impl Nesting {
-    pub(crate) fn take(&mut self, byte: u8) {
-        match byte {
+    fn take(&mut self, character: char) {
+        match character {
             _ if self.is_escaped => self.is_escaped = false,
-            b'\\' => self.is_escaped = true,
-            b'"' => self.is_in_text = !self.is_in_text,
-            b'{' | b'[' if !self.is_in_text => self.depth += 1,
-            b'}' | b']' if !self.is_in_text => self.depth = self.depth.saturating_sub(1),
+            '\\' => self.is_escaped = true,
+            '"' => self.is_in_text = !self.is_in_text,
+            '{' | '[' if !self.is_in_text => self.depth += 1,
+            '}' | ']' if !self.is_in_text => self.depth = self.depth.saturating_sub(1),
             _ => {}
         }
     }
@@ -65,9 +65,9 @@ mod tests {
     fn exactly_what_the_parser_refuses_is_replaced() {
         for levels in [1, 126, 127, 128, 100_000] {
             let text = format!(r#"{}"]\"[", 7{}"#, "[".repeat(levels), "]".repeat(levels));
-            let shortened = without_deep_parts(text.as_bytes());
+            let shortened = without_deep_parts(&text);
             assert_eq!(shortened.is_some(), serde_json::from_str::<Value>(&text).is_err(), "{levels}");
-            let value: Value = serde_json::from_slice(&shortened.unwrap_or(text.into())).unwrap();
+            let value: Value = serde_json::from_str(&shortened.unwrap_or(text)).unwrap();
             let kept = levels.min(PARSED_LEVELS_MAX);
             assert_eq!([is_deeper(&value, kept - 1), is_deeper(&value, kept)], [true, false], "{levels}");
         }

@@ -65,7 +65,11 @@ async fn odd_text_is_shown_whole_and_stays_text() {
     })
     .await;
     cluster.run(&format!("haulout describe {id}")).await.expect(0, &[r"failed: red \u{1b}[31m (", "times)"]);
-    assert!(cluster.run("haulout children").await.text.replace('\n', "").contains(&long));
+    // An id is never wrapped, so this table is wider than `run` allows.
+    cluster.run("haulout children > table").await.expect(0, &[]);
+    let table = std::fs::read_to_string(cluster.folder.join("table")).unwrap();
+    assert!(table.lines().any(|line| line.starts_with(&format!("{long}  echo "))), "{table}");
+    assert!(!table.contains('\x1b'), "{table}");
     assert_eq!(cluster.json("haulout children b").await["children"][0]["id"], "a\x1b[2J\nb");
     cluster.run("haulout children --limit 2").await.expect(0, &["--limit leaves out 31 children"]);
     cluster.run("printf 'some bytes' | haulout call --hex ff00 any - --raw").await.expect(0, &["some bytes"]);

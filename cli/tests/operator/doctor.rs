@@ -31,11 +31,11 @@ async fn the_exit_code_reports_the_result() {
     failed.expect(1, &[&format!("FAILED tcp to {closed}"), "start the node or haulout doctor serve there"]);
 
     write(&cluster, "wrong.toml", "port = 7946\n");
-    write(&cluster, "wide.toml", b"\xff\xfen\0");
+    write(&cluster, "wide.toml", b"n\0");
     write(&cluster, "latin.toml", b"\n# caf\xe9\n");
     for (arguments, phrase) in [
         ("--config wrong.toml", "wrong.toml is not a valid configuration: line 1"),
-        ("--config wide.toml", "is saved as UTF-16"),
+        ("--config wide.toml", "is UTF-16 without a byte order mark"),
         ("--config latin.toml", "in line 2 that is not UTF-8"),
         ("--config missing.toml", "missing.toml cannot be read"),
         ("examine", "possible values: check, serve"),
@@ -93,6 +93,10 @@ async fn the_environment_can_be_examined() {
     cluster.run(&doctor).await.expect(1, &["FAILED tcp"]);
     let misspelt = cluster.run(&format!("HAULOUT_SEED=db:1 {doctor}")).await;
     misspelt.expect(1, &["warning: ", "HAULOUT_SEED (did you mean HAULOUT_SEEDS?)"]);
+    let in_json = cluster.run(&format!("HAULOUT_SEED=db:1 {doctor} --json")).await;
+    let lines: Vec<Value> = in_json.text.lines().map(|line| serde_json::from_str(line).expect(line)).collect();
+    let mut notes = lines.iter().filter_map(|line| line["note"].as_str());
+    assert!(notes.any(|note| note.starts_with("warning: ") && note.contains("HAULOUT_SEED ")), "{lines:?}");
     let wrong = cluster.run(&format!("HAULOUT_BIND=127.0.0.1 {doctor}")).await;
     wrong.expect(2, &["HAULOUT_BIND \"127.0.0.1\" has no port"]);
 }

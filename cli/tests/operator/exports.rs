@@ -44,6 +44,7 @@ async fn a_missing_or_repeated_line_is_refused_before_anything_is_written() {
     for (edit, phrase) in [
         ("sed 3d", "counts 3 entries in line 4, but has 2"),
         ("sed 3p", "but has 4"),
+        ("sed 's/.*/[&]/'", "has a line 1 that is an array"),
         ("gzip -c", "compressed with gzip"),
     ] {
         cluster.run(&format!("{edit} file | {import}")).await.expect(2, &[phrase]);

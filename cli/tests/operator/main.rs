@@ -12,6 +12,7 @@ mod discovery;
 mod doctor;
 mod edits;
 mod exports;
+mod files;
 mod guide;
 mod handlers;
 mod hosts;

@@ -27,10 +27,21 @@ async fn the_docs_and_the_alerts_name_metrics_that_exist() {
     }
 }
 
+/// A scope with characters that the program escapes for a terminal, and with those that the text format of Prometheus escapes.
+const ODD_SCOPE: &str = "a\tb\u{200f}\"c\\";
+
+#[tokio::test]
+async fn a_label_has_only_the_escapes_of_prometheus() {
+    let cluster = Cluster::start(&[("node-a", &format!("jobs,{ODD_SCOPE}"))]).await;
+    cluster.run("haulout metrics node-a > text").await.expect(0, &[]);
+    let text = std::fs::read_to_string(cluster.folder.join("text")).unwrap();
+    assert!(text.contains("{node=\"node-a\",scope=\"a\tb\u{200f}\\\"c\\\\\"} "), "{text}");
+}
+
 #[tokio::test]
 #[ignore = "needs promtool"]
 async fn promtool_accepts_the_metrics_and_the_alerts() {
-    let cluster = Cluster::start(&[("node-a", "jobs,mail")]).await;
+    let cluster = Cluster::start(&[("node-a", &format!("jobs,{ODD_SCOPE}"))]).await;
     cluster.run("haulout metrics node-a > text && promtool check metrics < text").await.expect(0, &[]);
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/alerts.yml");
     let output = cluster

@@ -52,3 +52,20 @@ async fn an_operator_sees_the_ticks_and_the_last_error_of_a_job() -> Result<(), 
     until("the manual run", async || has(&cluster.run("haulout describe report").await.text, "failed (manual)")).await;
     Ok(node.leave().await?)
 }
+
+/// Goal: a script finds the id that it has given. Method: an id with a space at its end, which only the text output encodes.
+#[tokio::test]
+async fn json_has_the_id_of_a_job_as_it_is() -> Result<(), BoxError> {
+    let cluster = Cluster::without_nodes();
+    let security = Security::Keyring { keys: vec![KEY.parse()?], file: None, env: None };
+    let node = Node::builder(Config { security, ..Config::default() }).start().await?;
+    let store = Store::connect(&format!("sqlite:{}", cluster.folder.join("store.db").display())).await?;
+    let schedule = Schedule::from_fn(|after| Some(after + Duration::from_secs(86_400)));
+    node.scope("jobs").store(store).periodic("report ", schedule, async |_, _| Ok(())).join().await?.ready().await?;
+
+    until("the job has a next tick", async || has(&cluster.run("haulout jobs").await.text, "in 23h")).await;
+    assert_eq!(cluster.json("haulout jobs").await["scopes"][0]["jobs"][0]["id"], "report ");
+    assert_eq!(cluster.json("haulout abort 'report '").await["id"], "report ");
+    assert_eq!(cluster.json("haulout run 'report '").await["id"], "report ");
+    Ok(node.leave().await?)
+}

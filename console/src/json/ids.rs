@@ -4,10 +4,13 @@
 //! `0x`, because hashes and addresses are ordinary ids.
 
 use haulout::{ChildId, SpecError};
-
-use super::from_hex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
 const PREFIX: &str = "bytes:";
+
+/// The bytes that are escaped after the first byte of an encoded id.
+const ESCAPED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/').remove(b':').remove(b'@');
 
 /// Whether a character could drive a terminal, or reorder the text around it.
 pub fn is_unsafe(character: char) -> bool {
@@ -21,16 +24,14 @@ fn is_ordinary(text: &str) -> bool {
     !is_flag && text.trim() == text && !text.contains(is_unsafe) && decoded(text).is_none()
 }
 
-/// Returns the bytes of an encoded id, which has the prefix and at least one escape.
+/// Returns the bytes of an encoded id. Such an id has the prefix and at least one escape, and each `%` in it begins an escape.
 fn decoded(text: &str) -> Option<Vec<u8>> {
-    let (first, rest) = text.strip_prefix(PREFIX)?.split_once('%')?;
-    let mut bytes = Vec::from(first);
-    for part in rest.split('%') {
-        let (digits, plain) = part.split_at_checked(2)?;
-        bytes.extend(from_hex(digits)?);
-        bytes.extend(plain.bytes());
-    }
-    Some(bytes)
+    let encoded = text.strip_prefix(PREFIX)?;
+    let bytes: Vec<u8> = percent_decode_str(encoded).collect();
+    // Each escape turns three characters into one byte.
+    let escapes = (encoded.len() - bytes.len()) / 2;
+    let is_encoded = escapes > 0 && escapes == encoded.matches('%').count();
+    is_encoded.then_some(bytes)
 }
 
 /// Returns the text from which [`parse_id`] gets this id back.
@@ -41,15 +42,9 @@ pub fn id_text(id: &ChildId) -> String {
         return text.into();
     }
 
-    let mut text = String::from(PREFIX);
-    for (at, byte) in id.as_bytes().iter().enumerate() {
-        if byte.is_ascii_alphanumeric() || at > 0 && b"-_./:@".contains(byte) {
-            text.push(char::from(*byte));
-        } else {
-            text += &format!("%{byte:02X}");
-        }
-    }
-    text
+    // Punctuation is escaped in the first byte, so that an id such as `-x` has the one escape that marks it as encoded.
+    let (first, rest) = id.as_bytes().split_at(1);
+    format!("{PREFIX}{}{}", percent_encode(first, NON_ALPHANUMERIC), percent_encode(rest, ESCAPED))
 }
 
 /// Like [`id_text`] for JSON, in which scripts compare ids with their own. It encodes only those that no argument could carry as they are.
@@ -84,9 +79,25 @@ mod tests {
 
     #[test]
     fn ordinary_ids_stand_for_themselves() {
-        for text in ["job-7", "0xff", "海豹", r"a\nb", "a b", "-100", "50%25", "bytes:ff", "bytes:%", "bytes:%海"] {
+        for text in
+            ["job-7", "0xff", "海豹", r"a\nb", "a b", "-100", "50%25", "bytes:ff", "bytes:%", "bytes:%海", "bytes:%FF%"]
+        {
             let id = ChildId::new(text).unwrap();
             assert_eq!((id_text(&id), parse_id(text)), (text.into(), Ok(id)));
+        }
+    }
+
+    #[test]
+    fn other_ids_have_a_fixed_form() {
+        let forms: [(&[u8], &str); 5] = [
+            (b"\xff", "bytes:%FF"),
+            (b"a\nb", "bytes:a%0Ab"),
+            (b"-x", "bytes:%2Dx"),
+            (b"bytes:%FF", "bytes:bytes:%25FF"),
+            ("/-_./:@~+é ".as_bytes(), "bytes:%2F-_./:@%7E%2B%C3%A9%20"),
+        ];
+        for (bytes, text) in forms {
+            assert_eq!(id_text(&ChildId::new(bytes).unwrap()), text);
         }
     }
 

@@ -7,7 +7,7 @@ use haulout_console::json::{id_text, with_id};
 
 use crate::output::{Output, moment, row};
 
-pub(super) fn print(out: &Output, indent: usize, items: &[Item], names_scopes: bool) -> io::Result<()> {
+pub(super) fn print(out: &Output, indent: u16, items: &[Item], names_scopes: bool) -> io::Result<()> {
     for Item { problem, scope, other_scopes, effects } in items {
         let mut text = if names_scopes { format!("{scope}: ") } else { String::new() };
         text += &with_id(&problem.text, problem.child.as_ref(), id_text);

@@ -9,14 +9,14 @@ mod states;
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
-use std::io::{BufReader, Read};
+use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use base64ct::{Base64, Encoding};
 use haulout::actor::StoredRow;
 use haulout::messages::{OutsideMessage, PendingMessage, StoredKey};
 use haulout::{ChildId, Store, StoredChild};
-use haulout_console::json::{from_hex, id_json, id_text};
+use haulout_console::json::{id_json, id_text};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use twox_hash::XxHash3_64;
@@ -24,7 +24,7 @@ use twox_hash::XxHash3_64;
 use self::journal::Stage;
 use self::messages::ScopeMessages;
 use self::progress::Progress;
-use self::records::Records;
+use self::records::{RECORD_MIB_MAX, Record};
 use self::states::{Overwrite, Put, put};
 use super::export::{FORMAT, shown_message};
 use super::row_lines;
@@ -66,33 +66,34 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
     let failed = |why: &dyn std::fmt::Display| {
         Failure::usage(format_args!("nothing was imported, because {} {why}", path.display()))
     };
-    let unreadable = |error: std::io::Error| failed(&format_args!("can't be read: {error}"));
+    let unreadable = |error: std::io::Error| failed(&format_args!("cannot be read: {error}"));
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(std::io::stdin())
     } else {
         Box::new(std::fs::File::open(path).map_err(unreadable)?)
     };
 
-    let mut records = Records::new(BufReader::new(source));
+    let mut source = BufReader::new(source);
+    let start = source.fill_buf().map_err(unreadable)?;
+    if let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| start.starts_with(magic)) {
+        return Err(failed(&format_args!("is compressed with {tool}: use `{tool} -dc FILE | haulout store import -`")));
+    }
+
     let mut progress = Progress::new(out);
     let mut entries = Vec::new();
     let mut is_open = false;
     let mut has_ended = false;
     let mut first_entry = 0;
     let mut hasher = XxHash3_64::new();
-    while let Some((number, line)) = records.next().map_err(unreadable)? {
-        if number == 1
-            && let Some((_, tool)) = COMPRESSORS.iter().find(|(magic, _)| line.starts_with(magic))
-        {
-            return Err(failed(&format_args!(
-                "is compressed with {tool}: use `{tool} -dc FILE | haulout store import -`"
-            )));
-        }
-        hasher.write(&line);
+    for record in records::read(source, RECORD_MIB_MAX) {
+        let Record { line: number, json } = record.map_err(|why| failed(&why))?;
+        // For an unedited export, this gives the hash of its bytes. Stores with an interrupted import already hold that hash.
+        hasher.write(json.get().as_bytes());
+        hasher.write(b"\n");
         progress.report(format_args!("Checking line {number}."));
 
         let in_line = |why: String| failed(&format_args!("has a line {number} that {why}"));
-        let line = parse_line(&line).map_err(in_line)?;
+        let line = parse_line(json.get()).map_err(in_line)?;
         match line["type"].as_str() {
             Some("begin") if !(1..=FORMAT).any(|format| line["format"] == format) => {
                 return Err(failed(&"is of a later haulout: use that version"));
@@ -140,7 +141,7 @@ pub(super) fn read(out: &Output, path: &Path, cluster: &str, allows_mismatch: bo
 }
 
 /// Earlier releases have written lines that are too deep for the parser. Their deep part only shows what `base64` holds.
-fn parse_line(text: &[u8]) -> std::result::Result<Value, String> {
+fn parse_line(text: &str) -> std::result::Result<Value, String> {
     let why = match parse(text) {
         Ok(line) => return Ok(line),
         Err(why) => why,
@@ -154,11 +155,14 @@ fn parse_line(text: &[u8]) -> std::result::Result<Value, String> {
 
 /// Reads one line. The error continues a sentence.
 fn entry(line: &Value) -> std::result::Result<(String, Entry), String> {
+    if line.is_array() {
+        return Err("is an array: convert the file with `jq -c '.[]'`".into());
+    }
     let scope = line["scope"]
         .as_str()
         .filter(|scope| (1..=haulout::NAME_BYTES_MAX).contains(&scope.len()))
         .ok_or("names no scope")?;
-    let id = line["id"].as_str().map(Vec::from).or_else(|| from_hex(line["id_hex"].as_str()?));
+    let id = line["id"].as_str().map(Vec::from).or_else(|| const_hex::decode(line["id_hex"].as_str()?).ok());
     let id = id.and_then(|id| ChildId::new(id).ok()).ok_or("has no valid id")?;
     let bytes = line["base64"].as_str().map(Base64::decode_vec).transpose().map_err(|_| "has invalid base64")?;
 
@@ -385,7 +389,20 @@ fn report(out: &Output, tally: Tally) -> Result {
     )?;
     if !out.is_json {
         let rows: Vec<_> = left_out.iter().map(|LeftOut { scope, id, why }| row![scope, id_text(id), why]).collect();
-        out.table(2, &rows)?;
+        out.table_with_ids(2, &[1], &rows)?;
     }
     Ok(Exit::attention_if(!left_out.is_empty()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Goal: an import that an earlier release has begun can be continued. Those releases hashed the bytes of the file.
+    #[test]
+    fn an_export_is_identified_by_the_hash_of_its_bytes() {
+        let path = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/exports/2.jsonl"));
+        let file = read(&Output { is_json: false }, path, "haulout", false).unwrap();
+        assert_eq!(file.hash, XxHash3_64::oneshot(&std::fs::read(path).unwrap()));
+    }
 }

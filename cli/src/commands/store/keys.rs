@@ -1,10 +1,8 @@
 //! `keys`.
 
-use std::fmt::Write;
-
 use haulout::messages::{PendingMessages, StoredKey};
 use haulout::{ChildId, StoreError};
-use haulout_console::json::{from_hex, id_json, id_text, time};
+use haulout_console::json::{id_json, id_text, time};
 use serde_json::{Value, json};
 
 use super::pending_messages;
@@ -23,7 +21,8 @@ pub(in crate::commands) async fn run(context: &Context, command: Keys) -> Result
         }
         Keys::Delete { id, keys, hex_keys, database } => {
             let id = context.id(&id)?;
-            let bytes_of = |key: &String| if hex_keys { from_hex(key) } else { Some(key.clone().into_bytes()) };
+            let bytes_of =
+                |key: &String| if hex_keys { const_hex::decode(key).ok() } else { Some(key.clone().into_bytes()) };
             let all_bytes: Option<Vec<_>> = keys.iter().map(bytes_of).collect();
             let all_bytes =
                 all_bytes.ok_or_else(|| Failure::usage("a key is not hexadecimal, and none was deleted"))?;
@@ -73,7 +72,7 @@ fn list(out: &Output, mut keys: Vec<StoredKey>, limit: usize) -> Result {
         for key in &keys {
             lines.push(row![id_text(key.to()), origin(key), clock(key.expires()), as_text(key)]);
         }
-        out.table(0, &lines)?;
+        out.table_with_ids(0, &[0, 3], &lines)?;
         if has_more {
             out.note(format_args!("There are more than {limit}: raise --limit."));
         }
@@ -85,19 +84,11 @@ fn origin(key: &StoredKey) -> &'static str {
     if key.is_of_message() { "message" } else { "call" }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for byte in bytes {
-        _ = write!(text, "{byte:02x}");
-    }
-    text
-}
-
 fn as_text(key: &StoredKey) -> String {
     match str::from_utf8(key.key()) {
         Ok(text) => text.into(),
         Err(_) if key.is_generated() => "(generated)".into(),
-        Err(_) => format!("{} (hexadecimal)", hex(key.key())),
+        Err(_) => format!("{} (hexadecimal)", const_hex::encode(key.key())),
     }
 }
 
@@ -107,7 +98,7 @@ fn as_json(key: &StoredKey) -> Value {
         "child": id_json(key.to()),
         "of": origin(key),
         "key": str::from_utf8(key.key()).ok(),
-        "hex": hex(key.key()),
+        "hex": const_hex::encode(key.key()),
         "is_generated": key.is_generated(),
         "expires": time(key.expires()),
     })

@@ -33,7 +33,7 @@ pub(in crate::commands) async fn run(context: &Context, options: Rows) -> Result
         for stored in &rows {
             lines.push(row![id_text(stored.actor()), stored.table(), stored.key(), abridged(stored.value())]);
         }
-        out.table(0, &lines)?;
+        out.table_with_ids(0, &[0], &lines)?;
         if has_more {
             out.note(format_args!("There are more than {limit}: raise --limit."));
         }

@@ -120,7 +120,7 @@ async fn list(context: &Context, Tasks { child, task_type, failing, limit, datab
         };
         let mut rows = vec![row!["ACTOR", "TASK", "TYPE", "ATTEMPT", "AGE", "WAITS FOR", "LAST ERROR"]];
         rows.extend(shown.map(row));
-        out.table(0, &rows)?;
+        out.table_with_ids(0, &[0, 1], &rows)?;
         if count > limit.get() {
             out.note(format_args!("These are the oldest {limit} of {count}: raise --limit."));
         }

@@ -1,72 +1,127 @@
 //! Splits a file into its JSON values: one on each line, or indented over several, as jq and editors format them.
 
-use std::io::{self, BufRead, Read};
+use std::cell::Cell;
+use std::io::{self, BufReader, Read};
+use std::rc::Rc;
 
-use crate::values::nesting::Nesting;
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use haulout::text_file::TextError;
+use serde_json::error::Category;
+use serde_json::value::RawValue;
 
 /// Enough for the largest state: twice in base64, and as text of which each byte is escaped.
-const RECORD_BYTES_MAX: u64 = 192 << 20;
+pub(super) const RECORD_MIB_MAX: usize = 192;
 
-pub(super) struct Records<R> {
+/// One JSON value of a file.
+pub(super) struct Record {
+    /// The number of its first line, from 1.
+    pub(super) line: usize,
+    /// It is kept as text, because the value may be nested too deeply for the parser.
+    pub(super) json: Box<RawValue>,
+}
+
+/// Returns the records of a source in UTF-8, or in UTF-16 with a byte order mark. An error continues a sentence about the file.
+pub(super) fn read(source: impl Read, record_mib_max: usize) -> impl Iterator<Item = Result<Record, String>> {
+    // The parser refuses invalid UTF-8, whereas the decoder would replace it silently.
+    let text = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(source);
+    let counts = Rc::new(Counts::default());
+    let counted = Counted { source: BufReader::new(text), counts: counts.clone(), record_mib_max };
+    serde_json::Deserializer::from_reader(counted).into_iter::<Box<RawValue>>().map(move |value| {
+        let json = value.map_err(describe)?;
+        counts.record_bytes.set(0);
+        let line = 1 + counts.line_ends.get() - json.get().matches('\n').count();
+        Ok(Record { line, json })
+    })
+}
+
+fn describe(error: serde_json::Error) -> String {
+    match error.classify() {
+        Category::Eof => format!("is cut off in line {}", error.line()),
+        Category::Io => io::Error::from(error).to_string(),
+        Category::Syntax | Category::Data => format!("is not JSON in UTF-8: {error}"),
+    }
+}
+
+/// How much the parser has read. It reads no further than the end of an object, so the counts are exact after each record.
+#[derive(Default)]
+struct Counts {
+    line_ends: Cell<usize>,
+    /// The bytes since the end of the previous record.
+    record_bytes: Cell<usize>,
+}
+
+/// A reader that keeps the counts, and fails once a record is too large. Each of its errors continues a sentence about the file.
+struct Counted<R> {
     source: R,
-    lines: usize,
+    counts: Rc<Counts>,
+    record_mib_max: usize,
 }
 
-impl<R: BufRead> Records<R> {
-    pub(super) fn new(source: R) -> Self {
-        Records { source, lines: 0 }
-    }
-
-    /// Returns the next value's text with the number of its first line. One that is cut off or too long is left to the parser.
-    pub(super) fn next(&mut self) -> io::Result<Option<(usize, Vec<u8>)>> {
-        let mut text = Vec::new();
-        while content(&text).is_empty() {
-            text.clear();
-            if !self.append_line(&mut text)? {
-                return Ok(None);
+impl<R: Read> Read for Counted<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let len =
+            self.source.read(buffer).map_err(|error| io::Error::new(error.kind(), TextError::Unreadable(error)))?;
+        for byte in &buffer[..len] {
+            match byte {
+                b'\n' => self.counts.line_ends.update(|count| count + 1),
+                // The parser would refuse this byte too, but could not name the cause.
+                0 => return Err(io::Error::other(TextError::NotText)),
+                _ => {}
             }
         }
 
-        let number = self.lines;
-        let mut nesting = Nesting::default();
-        if content(&text) == b"{" {
-            nesting.take(b'{');
+        self.counts.record_bytes.update(|count| count + len);
+        if self.counts.record_bytes.get() > self.record_mib_max << 20 {
+            let line = 1 + self.counts.line_ends.get();
+            let why =
+                format!("has an entry in line {line} that is larger than the limit of {} MiB", self.record_mib_max);
+            return Err(io::Error::other(why));
         }
-        while nesting.depth > 0 {
-            let start = text.len();
-            if !self.append_line(&mut text)? {
-                break;
-            }
-            for byte in &text[start..] {
-                nesting.take(*byte);
-            }
-        }
-        Ok(Some((number, text)))
+        Ok(len)
     }
-
-    fn append_line(&mut self, text: &mut Vec<u8>) -> io::Result<bool> {
-        self.lines += 1;
-        let room = RECORD_BYTES_MAX - text.len() as u64;
-        let appended = self.source.by_ref().take(room).read_until(b'\n', text)?;
-        Ok(appended > 0)
-    }
-}
-
-/// Returns a line without a byte order mark and outer spaces.
-fn content(line: &[u8]) -> &[u8] {
-    line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Returns the line and the text of each record, with a limit of 1 MiB.
+    fn all(source: impl Read) -> Result<Vec<(usize, String)>, String> {
+        read(source, 1).map(|record| record.map(|record| (record.line, record.json.get().to_owned()))).collect()
+    }
+
     #[test]
-    fn a_value_ends_with_its_line_unless_that_only_opens_it() {
-        let values = ["\u{feff}{\r\n \"a\": {\"}\\\"\": 1\r\n}\r\n}\r\n", "{\"cut\": {\n", "{}\n", "{\n\"b\""];
-        let text = values.join("\n");
-        let mut records = Records::new(text.as_bytes());
-        let found = Vec::from_iter(std::iter::from_fn(|| records.next().unwrap()));
-        assert_eq!(found, Vec::from_iter([1, 6, 8, 10].into_iter().zip(values.map(Vec::from))));
+    fn each_encoding_gives_the_same_records_and_lines() {
+        let values = ["{\r\n \"a\": {\"}\\\"\": 1\r\n}\r\n}", "{\"id\": \"海豹\"}", "{}"];
+        let text = values.join("\r\n\r\n");
+        let marked = format!("\u{feff}{text}");
+        let little = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+        let big = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_be_bytes));
+        let expected = Vec::from_iter([1, 6, 8].into_iter().zip(values.map(String::from)));
+        for bytes in [text.as_bytes(), marked.as_bytes(), &little, &big] {
+            assert_eq!(all(bytes).as_ref(), Ok(&expected), "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_its_cause_and_line() {
+        let cases: [(&[u8], &str); 4] = [
+            (b"{}\n{\"a\": ", "is cut off in line 2"),
+            (b"{}\n{}\n{a}\n{}", "is not JSON in UTF-8: key must be a string at line 3"),
+            (b"\xef\xbb\xbf{}\n{\"a\": \"caf\xe9\"}", "is not JSON in UTF-8: invalid unicode code point at line 2"),
+            (b"{\0}\0", "is not text, or is UTF-16 without a byte order mark"),
+        ];
+        for (bytes, expected) in cases {
+            let error = all(bytes).unwrap_err();
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_limit_applies_to_each_record() {
+        let large = format!("{{\"a\": \"{}\"}}\n", "a".repeat(600_000));
+        assert_eq!(all(large.repeat(2).as_bytes()).unwrap().len(), 2);
+        let endless = b"{}\n{\"a\": \"".chain(io::repeat(b'a'));
+        assert_eq!(all(endless).unwrap_err(), "has an entry in line 2 that is larger than the limit of 1 MiB");
     }
 }

@@ -1,6 +1,7 @@
 //! `messages send`.
 
 use haulout::messages::{OutsideMessage, SendError};
+use haulout::text_file;
 use serde_json::json;
 
 use super::{lacks_tables, pending_messages};
@@ -15,13 +16,12 @@ pub(super) async fn run(
 ) -> Result {
     let (kind, actor) =
         id.split_once('/').ok_or(Failure::usage("the id of an actor is KIND/KEY, such as account/alice"))?;
-    let body = Body { text: body, raw: false }.bytes()?;
+    let bytes = Body { text: body, raw: false }.bytes()?;
+    let body = text_file::decode(&bytes).map_err(|why| Failure::usage(format_args!("the input {why}")))?;
     parse(&body).map_err(|why| Failure::usage(format_args!("the input {why}")))?;
 
     // The text is passed on, because parsing rounds the largest numbers.
-    let body = String::from_utf8_lossy(&body);
-    let mut message = OutsideMessage::json(kind, actor, &request, body.trim_start_matches('\u{feff}').trim())
-        .map_err(Failure::usage)?;
+    let mut message = OutsideMessage::json(kind, actor, &request, body.trim()).map_err(Failure::usage)?;
     if let Some(key) = &key {
         message = message.with_key(key).map_err(Failure::usage)?;
     }
