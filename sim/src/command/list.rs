@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use comfy_table::{Table, presets};
 use haulout::proto::{Rule, Site};
 use haulout_sim::invariants;
 use haulout_sim::scenario::{faults, faults::Family};
@@ -37,15 +38,7 @@ impl List {
     pub(crate) fn execute(&self) -> Result<u8, Wrong> {
         match self.what {
             What::Scenarios => self.scenarios()?,
-            What::Faults => {
-                for fault in faults::ALL.iter().chain(faults::OF_STORE) {
-                    println!("{:<14}  {:<8}  {:<11}  {}", fault.name, family(fault.family), fault.unit(), fault.about);
-                }
-                for site in Site::ALL {
-                    let unit = Family::Site.unit();
-                    println!("{:<14}  {:<8}  {unit:<11}  {}", site.to_string(), family(Family::Site), site.statement());
-                }
-            }
+            What::Faults => println!("{}", fault_table()),
             What::Invariants => {
                 let print = |name, family, class, statement| println!("{name} ({family}, {class})\n    {statement}");
                 for invariant in invariants::ALL {
@@ -80,4 +73,20 @@ impl List {
 
 fn family(family: Family) -> String {
     format!("{family:?}").to_lowercase()
+}
+
+/// Returns a row for each fault and each fault site, with its name, family, unit and description.
+fn fault_table() -> String {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING);
+    for fault in faults::ALL.iter().chain(faults::OF_STORE) {
+        table.add_row([fault.name, &family(fault.family), fault.unit(), fault.about]);
+    }
+    for site in Site::ALL {
+        table.add_row([&site.to_string(), &family(Family::Site), Family::Site.unit(), site.statement()]);
+    }
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table.trim_fmt()
 }

@@ -14,6 +14,9 @@ use serde_json::json;
 use super::args::{Given, read, reproduce};
 use super::{DIFFERS, Wrong};
 
+/// The summary of a run has a few KiB, and more if it lists many violations.
+const SUMMARY_MIB_MAX: u64 = 32;
+
 /// The arguments of `run`.
 #[derive(Args)]
 pub(crate) struct Run {
@@ -223,7 +226,12 @@ impl Replay {
         let again = format!("cargo run --release -p haulout-sim -- replay {}", self.what);
         let code = show(&scenario, &self.show, vec![("scenario".into(), self.what.clone())], &again)?;
 
-        let Ok(recorded) = fs::read_to_string(path.join("summary.json")) else { return Ok(code) };
+        let summary = path.join("summary.json");
+        if !summary.exists() {
+            return Ok(code);
+        }
+        let recorded = haulout::text_file::read(&summary, SUMMARY_MIB_MAX);
+        let recorded = recorded.map_err(|error| format!("{} {error}", summary.display()))?;
         let recorded: serde_json::Value = serde_json::from_str(&recorded)?;
         let digest = run(&scenario, Settings::default()).tally.digest.to_string();
         if recorded["digest"] == digest {

@@ -1,14 +1,16 @@
 //! A builder for scenarios, for the tests of a service that embeds haulout. It produces the same scenarios as files do.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use haulout::Config;
+use haulout::{Config, text_file};
 
 use super::{Act, Expect, How, KindPlan, RunPlan, Scenario, ScenarioError, SpecPlan, Timed, config};
 use crate::network::{Class, Link};
 use crate::run::{Ran, Settings, run};
+
+/// The largest scenarios are those that long random runs write. The largest that is kept as a regression has about 120 KiB.
+const FILE_MIB_MAX: u64 = 32;
 
 impl Scenario {
     /// Reads and validates a scenario file, or the `scenario.toml` of a run directory.
@@ -19,9 +21,7 @@ impl Scenario {
         let path = path.as_ref();
         let file = if path.is_dir() { path.join("scenario.toml") } else { path.to_owned() };
         let wrong = |what: String| ScenarioError(format!("{}: {what}", file.display()));
-        let bytes = fs::read(&file).map_err(|error| wrong(error.to_string()))?;
-        let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-        let text = text.ok_or_else(|| wrong("it is UTF-16 or a similar encoding: save it as UTF-8".into()))?;
+        let text = text_file::read(&file, FILE_MIB_MAX).map_err(|error| wrong(format!("it {error}")))?;
         text.parse().map_err(|error: ScenarioError| wrong(error.0))
     }
 
@@ -225,5 +225,23 @@ mod tests {
     fn a_file_that_is_not_there_is_named() {
         let error = Scenario::read("no/such.toml").expect_err("it is not there");
         assert!(error.to_string().starts_with("no/such.toml: "), "{error}");
+    }
+
+    #[test]
+    fn a_file_in_utf_16_gives_the_same_scenario() {
+        let text = "seed = 7\r\nduration = \"1.5s\"\r\n";
+        let bytes = Vec::from_iter(format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes));
+        let path = std::env::temp_dir().join(format!("haulout-scenario-{}.toml", std::process::id()));
+        std::fs::write(&path, bytes).unwrap();
+        let read = Scenario::read(&path);
+        std::fs::remove_file(&path).unwrap();
+        assert_eq!(read.unwrap(), text.parse().unwrap());
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn an_endless_file_is_refused() {
+        let error = Scenario::read("/dev/zero").expect_err("it has no end").to_string();
+        assert!(error.starts_with("/dev/zero: it is larger than the limit of 32 MiB"), "{error}");
     }
 }

@@ -1,16 +1,23 @@
 //! The results of `detection` as a Markdown table.
 
-use std::fmt::Write;
-
 use super::{Grid, Row};
+use crate::experiments::markdown;
 use crate::experiments::sweep::text::percent;
 
 /// Returns a table with one row per combination.
 pub fn table(rows: &[Row]) -> String {
-    let mut text = String::from(
-        "| nodes | loss | trouble | node-hours | false Downs | noticed, median (s) | p99 (s) | silences | traffic (B/s) |\n\
-         |---:|---:|:---|---:|---:|---:|---:|---:|---:|",
-    );
+    let header = [
+        "nodes",
+        "loss",
+        "trouble",
+        "node-hours",
+        "false Downs",
+        "noticed, median (s)",
+        "p99 (s)",
+        "silences",
+        "traffic (B/s)",
+    ];
+    let mut lines = Vec::new();
     for Row { case, sample } in rows {
         let noticed = |percent| match sample.noticed_within(percent) {
             Some(took) => format!("{:.2}", took.as_secs_f64()),
@@ -18,21 +25,19 @@ pub fn table(rows: &[Row]) -> String {
             None => "never".into(),
         };
         let silences = sample.noticed.len() as u64 + sample.never;
-        // Writing to a String never fails.
-        let _ = write!(
-            text,
-            "\n| {:>5} | {:>4} | {:<7} | {:>10.1} | {:>11} | {:>19} | {:>7} | {silences:>8} | {:>13.0} |",
-            case.nodes,
+        lines.push(vec![
+            case.nodes.to_string(),
             percent(case.loss),
             case.trouble.to_string(),
-            sample.node_hours,
-            sample.false_downs,
+            format!("{:.1}", sample.node_hours),
+            sample.false_downs.to_string(),
             noticed(50),
             noticed(99),
-            sample.traffic(),
-        );
+            silences.to_string(),
+            format!("{:.0}", sample.traffic()),
+        ]);
     }
-    text
+    markdown::table(header.map(String::from).into(), lines)
 }
 
 /// Returns a line with the parameters that all rows share.

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use super::{Grid, MEASURES, Row, SPLIT};
+use crate::experiments::markdown;
 use crate::scenario::span;
 
 /// The width that is available for bars beside their labels.
@@ -12,23 +13,15 @@ const EIGHTHS: [char; 9] = [' ', '▏', '▎', '▍', '▌', '▋', '▊', '▉'
 
 /// Returns a Markdown table of medians, with one row per combination.
 pub fn table(rows: &[Row]) -> String {
-    let mut text = String::from("| nodes | loss | sync_interval |");
-    for measure in &MEASURES {
-        add(&mut text, format_args!(" {} ({}) |", measure.name, measure.unit));
-    }
-    text.push_str("\n|---:|---:|---:|");
-    text.push_str(&"---:|".repeat(MEASURES.len()));
+    let mut header = Vec::from(["nodes", "loss", "sync_interval"].map(String::from));
+    header.extend(MEASURES.iter().map(|measure| format!("{} ({})", measure.name, measure.unit)));
+    let mut lines = Vec::new();
     for row in rows {
-        let loss = percent(row.case.loss);
-        let sync_interval = span::format(row.case.sync_interval);
-        add(&mut text, format_args!("\n| {:>5} | {loss:>4} | {sync_interval:>13} |", row.case.nodes));
-        for (place, measure) in MEASURES.iter().enumerate() {
-            let value = format_value(row.median(place));
-            let width = measure.name.len() + measure.unit.len() + 3;
-            add(&mut text, format_args!(" {value:>width$} |"));
-        }
+        let mut cells = vec![row.case.nodes.to_string(), percent(row.case.loss), span::format(row.case.sync_interval)];
+        cells.extend((0..MEASURES.len()).map(|place| format_value(row.median(place))));
+        lines.push(cells);
     }
-    text
+    markdown::table(header, lines)
 }
 
 /// Returns a bar chart per measure, with a row per `sync_interval` and a column per size and loss.
