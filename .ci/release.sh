@@ -27,6 +27,39 @@ step_features() {
   cargo clippy -p haulout --all-targets -- -D warnings --cfg haulout_not_linux
 }
 
+# Cargo.toml allows a range of rusqlite, of which the lock file has only one version. A package that asks for rusqlite itself builds both
+# ends. The step fails when a later rusqlite is published, so that the range gets extended.
+step_rusqlite() {
+  local package=target/rusqlite range oldest end newest version
+  range=$(sed -n 's/^rusqlite = { version = "\([^"]*\)".*/\1/p' Cargo.toml)
+  [[ $range =~ ^\>=0\.([0-9]+),\ \<0\.([0-9]+)$ ]] || fail "Cargo.toml must give rusqlite a range such as '>=0.38, <0.45', not '$range'"
+  oldest=0.${BASH_REMATCH[1]}.0
+  end=0.$((BASH_REMATCH[2] - 1))
+  # Inside a workspace, cargo would report the version in the lock file.
+  newest=$(cd / && cargo info --quiet --color never rusqlite | sed -n 's/^version: \([^ ]*\).*/\1/p')
+  [[ ${newest%.*} == "$end" ]] || fail "the newest rusqlite is '$newest', but the range ends at $end: correct the manifests and the docs"
+
+  mkdir -p "$package"
+  : >"$package/lib.rs"
+  for version in "$oldest" "$newest"; do
+    echo "rusqlite $version"
+    cp Cargo.lock "$package"
+    cat >"$package/Cargo.toml" <<END
+[workspace]
+[package]
+name = "with-rusqlite"
+edition = "2024"
+[lib]
+path = "lib.rs"
+[dependencies]
+haulout = { path = "$PWD", features = ["sqlite"] }
+rusqlite = { version = "=$version", default-features = false }
+END
+    cargo check --manifest-path "$package/Cargo.toml" --target-dir "$package/target"
+    [[ $(grep -c '^name = "rusqlite"$' "$package/Cargo.lock") == 1 ]] || fail "haulout was built with another rusqlite than $version"
+  done
+}
+
 step_diagnostics() {
   local package=target/diagnostics source=$PWD/tests/diagnostics/mistakes.rs errors expected
   mkdir -p "$package"
