@@ -40,7 +40,7 @@ step_rusqlite() {
   [[ ${newest%.*} == "$end" ]] || fail "the newest rusqlite is '$newest', but the range ends at $end: correct the manifests and the docs"
 
   mkdir -p "$package"
-  : >"$package/lib.rs"
+  echo 'pub use {haulout, rusqlite};' >"$package/lib.rs"
   for version in "$oldest" "$newest"; do
     echo "rusqlite $version"
     cp Cargo.lock "$package"
