@@ -105,7 +105,7 @@ pub enum StartNodeError {
         /// What is wrong with the key.
         source: KeyError,
     },
-    /// A key file is empty or is not text, or a key is not encoded as standard base64. `reason` gives the remedy.
+    /// A key file is empty, too large or not text, or a key is not encoded as standard base64. `reason` gives the remedy.
     #[error("cannot use the keys in {place}: {reason}")]
     KeyText {
         /// The file (with the line, if a single key is affected), or the variable.

@@ -138,6 +138,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 #[cfg(feature = "runtime")]
 pub mod actor;
 pub mod admin;
+mod base;
 mod config;
 mod debug_with_message;
 mod error;

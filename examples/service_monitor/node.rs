@@ -105,10 +105,15 @@ pub(crate) struct NodeOptions {
     pub(crate) verbose: bool,
 }
 
+/// The size limit of the configuration file.
+const CONFIG_MIB_MAX: u64 = 4;
+
 /// Runs the service until its stdin is closed.
 pub(crate) async fn run(options: NodeOptions) -> Result<(), BoxError> {
+    let text = haulout::text_file::read(&options.config, CONFIG_MIB_MAX)
+        .map_err(|error| format!("{} {error}", options.config.display()))?;
     // The full TOML error would print the offending line, which may contain a key.
-    let read = toml::from_str(&std::fs::read_to_string(&options.config)?);
+    let read = toml::from_str(&text);
     let config: Config = read.map_err(|error| Key::hide_in(error.message()))?;
     let rules = if options.is_broken { Rules::without(Rule::Ask) } else { Rules::default() };
     let node = Node::builder(config).rules(rules).start().await?;

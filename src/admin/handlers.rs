@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::proto::base::sort::sort_by;
+use crate::base::sort::sort_by;
 use crate::spec::ChildId;
 
 /// A handler that has run this long is hung. Calls time out after 5 s, so it is far beyond any that a caller waits for.

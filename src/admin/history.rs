@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::proto::InstanceId;
+use crate::base::ids::InstanceId;
 use crate::spec::{ChildId, Kind};
 
 /// The type of a [`HistoryEntry`].

@@ -8,7 +8,7 @@ use super::status::{BlockingField, HaltedRollout, ListFailure, RefusedHost, Sing
 use super::{
     ChildLoad, ChildSummary, Condition, LostMember, NodeReport, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict,
 };
-use crate::proto::base::sort::sort_by;
+use crate::base::sort::sort_by;
 use crate::proto::negotiation;
 use crate::proto::store::outside_messages::UNMOVED_TOO_LONG;
 use crate::spec::{ChildId, is_actor_of};

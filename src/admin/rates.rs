@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::ScopeStatus;
-use crate::proto::base::sort::sort_by;
+use crate::base::sort::sort_by;
 
 /// A shared rate that members of a scope declare in it. See [`ScopeStatus::rates`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use super::fields::{LIMITS, NODE, SECURITY};
 use super::value::Value;
 use super::{Config, ConfigError, security};
+use crate::base::sort::sort_by;
 use crate::config::key::bare;
 use crate::config::suggest::nearest;
 use crate::logging::line;
-use crate::proto::base::sort::sort_by;
 
 /// The prefix of every variable.
 const PREFIX: &str = "HAULOUT_";

@@ -9,11 +9,11 @@ use chacha20::ChaCha8Rng;
 use foca::{Foca, Member, State, Timer};
 use rand_core::{Rng, SeedableRng};
 
-use super::base::timer::Timers;
 use super::wire::{Members, TableEntry};
 use super::{Identity, InstanceId, Rule, Rules, Stats, Time, Wakeup};
+use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::timer::Timers;
 use crate::config::{Config, Profile};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::status::Blocked;
 
 mod address_takeover;

@@ -22,7 +22,7 @@ use std::sync::{Arc, LazyLock};
 
 use twox_hash::XxHash3_64;
 
-use super::base::hash::fmix64;
+use crate::base::hash::fmix64;
 
 /// The XXH3-64 of a child id, kept with the child so that it is computed once.
 pub type KeyHash = u64;

@@ -15,10 +15,10 @@ use super::rpc::{
     Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, DeleteWithKeys, Gateway, List,
     Request, unexpected,
 };
+use crate::base::ordered::OrdMap;
 use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{AdminError, CallError, ClientError, ConnectError, SetKeyringError, SpecError};
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::{Command, Reply, ScopeId, previous};
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::{ChildInfo, MemberInfo, NotRunning};

@@ -3,7 +3,7 @@
 use super::error::SpecError;
 use super::options::{GROUP, INIT_FIRST, LEAVE_STAGE, option_in};
 use super::{ChildId, ChildSpec, NAME_BYTES_MAX, Spec};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 
 /// The maximum number of children in a group. Any further children are placed as if they had no group.
 pub const GROUP_CHILDREN_MAX: usize = 256;

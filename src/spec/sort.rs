@@ -75,7 +75,7 @@ fn swap_all<T>(list: &mut [T], swaps: &mut Vec<(usize, usize)>, id: impl Fn(&T) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::base::hash::fmix64;
+    use crate::base::hash::fmix64;
 
     /// Goal: the order is that of a plain sort. Method: ids made of the bytes 0 and 1, so that many are equal, match for longer than a sort
     /// key or differ only in length, after common prefixes of varying length.

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Location, NotRunning, Outcome};
-use crate::proto::Epoch;
+use crate::base::ids::Epoch;
 
 /// The status of a watched child, as known to the node that serves the watch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -50,7 +50,9 @@ const CLASSES: [Class; 3] = [
     Class {
         name: "speed",
         title: "Speed",
-        meaning: "Without one of these rules, the result is the same, but takes more time, messages, moves or restarts.",
+        meaning: "Without one of these rules, the result is the same, but takes more time, messages, moves or restarts. Such behaviour \
+                  normally has a test and no rule. These have one because an invariant of the simulator checks them, or because they \
+                  shorten a second run.",
     },
 ];
 

@@ -96,3 +96,12 @@ fn actors_use_only_the_public_interface_and_what_is_listed_for_them() {
         assert_eq!(names_from(&read(&file), "crate::").find(|name| !is_public(name)), None, "{}", file.display());
     }
 }
+
+#[test]
+fn the_base_uses_nothing_else_of_the_crate() {
+    for file in files(&source("base")) {
+        let text = read(&file);
+        let code: String = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+        assert_eq!(names_from(&code, "crate::").find(|name| *name != "base"), None, "{}", file.display());
+    }
+}

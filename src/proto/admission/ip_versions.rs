@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 
 use super::Lookup;
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 
 /// Sorts seed addresses into usable and unusable ones.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use super::{Context, ScopeTimer, Timer};
-use crate::proto::base::timer::Timers;
+use crate::base::timer::Timers;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{ScopeId, Time, Wakeup};
 

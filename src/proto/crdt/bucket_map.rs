@@ -319,7 +319,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::proto::base::hash::fmix64 as mix;
+    use crate::base::hash::fmix64 as mix;
 
     /// A hash with only `POSITIONS` distinct values, and a number.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

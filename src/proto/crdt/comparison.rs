@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::ranges::Ranges;
 use super::seen::{Seen, position};
 use super::trie::{self, ARITY, DEPTH_MAX, Sums};
+use crate::base::ordered::OrdSet;
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::OrdSet;
 
 /// A trie node with at most this many writers is listed, because its sums would take as many bytes.
 const LISTED_MAX: usize = 8;
@@ -247,7 +247,7 @@ fn weight((_, ranges): &(InstanceId, Ranges)) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::base::hash::fmix64 as mix;
+    use crate::base::hash::fmix64 as mix;
     use crate::proto::testing::dot;
 
     /// Plenty for any step of these tests.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::base::hash::fmix64 as mix;
 use crate::proto::InstanceId;
-use crate::proto::base::hash::fmix64 as mix;
 
 /// Disjoint, non-adjacent inclusive ranges of serial numbers.
 ///

@@ -9,8 +9,8 @@ use super::bucket_map::{BucketMap, Key};
 use super::comparison::{Comparison, SeenStep};
 use super::seen::Seen;
 use super::trie::{self, SumTrie, Sums};
-use crate::proto::base::hash::fmix64 as mix;
-use crate::proto::base::ordered::OrdSet;
+use crate::base::hash::fmix64 as mix;
+use crate::base::ordered::OrdSet;
 use crate::proto::{Dot, InstanceId, Rule, Rules};
 
 /// The value of a record. It may have a *note*: a number that only grows, and that is listed along with the dot.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::ranges::Ranges;
 use super::trie::{self, ARITY, BITS};
-use crate::proto::base::hash::fmix64 as mix;
+use crate::base::hash::fmix64 as mix;
 use crate::proto::{Dot, InstanceId};
 
 /// The most writers in one leaf, except at the deepest level.

@@ -153,7 +153,7 @@ impl SumTrie {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::base::hash::fmix64 as mix;
+    use crate::base::hash::fmix64 as mix;
 
     /// Goal: every level is correct after inserts, removals and growth. Method: add 5,000 records, remove half of them, and compare with
     /// sums computed from scratch.

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::watchers::watchers_of;
+use crate::base::ordered::OrdMap;
 use crate::logging::line;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, Timer};
 use crate::proto::wire::Message;
 use crate::proto::{ConnId, Identity, Output, Rule, StreamEvent, Time, Wakeup};

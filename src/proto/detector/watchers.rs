@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use crate::proto::base::backoff::Backoff;
-use crate::proto::base::hash::fmix64;
+use crate::base::backoff::Backoff;
+use crate::base::hash::fmix64;
 use crate::proto::context::{Context, Timer};
 use crate::proto::membership::Membership;
 use crate::proto::packet::Packet;

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::refused_hosts::RefusedHosts;
+use crate::base::log_throttle::LogThrottle;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::error::SetKeyringError;
 use crate::logging::line;
 use crate::proto::Rule;
-use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::context::{Context, NOTICES_MAX};
 use crate::proto::membership::Membership;
 use crate::proto::packet::{Packet, Refused, Stamp};

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use crate::base::ordered::OrdMap;
 use crate::proto::Time;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::packet::Refused;
 use crate::proto::wire::Refusal;
 

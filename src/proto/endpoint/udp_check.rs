@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use crate::proto::base::rate_limit::TokenBucket;
+use crate::base::rate_limit::TokenBucket;
 use crate::proto::context::Context;
 use crate::proto::packet::Packet;
 use crate::proto::wire::{Message, encode, encode_sender};

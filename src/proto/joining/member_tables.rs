@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdMap;
-use crate::proto::base::rate_limit::TokenBucket;
+use crate::base::ordered::OrdMap;
+use crate::base::rate_limit::TokenBucket;
 use crate::proto::context::Context;
 use crate::proto::membership::SetHash;
 use crate::proto::wire::{Answer, Message, TableEntry};

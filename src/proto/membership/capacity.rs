@@ -5,8 +5,8 @@ use std::time::Duration;
 use foca::Timer;
 
 use super::{Membership, Tick};
+use crate::base::rate_limit::TokenBucket;
 use crate::logging::line;
-use crate::proto::base::rate_limit::TokenBucket;
 use crate::proto::{Stats, Time};
 
 /// New members per second. Enough for up to a thousand nodes that start or heal at once; in larger clusters the rest is gossiped again and

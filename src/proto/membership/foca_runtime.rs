@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use foca::{Notification, Timer};
 
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::{Identity, InstanceId};
 
 /// The output of one call to foca.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::{InstanceId, Time};
 use crate::status::Blocked;
 

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::Change;
+use crate::base::backoff::Backoff;
 use crate::config::Profile;
-use crate::proto::base::backoff::Backoff;
 use crate::proto::{Identity, Rule, Rules, Time};
 
 /// How many renewals within [`WINDOW`] an earlier process at this address can explain. More mean that a live one uses it.

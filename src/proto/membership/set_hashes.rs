@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::proto::base::hash::fmix64;
+use crate::base::hash::fmix64;
 use crate::proto::{Identity, Time};
 
 /// How long a member counts as recently gone. All members learn of a death within seconds, after which the active sets are equal again. It

@@ -6,7 +6,7 @@ use foca::{Identity as _, Member, State};
 
 use super::set_hashes::identity_hash;
 use super::{Membership, Presence};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::wire::{TableEntry, TableState};
 use crate::proto::{Identity, InstanceId, Rule, Stats, Time};
 

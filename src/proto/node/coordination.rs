@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::scope_messages::Inbox;
 use super::{Node, pauses, scopes, unreachable};
+use crate::base::ordered::OrdSet;
 use crate::logging::line;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Timer;
 use crate::proto::detector::watchers;
 use crate::proto::endpoint::handshake::Request;

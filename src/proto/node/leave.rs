@@ -17,9 +17,9 @@ use reasons::Reasons;
 use stages::Stages;
 
 use super::scopes::{self, Scopes};
+use crate::base::ordered::OrdSet;
 use crate::error::LeaveError;
 use crate::logging::line;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::{Context, Timer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::LINGER;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::pauses::pause_min;
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::context::{Context, Timer};
 use crate::proto::wire::Message;
 use crate::proto::{Identity, InstanceId, Rule, Time, Wakeup};

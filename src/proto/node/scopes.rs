@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::store_gate::CAN_HAVE_STORE;
 use crate::error::{JoinScopeError, SpecError, StoreError, Unavailable};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::base::store_gate::CAN_HAVE_STORE;
 use crate::proto::context::Context;
 use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
 use crate::proto::crdt::reserved_labels::{BYTES_FOR_STORE, LABELS_FOR_STORE};

@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::{Candidate, KeyHash};
-use crate::proto::base::hash::fmix64;
+use crate::base::hash::fmix64;
 
 /// The sort key of a pair: the weighted cost, then the score, so that equal weights have no effect.
 type Rank = (u64, Reverse<u64>);

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 use super::Malformed;
 use super::wire::{CallNo, Target};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 
 /// The largest message: a request or a reply with its metadata, which may include a spec.
 pub const MESSAGE_BYTES_MAX: usize = super::BODY_BYTES_MAX + crate::ARGS_BYTES_MAX + 8_192;

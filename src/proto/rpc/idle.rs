@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::wire::{RunMark, Target};
 use super::{Calls, unsure};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::store::mailbox::Mailbox;
 use crate::proto::store::messages::Carried;
 use crate::proto::{Epoch, Rule, Rules, ScopeId, Time};

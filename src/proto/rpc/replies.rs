@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::wire::{Answer, CallNo, Ended, Request, Target};
 use super::{Calls, ReplyAddress, unsure};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{ConnId, Epoch, Time};
 
 pub(super) mod streams;

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use super::replies::streams::{WINDOW_BYTES, cost_of};
 use super::wire::{Answer, CallNo, Question, Target};
 use super::{Calls, unsure};
+use crate::base::ordered::OrdMap;
 use crate::error::StreamError;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::{ConnId, Rule, Time};
 
 /// The most streams that a node relays for one client.

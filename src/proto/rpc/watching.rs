@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::wire::Target;
 use super::{CallOutput, Calls};
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::{Epoch, ScopeId, Time};
 
 /// A watched run that has come into use.

@@ -4,7 +4,7 @@
 
 use super::roster::Roster;
 use super::table::Table;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement as rendezvous;
 use crate::proto::{Dot, InstanceId, Rules, Time};

@@ -30,7 +30,7 @@ use super::state::{States, Transfers};
 use super::store_client::StoreState;
 use super::sync::SyncState;
 use super::table::{Phase, Run, Table};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Output, Rule, RunId, Time};

@@ -16,8 +16,8 @@
 //!
 //! Codes such as (L3) name the rules in `docs/internals/`.
 
-use crate::proto::base::ordered::OrdSet;
-use crate::proto::base::store_gate::store_only;
+use crate::base::ordered::OrdSet;
+use crate::base::store_gate::store_only;
 use crate::proto::store::StoreSetup;
 use crate::spec::Kind;
 

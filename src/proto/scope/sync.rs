@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::placement::Placement;
 use super::roster::Roster;
 use super::table::Table;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::replica::Span;
 use crate::proto::crdt::{ChildKey, Desired, Owned, OwnedKey};

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::proto::base::instance_set::InstanceSet;
-use crate::proto::base::ordered::OrdSet;
+use crate::base::instance_set::InstanceSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Owned, OwnedKey, Record, RecordStore, Replica};
 use crate::proto::{Dot, Epoch, InstanceId, Page, Rules, RunId, RunTable, ScopeId, Time};
 use crate::spec::Spec;

@@ -8,8 +8,8 @@
 use super::Scope;
 use super::backlog::STEP_LEN;
 use super::table::Entry;
-use crate::proto::base::ordered::OrdSet;
-use crate::proto::base::sort::sort_by;
+use crate::base::ordered::OrdSet;
+use crate::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::{InstanceId, Rule};

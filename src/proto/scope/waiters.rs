@@ -1,8 +1,8 @@
 //! The commands that wait for something to happen to a child. Other parts answer them through here, so a cancelled one gets no reply.
 
 use super::table::Table;
+use crate::base::ordered::OrdMap;
 use crate::error::{Undelivered, WaitError};
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{BucketMap, ChildKey};
 use crate::proto::{Epoch, InstanceId, Reply, RequestId, Time};

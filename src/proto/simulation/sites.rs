@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
+use crate::base::hash::fmix64;
 use crate::proto::InstanceId;
-use crate::proto::base::hash::fmix64;
 use crate::proto::simulation::named::named;
 
 named! {

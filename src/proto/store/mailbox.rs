@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use super::lookaheads::Lookaheads;
 use super::messages::{Carried, Changes, Exchange, Fetched, MessageId, MessageRow};
+use crate::base::lazy_queue::LazyQueue;
+use crate::base::ordered::OrdMap;
+use crate::base::store_gate::store_only;
 use crate::error::SaveError;
-use crate::proto::base::lazy_queue::LazyQueue;
-use crate::proto::base::ordered::OrdMap;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::{Epoch, Rule, Rules};
 use crate::spec::Spec;
 

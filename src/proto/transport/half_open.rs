@@ -7,8 +7,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use super::source_limits::host_of;
+use crate::base::ordered::OrdMap;
 use crate::proto::ConnId;
-use crate::proto::base::ordered::OrdMap;
 
 /// The most half-open connections. Even the cold start of a large cluster needs fewer, because a handshake takes only one round trip.
 pub const HALF_OPEN_MAX: usize = 256;

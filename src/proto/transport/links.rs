@@ -16,7 +16,7 @@ use std::time::Duration;
 
 pub(crate) use self::connections::Connections;
 use super::half_open::HalfOpen;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::packet::{Binding, Codec, KeyMark, Stamp, StreamNonce, Turn};
 use crate::proto::wire::Purpose;
 use crate::proto::{ConnId, InstanceId, Output, Time};

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use super::outbox::{Batch, MESSAGES_BYTES_MAX, Outbox};
-use crate::proto::base::fanout::Fanout;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::fanout::Fanout;
+use crate::base::ordered::OrdMap;
 use crate::proto::wire::Message;
 use crate::proto::{Identity, InstanceId, Time};
 

@@ -13,7 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use twox_hash::XxHash3_64;
 
-use crate::proto::base::rate_limit::TokenBucket;
+use crate::base::rate_limit::TokenBucket;
 use crate::proto::{InstanceId, Time};
 
 /// The rate limit per bucket. A host full of nodes that start together sends less, and all buckets together cost under 5 % of a CPU.

@@ -14,7 +14,7 @@ use std::task::Waker;
 
 use super::rate::{Rate, RateUsage};
 use super::timetable::{Timer, Timetable};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::runtime::sync::lock;
 use crate::spec::ChildId;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::runtime::sync::Watched;
 
 /// In how many groups the suspects with one count of crashes take their turns.

@@ -9,7 +9,7 @@ use std::task::{Wake, Waker};
 
 use super::node_limits::{Demand, Ticket};
 use super::timetable::{Start, Timetable};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::runtime::sync::lock;
 use crate::spec::ChildId;
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::runtime::sync::Watched;
 use crate::spec::ChildId;
 

@@ -20,9 +20,9 @@ use tracing::warn;
 
 use super::node::Node;
 use crate::admin::{TaskInfo, TaskWait};
+use crate::base::store_gate::CAN_HAVE_STORE;
 use crate::error::BoxError;
 use crate::logging::target;
-use crate::proto::base::store_gate::CAN_HAVE_STORE;
 use crate::proto::store::messages::{from_system_time, micros, second_of};
 use crate::proto::{Command, InstanceId, Reply, ScopeId};
 use crate::runtime::actor_tasks::{LOOKAHEAD, Start, TaskKind};

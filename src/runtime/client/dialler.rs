@@ -11,10 +11,10 @@ use tokio::time::{sleep, timeout};
 use twox_hash::XxHash3_64;
 
 use super::handshake::{Caller, Opened};
+use crate::base::ordered::OrdSet;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::config::{Config, ConfigError, Security};
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
 use crate::runtime::net::keyring;
 use crate::runtime::rpc::{Dispatcher, Gateway, LoopRequest, Outage, Upgrade};

@@ -11,9 +11,9 @@ use tokio::time::timeout;
 use super::Client;
 use super::dialler::{HEAD_START, open, usable};
 use super::handshake::Caller;
+use crate::base::ordered::OrdSet;
 use crate::config::Config;
 use crate::error::ConnectError;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::{InstanceId, ScopeId};
 use crate::runtime::system::random::random;
 

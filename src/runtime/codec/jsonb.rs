@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{json, outline};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 
 /// Whether a request with this JSON comes out of `jsonb` equal.
 pub(crate) fn keeps<R: Serialize + DeserializeOwned>(request: &R, json: &[u8]) -> bool {

@@ -20,7 +20,7 @@ pub(crate) use self::hasher::Hasher;
 use self::hasher::{Detail, Field, Hashed, Numbers, hash_text, mix};
 use self::reader::Reader;
 use super::{depth, shapes, stack, values};
-use crate::proto::base::store_gate::store_only;
+use crate::base::store_gate::store_only;
 use crate::proto::store::request_keys::{Digest, REPLY_BYTES_MAX, RecordedCall};
 use crate::proto::wire::json_forms::{NUMBER, with_plain_numbers};
 use crate::proto::wire::values::take_value;

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::wire::values::{Token, take_token, take_value, to_plain};
 
 /// Deeper values are compared as bytes.

@@ -17,8 +17,8 @@ use bytes::Bytes;
 
 use self::carrying::{Carried, Versions};
 pub(crate) use self::parts::Format;
-use crate::proto::base::ordered::OrdSet;
-use crate::proto::base::store_gate::store_only;
+use crate::base::ordered::OrdSet;
+use crate::base::store_gate::store_only;
 
 /// The most characters of a field's name in a message. The name may be the key of a map, and so any text.
 const NAME_CHARS_MAX: usize = 64;

@@ -31,7 +31,7 @@ use self::writer::{Decide, Place, Risk};
 use super::budget::{Budget, Purpose};
 use super::guard::guard;
 use super::{depth, json_numbers, stack};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::runtime::sync::panic_text;
 

@@ -8,8 +8,8 @@ use tokio::sync::{broadcast, oneshot};
 
 use super::Driver;
 use crate::admin::{Failures, Observations};
+use crate::base::ordered::OrdMap;
 use crate::error::Unavailable;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::load::LoadReport;
 use crate::proto::store::outside_messages::OutsideSetup;
 use crate::proto::{ChildEvent, Node, Progress, RunId, ScopeId, ScopeSetup, ScopeStats, Stats};

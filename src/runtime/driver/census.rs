@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::admin::{ChildSummary, Condition};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::error::Unavailable;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::observe::series::{KIND_CHILDREN, Series};
 use crate::runtime::rpc::{Dispatcher, PEEKED_MAX};

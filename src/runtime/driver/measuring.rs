@@ -2,7 +2,7 @@
 
 use super::Driver;
 use crate::admin::{Observations, RefusedHost, RunningHandler, SingletonProblem};
-use crate::proto::base::sort::sort_by;
+use crate::base::sort::sort_by;
 use crate::proto::rpc::InboxLoad;
 use crate::proto::store::messages::to_system_time;
 use crate::proto::{RunId, ScopeId, ScopeStats, Stats, Time, nanos};

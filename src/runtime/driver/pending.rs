@@ -2,7 +2,7 @@
 
 use tokio::sync::oneshot;
 
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Reply, RequestId, ScopeId, Time};
 use crate::runtime::observe::history::Note;
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
+use crate::base::ordered::OrdMap;
+use crate::base::store_gate::store_only;
 use crate::error::StoreError;
-use crate::proto::base::ordered::OrdMap;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::store::{Answer, StoreRequest};
 use crate::proto::{Node, ScopeId, Time};
 use crate::runtime::child::state::store_use::SharedStore;

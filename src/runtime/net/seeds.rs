@@ -7,10 +7,10 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::connections::Inbound;
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::config::Config;
 use crate::config::host_port::HostPort;
 use crate::logging::line;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Lookup, Time};
 use crate::runtime::sync::erased;
 use crate::runtime::system::lookup::resolve;

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use super::histogram::Durations;
 use crate::admin::Minute;
-use crate::proto::base::sort::sort_by;
+use crate::base::sort::sort_by;
 use crate::proto::{Stats, Time};
 
 const MINUTE: Duration = Duration::from_secs(60);

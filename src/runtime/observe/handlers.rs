@@ -13,7 +13,7 @@ use self::blocking_fields::BlockingFields;
 use self::counters::{Failure, KindCounters, Totals};
 use self::running::Running;
 use crate::admin::{HandlerError, HandlerStats};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::{ScopeId, Time};
 use crate::runtime::sync::lock;
 use crate::spec::ChildId;

@@ -18,7 +18,7 @@ use self::lost_commits::LostCommitsLog;
 use self::singletons::Singletons;
 use self::suspects::Suspects;
 use super::jobs::JobTable;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::{Node, ScopeId, ScopeStats, Time};
 use crate::spec::Kind;
 use crate::status::{Event, StoreStatus};

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 use super::series::{self, Series};
 use crate::admin::{JobInfo, PeriodicStatus, SingletonProblem};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::{Node, ScopeId, ScopeStats, Unknown};
 use crate::runtime::job_orders::Order;
 use crate::spec::ChildId;

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, Weak};
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::load::{LoadAverage, LoadReport, SAMPLE_INTERVAL};
 use crate::proto::{ScopeId, Time};
 use crate::runtime::sync::lock;

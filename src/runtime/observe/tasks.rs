@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use crate::admin::{TaskInfo, TaskState, TaskWait};
-use crate::proto::base::log_throttle::LogThrottle;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::log_throttle::LogThrottle;
+use crate::base::ordered::OrdMap;
 use crate::proto::{ScopeId, ScopeStats, Stats, Time, nanos};
 use crate::runtime::sync::lock;
 use crate::spec::ChildId;

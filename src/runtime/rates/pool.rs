@@ -13,8 +13,8 @@ use super::asker;
 use super::holds::Holds;
 use super::limit::{RateLimit, TIME_MAX};
 use crate::admin::RateStatus;
+use crate::base::ordered::OrdMap;
 use crate::error::{RateError, Unavailable};
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::{InstanceId, ScopeId, Time};
 use crate::runtime::observe::series::{
     RATE_BLOCKED, RATE_HOLD, RATE_PERMITS, RATE_WAIT, RATE_WAIT_MAX, RATE_WAITING, Series,

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tracing::warn;
 
+use crate::base::ordered::OrdMap;
 use crate::error::{CallError, Undelivered};
 use crate::logging::{Escaped, target};
 use crate::proto::Time;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::rpc::{REQUESTS_MAX, Target, WAITING_BYTES_MAX};
 use crate::runtime::sync::lock;
 

@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::{Request, ScopeName, Store, thread_ended};
+use crate::base::store_gate::store_only;
 use crate::error::StoreError;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::sync::lock;
 use merging::Batch;

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use super::Store;
 use super::export::name;
 use super::saved_states::{TIMEOUT, unexpected_answer};
+use crate::base::ordered::OrdSet;
+use crate::base::sort::sort_by;
 use crate::error::StoreError;
-use crate::proto::base::ordered::OrdSet;
-use crate::proto::base::sort::sort_by;
 use crate::proto::store::{Answer, Operation, Session};
 
 impl Store {

@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 
 use super::saved_states::{TIMEOUT, UNFINISHED_IMPORT, unexpected_answer};
 use super::{DeleteStateError, SavedStates, Store, invalid};
+use crate::base::store_gate::store_only;
 use crate::error::StoreError;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Changes, Commit, Exchange};
 use crate::proto::store::rows::{

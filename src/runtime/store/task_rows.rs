@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use crate::admin::{TaskInfo, TaskState, TaskWait};
-use crate::proto::base::store_gate::store_only;
+use crate::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::rpc::Metadata;
 use crate::proto::store::messages::{Content, MESSAGE_BYTES_MAX, MessageRow, Outgoing, TIME_MAX, to_system_time};

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{ConnId, Identity, InstanceId, Time};
 
 /// Ports that are dialled at once. A refusal takes one round trip, and further members wait their turn.

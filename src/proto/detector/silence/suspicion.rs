@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::config::Profile;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Identity, InstanceId, Time};
 
 /// Members that ask a suspect independently: those that are needed to confirm, and two more in case some are dead, cut off or paused.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::packet::{Sender, Stamp};
 use crate::proto::{InstanceId, Time};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::node::scopes::Scopes;

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
+use crate::base::ordered::OrdMap;
 use crate::logging::line;
 use crate::proto::Time;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::node::scopes::Scopes;
 use crate::proto::scope::{Scope, Wait};

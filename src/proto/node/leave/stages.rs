@@ -1,8 +1,8 @@
 //! The stages of a leave. A stage begins when the children of lower stages run elsewhere, or have used up their share of the time.
 
+use crate::base::ordered::OrdSet;
 use crate::logging::line;
 use crate::proto::Time;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::node::scopes::Scopes;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{Inbox, Waiting};
+use crate::base::overload::{Overload, Stay};
 use crate::error::Undelivered;
-use crate::proto::base::overload::{Overload, Stay};
 use crate::proto::rpc::Connections;
 use crate::proto::rpc::wire::{Answer, Ended, Target};
 use crate::proto::{Rule, Time};

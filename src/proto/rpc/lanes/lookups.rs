@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Calling, Lane, Lanes, Route};
+use crate::base::backoff::Backoff;
 use crate::error::Undelivered;
-use crate::proto::base::backoff::Backoff;
 use crate::proto::rpc::wire::kind_hash;
 use crate::proto::rpc::{CallNo, CallOutput, Target};
 use crate::proto::{Epoch, InstanceId, Rule, Start, Time};

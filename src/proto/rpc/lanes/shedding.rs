@@ -4,8 +4,8 @@
 //! gets each request only when that has little time left.
 
 use super::{Call, Calling, Lane};
+use crate::base::overload::{Overload, Stay};
 use crate::error::{CallError, Undelivered};
-use crate::proto::base::overload::{Overload, Stay};
 use crate::proto::rpc::CallNo;
 use crate::proto::{Rule, Time};
 

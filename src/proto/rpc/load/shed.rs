@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::rpc::Target;
 use crate::proto::{ScopeId, Time};
 use crate::spec::ChildId;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::rpc::REQUESTS_MAX;
 use crate::proto::rpc::wire::{CallNo, Target};
 use crate::proto::{ConnId, Time};

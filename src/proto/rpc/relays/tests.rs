@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::*;
+use crate::base::hash::fmix64;
 use crate::proto::Epoch;
-use crate::proto::base::hash::fmix64;
 use crate::proto::rpc::tests::{self, me, request};
 use crate::proto::rpc::{Incoming, Request, RequestName, unsure};
 

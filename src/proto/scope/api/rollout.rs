@@ -9,8 +9,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::{Claim, ClaimState, ClaimWait, HostBlame, MemberRecord, names_unreadable_state};
 use crate::proto::scope::evidence::Losses;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Api;
+use crate::base::instance_set::InstanceSet;
 use crate::error::{AdminError, TerminateError, Undelivered, UpdateError, WaitError};
-use crate::proto::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::delivery::{Acks, Notice};

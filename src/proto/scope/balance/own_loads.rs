@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use super::MOVE_SHOWS_AFTER;
-use crate::proto::base::load::{LoadReport, NAMED_MAX, SAMPLE_INTERVAL};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
+use crate::proto::load::{LoadReport, NAMED_MAX, SAMPLE_INTERVAL};
 use crate::proto::scope::placement::Owners;
 use crate::proto::wire::preferences::{Load, Mover};
 use crate::proto::{InstanceId, Rule, Time};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::MOVE_SHOWS_AFTER;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::placement::balancing::Scale;
 use crate::proto::scope::roster::{Member, Roster};
 use crate::proto::wire::preferences::NodeLoad;

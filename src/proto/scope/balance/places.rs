@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::base::time::Past;
+use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::time::Past;
 use crate::proto::context::Context;
 use crate::proto::placement::hash_key;
 use crate::proto::scope::placement::PLACE_WAIT;

@@ -3,9 +3,9 @@
 use super::own_loads::{Measured, Totals};
 use super::partners::Partner;
 use super::{Balancer, MOVE_SHOWS_AFTER, REST};
+use crate::base::ordered::OrdMap;
+use crate::base::sort::sort_by;
 use crate::logging::line;
-use crate::proto::base::ordered::OrdMap;
-use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::placement::balancing::{self, Pressure, Scale, Standing};

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::own_loads::Outcome;
 use super::{Balancer, REST};
+use crate::base::backoff::Backoff;
+use crate::base::ordered::OrdMap;
 use crate::logging::line;
 use crate::proto::Rule;
-use crate::proto::base::backoff::Backoff;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::placement::balancing::MOVES_MAX;

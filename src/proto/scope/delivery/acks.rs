@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::backlog_delay;
-use crate::proto::base::instance_set::InstanceSet;
-use crate::proto::base::silence::Silence;
+use crate::base::instance_set::InstanceSet;
+use crate::base::silence::Silence;
 use crate::proto::context::Context;
 use crate::proto::{Identity, InstanceId, Time};
 

@@ -2,7 +2,7 @@
 //! it. If that does not come, each start is sent again by itself.
 
 use super::{Delivery, backlog_delay};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::wire::{FRAME_BYTES_TARGET, ScopeMessage};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{Acks, Delivery, DeliveryState, Notice, RELAY_FROM_ATTEMPT};
-use crate::proto::base::instance_set::InstanceSet;
+use crate::base::instance_set::InstanceSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Child;

@@ -1,7 +1,7 @@
 //! Merges what other nodes report about children: records, removals, claims, and the versions named in asks and answers.
 
 use super::Writer;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Span;
 use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Merge, OwnedKey, Record};

@@ -9,8 +9,8 @@
 
 use std::time::Duration;
 
-use crate::proto::base::instance_set::InstanceSet;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::instance_set::InstanceSet;
+use crate::base::ordered::OrdMap;
 use crate::proto::crdt::{ChildKey, Desired, Record, Seen};
 use crate::proto::scope::table::Table;
 use crate::proto::{InstanceId, Time};

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use super::recent_starts::{Acknowledgement, RecentStarts};
+use crate::base::ordered::OrdMap;
 use crate::error::ApplyError;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record, Seen};
 use crate::proto::scope::table::Table;

@@ -6,7 +6,7 @@
 
 use super::Durability;
 use super::compare::Repair;
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::scope::roster::Roster;
 use crate::proto::{InstanceId, Rule};

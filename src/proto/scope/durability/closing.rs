@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::Durability;
 use super::compare::Repair;
+use crate::base::store_gate::store_only;
 use crate::logging::line;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::{Rule, Time};
 

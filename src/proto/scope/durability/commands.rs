@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use super::merge::{Merged, differences};
 use super::{Durability, DurabilityState};
+use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::store_gate::store_only;
 use crate::error::{DurabilityError, StoreError, TerminateError, Unavailable, Undelivered, UpdateError};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{Channel, Journal, REQUEST_TIMEOUT};

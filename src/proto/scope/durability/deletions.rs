@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use super::Durability;
 use super::commands::{COMMAND_TIMEOUT, Deletion};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::error::{DurabilityError, StoreError};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{Channel, REQUEST_TIMEOUT, unexpected};

@@ -5,9 +5,9 @@
 //! the loser (D1).
 
 use super::Durability;
+use crate::base::ordered::OrdMap;
 use crate::error::StoreError;
 use crate::proto::Dot;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::unexpected;

@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Durability;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::base::store_gate::store_only;
+use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::scope::roster::{Member, Roster};
 use crate::proto::wire::ScopeMessage;

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use super::Durability;
 use super::closing::CloseStep;
+use crate::base::store_gate::store_only;
 use crate::error::StoreError;
 use crate::logging::line;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, Claim, ClaimWait};
 use crate::proto::scope::store_client::{Strangers, unexpected};

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use super::other_server::OtherServer;
 use super::{Durability, DurabilityState, loopback};
+use crate::base::store_gate::store_only;
 use crate::config::key::HOW_TO_MAKE;
 use crate::error::{StoreError, Unavailable};
 use crate::logging::line;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::scope::store_client::unexpected;
 use crate::proto::store::{Answer, ID_UNKNOWN};

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use super::Durability;
+use crate::base::store_gate::store_only;
 use crate::error::{CallError, StoreError};
-use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{DoneCommit, Findings, Outside, Sweeps, Wakes};

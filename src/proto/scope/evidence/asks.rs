@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{InstanceId, Time};
 

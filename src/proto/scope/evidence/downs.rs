@@ -5,7 +5,7 @@ use std::time::Duration;
 use twox_hash::XxHash3_64;
 
 use super::RELATED_WITHIN;
-use crate::proto::base::time::Past;
+use crate::base::time::Past;
 use crate::proto::wire::evidence::{Down, DownCause, DownReport};
 use crate::proto::{InstanceId, Time};
 

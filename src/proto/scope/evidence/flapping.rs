@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use super::Evidence;
 use super::downs::hash;
+use crate::base::backoff::Backoff;
+use crate::base::sort::sort_by;
 use crate::logging::line;
-use crate::proto::base::backoff::Backoff;
-use crate::proto::base::sort::sort_by;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::wire::evidence::DownCause;
 use crate::proto::{Rule, Time, Wakeup};

@@ -5,8 +5,8 @@
 //! owner, as on a node that has not heard of the change. Whatever needs such a child sooner has it placed out of turn.
 
 use super::{Owners, Placement};
+use crate::base::ordered::OrdSet;
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::ChildKey;
 use crate::proto::placement::{self as rendezvous, Candidate};
 use crate::proto::scope::roster::{ActorChange, Roster};

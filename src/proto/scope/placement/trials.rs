@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Owners, Placement};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::roster::Roster;
 use crate::proto::scope::table::Table;

@@ -3,8 +3,8 @@
 use super::Owners;
 use super::sources::{Seat, Source};
 use crate::admin::{Candidate, Verdict};
+use crate::base::ordered::OrdMap;
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::placement as rendezvous;
 use crate::proto::scope::roster::Roster;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::Roster;
+use crate::base::ordered::OrdSet;
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::scope::table::{PreviousRun, RunEnd};
 

@@ -1,8 +1,8 @@
 //! Which version of the service is being deployed.
 
 use super::{Member, Roster};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::InstanceId;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::spec::Spec;
 
 fn is_present(member: &Member) -> bool {

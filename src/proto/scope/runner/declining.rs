@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use super::fitness::{Blamed, Decline, Judgement, Unfit};
 use super::{Runner, expected};
+use crate::base::sort::sort_by;
 use crate::error::StoreError;
 use crate::logging::line;
-use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::spec::Kind;

@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use super::Expiry;
+use crate::base::ordered::OrdMap;
 use crate::logging::line;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Child, Entry, Local};

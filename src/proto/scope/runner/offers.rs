@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use super::{Decisions, Offers, RunnerState};
-use crate::proto::base::backoff::Backoff;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::backoff::Backoff;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;

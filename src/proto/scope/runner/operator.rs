@@ -3,7 +3,7 @@
 //! A start that waits for permission has no claim, so no other member knows of it. This file puts its [`StartWait`] into words.
 
 use super::{Decisions, Runner};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::StartWait;

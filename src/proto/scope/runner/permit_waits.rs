@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::Permissions;
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Activity, Phase, is_first_after_move};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::start_reason::reason_after_wait;
 use super::{Runner, expected};
-use crate::proto::base::backoff::Backoff;
-use crate::proto::base::start_budget::Attempt;
+use crate::base::backoff::Backoff;
+use crate::base::start_budget::Attempt;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::{Phase, StartWait};

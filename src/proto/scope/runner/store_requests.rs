@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use super::{Runner, StoreRequests};
+use crate::base::store_gate::store_only;
 use crate::error::{LoadError, SaveError};
-use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::Notice;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::ChildKey;
 use crate::proto::{InstanceId, Time};
 

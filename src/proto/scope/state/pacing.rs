@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::sending::Route;
 use super::{States, Transfers};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Asker, Phase};

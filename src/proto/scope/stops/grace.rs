@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::state::{Input, Stop};
 use super::{Due, Purpose, Stops, StopsState, Wait};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Output, Progress, Rule, RunId, Time, Wakeup, Workload};

@@ -14,10 +14,10 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::{Stops, StopsState};
+use crate::base::backoff::Backoff;
+use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::start_budget::LEVELS;
 use crate::logging::line;
-use crate::proto::base::backoff::Backoff;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::base::start_budget::LEVELS;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::{Run, has_run};

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use super::state::{Input, Signal, Stop};
 use super::{Stops, StopsState, Wait};
+use crate::base::ordered::OrdSet;
+use crate::base::store_gate::store_only;
 use crate::error::SaveError;
 use crate::logging::line;
-use crate::proto::base::ordered::OrdSet;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::store_client::{Action, Wakes};

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use crate::base::backoff::Backoff;
 use crate::error::StoreError;
-use crate::proto::base::backoff::Backoff;
 use crate::proto::context::Context;
 use crate::proto::store::{Operation, StoreRequest};
 use crate::proto::{Output, Rule, ScopeId, Time};

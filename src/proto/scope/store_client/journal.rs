@@ -15,8 +15,8 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use super::{Channel, REQUEST_TIMEOUT};
-use crate::proto::base::ordered::OrdMap;
-use crate::proto::base::sort::sort_by;
+use crate::base::ordered::OrdMap;
+use crate::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;

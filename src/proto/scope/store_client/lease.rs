@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use super::channel::{Channel, InFlight};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::store::{Renewed, Session};
 use crate::proto::{InstanceId, Rule, Time};

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::proto::base::store_gate::store_only;
+use crate::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Dot, RunId, Time};
 

@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use super::outside_checks::OutsideChecks;
 use super::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::base::log_throttle::LogThrottle;
 use crate::error::StoreError;
 use crate::logging::line;
 use crate::proto::Time;
-use crate::proto::base::log_throttle::LogThrottle;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::roster::Roster;

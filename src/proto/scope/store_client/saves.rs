@@ -23,9 +23,9 @@ use bytes::Bytes;
 
 use super::health::Class;
 use super::{Channel, Health, REQUEST_TIMEOUT, Wakes};
+use crate::base::ordered::OrdMap;
+use crate::base::store_gate::store_only;
 use crate::error::{LoadError, SaveError, StoreError};
-use crate::proto::base::ordered::OrdMap;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;

@@ -18,10 +18,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::base::log_throttle::LogThrottle;
+use crate::base::ordered::OrdMap;
 use crate::error::{CallError, StoreError};
 use crate::logging::line;
-use crate::proto::base::log_throttle::LogThrottle;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::Table;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::descent::{descend, seen_bytes_max};
 use super::{PULL_TIMEOUT, Syncer};
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::comparison::SeenStep;
 use crate::proto::crdt::replica::{Span, Value};

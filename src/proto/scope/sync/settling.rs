@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{SyncState, Syncer};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::membership::Presence;
 use crate::proto::wire::{ScopeMessage, Status};

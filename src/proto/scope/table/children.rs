@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::downtime::Downtime;
 use super::{Entry, Local, Phase, PreviousRun, Round, Run, RunEnd, Table};
-use crate::proto::base::ordered::OrdSet;
-use crate::proto::base::start_budget::StartBudget;
+use crate::base::ordered::OrdSet;
+use crate::base::start_budget::StartBudget;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Dot, InstanceId, RunId, Time};
 

@@ -96,8 +96,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::base::hash::fmix64 as mix;
     use crate::proto::Dot;
-    use crate::proto::base::hash::fmix64 as mix;
     use crate::proto::testing::claim;
 
     fn record(writer: InstanceId, n: u64) -> Record<Owned> {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::base::ordered::OrdMap;
 use crate::proto::Time;
-use crate::proto::base::ordered::OrdMap;
 
 /// The start of a child's ongoing downtime, if any. Only [`Downtimes`] begins and ends it.
 #[derive(Debug, Default)]

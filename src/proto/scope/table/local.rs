@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::{Downtime, Round, StartWait};
-use crate::proto::base::start_budget::{Attempt, StartBudget};
+use crate::base::start_budget::{Attempt, StartBudget};
 use crate::proto::crdt::ClaimState;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
 use crate::spec::Spec;

@@ -2,9 +2,9 @@
 
 use super::Table;
 use super::storage::Storage;
+use crate::base::hash::fmix64;
+use crate::base::ordered::OrdSet;
 use crate::logging::line;
-use crate::proto::base::hash::fmix64;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::replica::Span;
 use crate::proto::crdt::{ChildKey, Desired, Merge, Owned, OwnedKey, Record, Replica};

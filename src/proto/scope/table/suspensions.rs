@@ -1,7 +1,7 @@
 //! An index of the children that are suspended, or have been resumed. The records themselves say what is suspended.
 
 use super::Table;
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 
 #[derive(Debug, Default)]

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
+use crate::base::instance_set::InstanceSet;
+use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::overload::{Overload, Stay};
 use crate::proto::Time;
-use crate::proto::base::instance_set::InstanceSet;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::base::overload::{Overload, Stay};
 use crate::proto::crdt::ChildKey;
 use crate::spec::Kind;
 

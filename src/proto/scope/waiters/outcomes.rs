@@ -3,7 +3,7 @@
 //! A completed child is removed, so a watcher that asks a moment later could not learn how it ended. The node that ran it therefore keeps
 //! the latest outcomes. They are not replicated.
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::crdt::ChildKey;
 use crate::proto::{Epoch, Rule, Rules};
 use crate::status::Outcome;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Result, Slot, Tables, Transaction, first};
-use crate::proto::base::backoff::Backoff;
+use crate::base::backoff::Backoff;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
     AlarmQuery, AlarmRange, Carried, Commit, Committed, Edit, FETCH_BYTES_TARGET, FETCH_MAX, Fetched, LOOKAHEAD_MAX,

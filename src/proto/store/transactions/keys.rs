@@ -1,8 +1,8 @@
 //! What commits, sweeps and operators do to the idempotency keys of requests.
 
 use super::{Result, Tables, Transaction, Visit};
+use crate::base::ordered::OrdSet;
 use crate::proto::Rule;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{TIME_MAX, micros};
 use crate::proto::store::request_keys::{ERASURE_RETENTION, EXPIRY_MARGIN, KeyLink, KeyRow, RecordedCall, RequestKey};

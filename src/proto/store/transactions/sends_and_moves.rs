@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Result, Tables, Transaction, Visit, first};
+use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::sort::sort_by;
 use crate::proto::Rule;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
-use crate::proto::base::sort::sort_by;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::Answer;
 use crate::proto::store::messages::{Content, MessageId, MessageRow, TIME_MAX};

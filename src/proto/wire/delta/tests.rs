@@ -1,5 +1,5 @@
 use super::*;
-use crate::proto::base::hash::fmix64;
+use crate::base::hash::fmix64;
 use crate::proto::crdt::{Claim, ClaimState, Desired, Record};
 use crate::proto::testing::{dot, member};
 use crate::proto::transport::outbox::{Batch, Outbox};

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use crate::base::ordered::OrdMap;
 use crate::proto::Time;
-use crate::proto::base::ordered::OrdMap;
 use crate::spec::ChildId;
 
 /// A row is reported when its child has been stopped this often, over at least this time. A person may edit a row several times at once.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::row::EncodedRow;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::spec::{ChildId, ChildSpec, Spec};
 
 /// How many characters of a bad row's id are reported.

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use crate::proto::base::backoff::Backoff;
-use crate::proto::base::store_gate::store_only;
+use crate::base::backoff::Backoff;
+use crate::base::store_gate::store_only;
 use crate::proto::store::messages::micros;
 use crate::runtime::actor_tasks::{Start, TaskKind};
 use crate::runtime::child::state::store_use::SharedStore;

@@ -10,8 +10,8 @@ use serde::Serialize;
 
 use super::message::checked;
 use super::{Delivery, Message};
+use crate::base::ordered::OrdMap;
 use crate::error::{MessageError, SaveError};
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use crate::proto::store::messages::{COMMIT_BYTES_MAX, COMMIT_MESSAGES_MAX, Changes, Outgoing, to_system_time};

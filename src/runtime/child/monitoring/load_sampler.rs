@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
+use crate::base::ordered::OrdMap;
 use crate::proto::ScopeId;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::load::{LoadAverage, LoadReport, SAMPLE_INTERVAL};
 use crate::runtime::observe::loads::{Meter, Sampled};
 use crate::runtime::rpc::Dispatcher;

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::state_codec::StateType;
+use crate::base::ordered::OrdMap;
+use crate::base::store_gate::store_only;
 use crate::error::{LoadError, SaveError};
-use crate::proto::base::ordered::OrdMap;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::store::mailbox::Mailbox;
 use crate::proto::store::messages::{Exchange, Fetched};
 use crate::proto::store::rows::Found;

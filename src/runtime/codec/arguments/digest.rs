@@ -9,7 +9,7 @@ use serde::ser::{
     SerializeTupleVariant, Serializer,
 };
 
-use crate::proto::base::hash::fmix64;
+use crate::base::hash::fmix64;
 
 /// The digest of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

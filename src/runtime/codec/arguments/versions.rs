@@ -8,7 +8,7 @@ mod tree;
 
 use self::tree::Tree;
 use super::sorted::sorted;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::spec::{ARGS_BYTES_MAX, ChildSpec, Forms, Kind, Spec};
 
 #[cfg(test)]

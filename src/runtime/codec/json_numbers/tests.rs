@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::proto::base::hash::fmix64;
+use crate::base::hash::fmix64;
 use crate::runtime::codec::outline::{KeyedRequest, hash_request};
 use crate::runtime::codec::unknown_fields::{Format, Saved, UnknownFields};
 use crate::runtime::codec::{dynamic, values};

@@ -4,7 +4,7 @@ use std::cell::{Cell, OnceCell};
 
 use super::hasher::{Field, Step, children_of};
 use super::reader::Reader;
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 
 /// Whether a request whose whole hash differs from that of the first one is a repeat all the same.
 ///

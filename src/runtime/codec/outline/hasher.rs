@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::serializer::ValueHasher;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 
 /// Combines two hashes. The order of the two matters. The last three lines are the finalizer of SplitMix64.
 pub(super) fn mix(first: u64, second: u64) -> u64 {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Reread;
 use super::parts::{Additions, Entry, Format, Parts, address, body, by_key, hash, hash_of_keys, whole};
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::{OrdMap, OrdSet};
 
 /// A value without and with its unknown fields. Each map of `full` begins with the entries of that map in `known`, in the same order.
 #[derive(Clone, Copy)]

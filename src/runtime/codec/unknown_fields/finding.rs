@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::Reread;
 use super::parts::{Additions, Entry, Format, Parts, address, body, by_key, hash, hash_of_keys, whole};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 
 /// The most groups of fields that are probed one by one. Each probe reads the whole value, and the fields may be the keys of a large map.
 const GROUPS_MAX: usize = 64;

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use super::writer::Place;
-use crate::proto::base::hash::fmix64;
+use crate::base::hash::fmix64;
 
 /// Several entries for one hash, so that two frequent places don't evict each other.
 const WAYS: usize = 8;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Reading;
 use crate::admin::BlockingField;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::{ScopeId, Time};
 use crate::spec::ChildId;
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use super::counters::KindCounters;
 use crate::admin::{HUNG_AFTER, RunningHandler};
+use crate::base::ordered::OrdMap;
 use crate::logging::{Escaped, line};
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::{ScopeId, Time};
 use crate::runtime::sync::lock;
 use crate::spec::ChildId;

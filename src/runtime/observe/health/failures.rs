@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use crate::admin::Failures;
+use crate::base::ordered::OrdMap;
 use crate::proto::StartChild;
-use crate::proto::base::ordered::OrdMap;
 use crate::spec::ChildId;
 use crate::status::reasons::StartReason;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::admin::{ListFailure, SingletonProblem};
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::spec::ChildId;
 
 /// Each run removes its entries when it ends.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::admin::{HistoryEntry, HistoryEvent};
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::Time;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::spec::{ChildId, Kind};
 
 /// How many entries of a burst name their child.

@@ -1,7 +1,7 @@
 //! Merges operations on single children or messages into one, and splits its answer again.
 
+use crate::base::ordered::OrdSet;
 use crate::error::StoreError;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Commit, Committed};
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Loaded, Operation, Save};

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Part, RATE_LABEL, RateRecord, RowKey, StoredHead, Value};
+use crate::base::store_gate::store_only;
 use crate::error::StoreError;
-use crate::proto::base::store_gate::store_only;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{AlarmQuery, AlarmRange, Content, MessageRow, second_of};
 use crate::runtime::codec::values;

@@ -5,8 +5,8 @@
 //! publishes only the hash of its list, so nobody knows whether another role lists them.
 
 use super::Entry;
+use crate::base::sort::sort_by;
 use crate::logging::line;
-use crate::proto::base::sort::sort_by;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::desired::Writer;

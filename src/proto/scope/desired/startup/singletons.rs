@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use super::{AGREED_FOR, Entry, KEPT_AFTER_LOSS, StartupList, TURN, outlasts_lists};
+use crate::base::ordered::OrdSet;
 use crate::logging::line;
-use crate::proto::base::ordered::OrdSet;
 use crate::proto::context::{Context, ScopeTimer};
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::scope::desired::Writer;

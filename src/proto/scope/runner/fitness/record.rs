@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::witnesses::{Witness, Witnesses};
-use crate::proto::base::backoff::Backoff;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
+use crate::base::backoff::Backoff;
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::{ChildKey, HostBlame};
 use crate::proto::{Dot, InstanceId, Time};
 use crate::spec::{Restart, Spec};

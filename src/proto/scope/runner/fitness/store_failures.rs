@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Blame, Blamed, Cause, Course, Fitness, FitnessState, Record};
+use crate::base::backoff::Backoff;
 use crate::error::StoreError;
 use crate::logging::line;
-use crate::proto::base::backoff::Backoff;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::Health;

@@ -3,7 +3,7 @@
 //! New children, moves, failover, drains and the end of a partition all use this one mechanism. Claims are only hints here; safety rests
 //! on the answers. This file collects them, and [`may_start`] decides whether they are enough.
 
-use crate::proto::base::ordered::OrdSet;
+use crate::base::ordered::OrdSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, OwnedKey};
 use crate::proto::scope::runner::safety::start::{Absence, Leniency, StartPermit, Tally, may_start};

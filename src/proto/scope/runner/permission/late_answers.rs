@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::scope::runner::Permissions;
 use crate::proto::scope::table::{Attempts, Round};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use crate::proto::base::instance_set::InstanceSet;
+use crate::base::instance_set::InstanceSet;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::delivery::RELAY_FROM_ATTEMPT;

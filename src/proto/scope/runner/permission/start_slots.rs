@@ -7,8 +7,8 @@
 use std::collections::VecDeque;
 
 use super::ask_queue::shrink;
+use crate::base::start_budget::Attempt;
 use crate::proto::Time;
-use crate::proto::base::start_budget::Attempt;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::runner::{Decisions, Permissions, Runner, RunnerState};

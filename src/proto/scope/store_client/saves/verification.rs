@@ -10,8 +10,8 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::{BATCH_MAX, Findings, Pending, Saves, User};
+use crate::base::ordered::OrdMap;
 use crate::error::StoreError;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{Channel, REQUEST_TIMEOUT, unexpected};

@@ -3,8 +3,8 @@
 //! If polls woke them, each frequent alarm would rewrite its wake row several times, and in PostgreSQL leave dead rows that later commits
 //! have to pass. So the node makes their wake calls from a timer. Their wake rows stay up to a second ahead, in case the run ends (A17).
 
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::Time;
-use crate::proto::base::ordered::{OrdMap, OrdSet};
 use crate::proto::crdt::ChildKey;
 
 /// Times are rounded up to this many nanoseconds, so that the fetches for alarms which are close together share a request.

@@ -9,10 +9,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::base::log_throttle::LogThrottle;
+use crate::base::ordered::OrdMap;
 use crate::error::CallError;
 use crate::logging::line;
-use crate::proto::base::log_throttle::LogThrottle;
-use crate::proto::base::ordered::OrdMap;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;

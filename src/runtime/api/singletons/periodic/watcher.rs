@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use super::Job;
 use super::ticks::Ticks;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
 use crate::proto::{Command, Reply, ScopeId};
 use crate::runtime::child::kinds::guarded;
 use crate::runtime::child::state::saved_state::EncodedState;

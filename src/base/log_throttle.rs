@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::proto::Time;
-use crate::proto::base::ordered::OrdMap;
+use crate::base::ordered::OrdMap;
+use crate::base::time::Time;
 
 /// Tracks when each cause was last reported.
 #[derive(Debug)]

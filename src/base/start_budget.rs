@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdSet;
-use crate::proto::{RunId, Time};
+use crate::base::ids::RunId;
+use crate::base::ordered::OrdSet;
+use crate::base::time::Time;
 
 /// How long a start may hold its slot. A start that hangs, usually on a dependency, must not block children with other dependencies. With
 /// the default budget, at most 51 more hanging starts are admitted per second.

@@ -2,7 +2,7 @@
 //!
 //! Run ids only grow, so inserts are appends. It needs half the memory of a B-tree, whose nodes stay half full when keys only grow.
 
-use crate::proto::RunId;
+use crate::base::ids::RunId;
 
 /// A map from runs to values. Removed entries leave empty rows, which are compacted when they are more than half of all rows.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::proto::base::hash::fmix64 as mix;
+    use crate::base::hash::fmix64 as mix;
 
     /// Goal: the table is an ordered map with at most about twice as many rows as runs. Method: pseudo-random inserts, removals and
     /// updates, first growing and then shrinking, compared with a `BTreeMap`.

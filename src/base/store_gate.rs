@@ -14,7 +14,7 @@ pub(crate) const CAN_HAVE_STORE: bool =
 /// It is a macro, because the compiler has to see the constant in the function itself.
 macro_rules! store_only {
     () => {
-        if !$crate::proto::base::store_gate::CAN_HAVE_STORE {
+        if !$crate::base::store_gate::CAN_HAVE_STORE {
             unreachable!("this build has no store");
         }
     };

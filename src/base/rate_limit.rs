@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::Time;
+use crate::base::time::Time;
 
 const REFILL: Duration = Duration::from_secs(1);
 

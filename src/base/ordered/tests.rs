@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::proto::base::hash::fmix64;
+use crate::base::hash::fmix64;
 
 fn check_chunks<K, V>(map: &OrdMap<K, V>, chunk_len_max: usize) {
     assert_eq!(map.chunks.iter().map(Vec::len).sum::<usize>(), map.len());

@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use crate::proto::InstanceId;
+use crate::base::ids::InstanceId;
 
 /// A small sorted set of instances. It uses binary search, so large sets work too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::time::Time;
+use crate::base::time::Time;
 
 /// Callers choose the names, so their number is bounded. Further types count as costly.
 const TYPES_MAX: usize = 32;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::time::Time;
+use crate::base::time::Time;
 
 /// The pace is the mean over about this time, and over at least this many requests.
 const PACE_WINDOW: Duration = Duration::from_secs(1);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::Time;
+use crate::base::time::Time;
 
 /// The estimate before the first measurement.
 const GUESS: Duration = Duration::from_millis(2);

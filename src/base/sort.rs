@@ -30,7 +30,7 @@ fn swaps(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<(usize, 
 
 #[cfg(test)]
 mod tests {
-    use crate::proto::base::hash::fmix64;
+    use crate::base::hash::fmix64;
 
     #[test]
     fn equal_items_keep_their_order() {

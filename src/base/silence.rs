@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::proto::base::ordered::OrdMap;
-use crate::proto::{InstanceId, Time};
+use crate::base::ids::InstanceId;
+use crate::base::ordered::OrdMap;
+use crate::base::time::Time;
 
 /// The silent members, for one kind of request.
 ///

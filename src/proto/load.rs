@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::sort::sort_by;
+use crate::base::sort::sort_by;
 use crate::spec::ChildId;
 
 /// How often the load of each run is sampled.

@@ -1,4 +1,6 @@
-//! Protocol-independent building blocks: ids, time, timers, limits and small containers.
+//! Building blocks that depend on nothing else in the crate: ids, time, timers, limits and small containers.
+//!
+//! The state machine uses them, so they are as deterministic as that.
 
 pub(crate) mod backoff;
 pub(crate) mod fanout;
@@ -6,7 +8,6 @@ pub(crate) mod hash;
 pub(crate) mod ids;
 pub(crate) mod instance_set;
 pub(crate) mod lazy_queue;
-pub mod load;
 pub(crate) mod log_throttle;
 pub(crate) mod ordered;
 pub(crate) mod overload;

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::time::Time;
+use crate::base::time::Time;
 
 /// The wait to which a queue is limited.
 pub(super) const SHORT_WAIT: Duration = Duration::from_millis(300);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::time::Time;
+use crate::base::time::Time;
 
 /// Callers withdraw a request this long before its timeout, or a tenth of the timeout if that is less.
 const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::proto::base::time::Time;
+use crate::base::time::Time;
 
 /// Misses are persistent after their own timeout, but at the latest after this time. Patient callers would otherwise keep the queue long
 /// for minutes, and all other callers would time out behind them.
