@@ -9,6 +9,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use haulout::admin::Condition;
 use haulout::messages::MessageId;
 use haulout_console::json;
+use jiff::Timestamp;
 use jiff::civil::Time;
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
@@ -647,8 +648,10 @@ fn instant(text: &str) -> Option<SystemTime> {
         return None;
     }
     let civil = pieces.date().to_datetime(pieces.time().unwrap_or(Time::midnight()));
-    let instant = offset.unwrap_or(Offset::UTC).to_timestamp(civil).ok()?;
-    SystemTime::try_from(instant).ok().filter(|time| *time >= SystemTime::UNIX_EPOCH)
+    // A `Timestamp` ends before 9999-12-31, which people write for "never".
+    let epoch = offset.unwrap_or(Offset::UTC).to_datetime(Timestamp::UNIX_EPOCH);
+    let since_epoch = Duration::try_from(civil.duration_since(epoch)).ok()?;
+    SystemTime::UNIX_EPOCH.checked_add(since_epoch)
 }
 
 /// Reads a time of day in UTC, and returns the last moment up to `now` that has this time.
@@ -721,6 +724,12 @@ mod tests {
         {
             assert_eq!([since(text, now), due(text, now), tick(text)], [Ok(expected); 3], "{text}");
         }
+    }
+
+    #[test]
+    fn the_last_day_of_the_year_9999_is_a_date() {
+        let expected = humantime::parse_rfc3339("9999-12-31T00:00:00Z").unwrap();
+        assert_eq!(due("9999-12-31", SystemTime::UNIX_EPOCH), Ok(expected));
     }
 
     #[test]

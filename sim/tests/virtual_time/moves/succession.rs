@@ -1,7 +1,7 @@
 //! Nodes of a new version take the places of older ones, so that each child moves once in a deployment.
 
 use haulout::MemberInfo;
-use haulout::proto::{Reply, Rule, Rules};
+use haulout::proto::Reply;
 use haulout_sim::deploys::{Deploy, measure};
 use haulout_sim::{Cluster, NodeIdx, Options};
 

@@ -9,7 +9,7 @@
 //! The first two work together. An owner starts a child only with a Free from every other member, and no member answers Free from the
 //! beginning of a successful round until the end of the run that follows. Of two members that know each other, only one can therefore run
 //! the child at a time. `docs/internals/protocol.md` has that argument and what it assumes. The third decision is for the times when the
-//! members did not know each other, as in a partition.
+//! members did not know each other, as in a partition, or the owner has made an exception for a member that was silent or slow.
 //!
 //! These functions get facts and return a verdict. They read no clock and change nothing, so a test can pass them every combination of
 //! facts. `permission/asking.rs`, `permission/answering.rs` and `duplicates.rs` collect the facts and act on the verdicts. A branch on

@@ -127,6 +127,8 @@ impl Permissions<'_> {
     pub(crate) fn answer(&mut self, cx: &mut Context, key: &ChildKey, asker: &Asker, verdict: Verdict) {
         let Some(to) = cx.membership().identity_of(asker.instance) else { return };
         let verdict = match verdict {
+            // Every Free of this scope passes here, also one that has waited for the end of a run or for the receipt of its state.
+            Verdict::Free if !self.table.is_idle(key) && cx.obeys(Rule::FreeOnlyWhenStopped) => Verdict::Busy,
             Verdict::Free if self.transfers().withholds_for_state(cx, key, asker) => Verdict::Busy,
             verdict => verdict,
         };

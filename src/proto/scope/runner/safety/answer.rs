@@ -1,8 +1,8 @@
 //! May I answer Free?
 //!
 //! A Free promises that the child does not run on this node, and that it will not start here without a new round. So this node gives a
-//! Free only when it has no run and no round, or after it has given up one that runs no code. Otherwise it answers Busy, and sends the
-//! Free when the run has ended.
+//! Free only when it has no run and no round, or after it has given up one that runs no code. Otherwise it answers Busy. If it stops the run
+//! for the asker, it sends the Free when the run has ended.
 
 use crate::proto::scope::table::Phase;
 use crate::proto::wire::Verdict;

@@ -1,7 +1,10 @@
 //! May I start this child?
 //!
-//! A run can only be started with a [`StartPermit`], and only this file can make one. There are two ways to get a permit: the members have
-//! answered ([`may_start`]), or they have answered before and the store has since bound the child to this node ([`Recorded`]).
+//! A child can only come to a node with a [`StartPermit`], and only this file can make one. There are two ways to get a permit: the members
+//! have answered ([`may_start`]), or they have answered before and the store has since bound the child to this node ([`Recorded`]).
+//!
+//! A permit expires, so a start that has to wait for room or for the store may have to ask again (`waiting_start.rs`). A restart in place
+//! needs no permit, because this node answers Busy for as long as it keeps the child.
 
 use std::time::Duration;
 
@@ -54,13 +57,13 @@ pub(crate) enum Leniency {
 pub(crate) struct Absence {
     /// It has answered nothing for `confirm_timeout`.
     pub(crate) is_silent: bool,
-    /// It has said that it runs the child.
+    /// It has a claim on the child.
     pub(crate) claims_child: bool,
     /// It has begun to send the child's state.
     pub(crate) sends_state: bool,
     /// It can't start the child without this node's permission, so a round that skips slow members may skip it.
     pub(crate) is_skippable: bool,
-    /// It could be the owner of the child. That must make no difference.
+    /// It could be the owner of the child. Only the mutant of `Rule::AskAll` reads this, and wrongly ignores the other members.
     pub(crate) may_own: bool,
 }
 
@@ -72,7 +75,8 @@ impl Absence {
 }
 
 /// The rule on which safety rests: a child may start only when every other active member has answered Free in this round, and none of
-/// those answers has expired. `absence_of` is asked about each member for which that is not so.
+/// those answers has expired. `absence_of` is asked about each member for which that is not so, and the [`Leniency`] says which of those
+/// may be left out. Such an exception is a risk that is taken on purpose: the member may run the child.
 pub(crate) fn may_start(
     tally: Tally<'_, impl Iterator<Item = InstanceId>>,
     leniency: Leniency,
