@@ -36,9 +36,9 @@
 //! # Ok(()) }
 //! ```
 
-// This module uses only the public interface of the crate, `for_actors`, and a few hidden methods of public types. H1 to H9 are the rules
-// in `docs/internals/messages.md`, K1 to K17 those in `docs/internals/tasks.md`, and W1 to W8 and O1 to O11 those in
-// `docs/internals/sql.md`.
+// This module uses only the public interface of the crate, `for_actors`, and a few hidden methods of public types. Comments cite rules by
+// number: H for handlers, K for tasks, W for rows, and O for keys and messages from outside. Each rule is defined in bold in the module
+// comment of the code that implements it.
 
 mod api;
 mod execution;
@@ -76,6 +76,35 @@ pub use tasks::{Finish, Retry, Task, TaskContext, TaskError, TaskOptions};
 ///
 /// A default that differs each time, such as a random code, is saved before the first handler runs, even one that only reads.
 /// [`ActorRef::if_exists`] avoids that. A default that changes slowly, such as the date, needs [`ActorContext::force_save`].
+///
+/// A changed state is deserialized before its commit. If that fails, the request is undone, and the caller gets serde's error. With a state
+/// of more than 4 KiB, later requests that share the commit may be refused too. Those requests are safe to retry.
+///
+/// # Unknown fields
+///
+/// When a handler changes the state, a stored field that the type does not know is treated as follows:
+///
+/// - At the top level, or in a nested value that the handler leaves unchanged, the field is kept.
+/// - In an item of a list or map that the handler removes, or in an `Option` that it sets to `None`, the field is removed with that value.
+/// - In a nested value that the handler changes, or moves elsewhere in the state, the field undoes the handler, unless the field is null or
+///   an empty string, list or map.
+///
+/// haulout sees only the state before and after a handler. So it takes a removal for a change in these cases:
+///
+/// - A new item stands in the place of the removed item, or has the same value in a field in which all items differ, such as an id.
+/// - Another list, map or field gains a value with the same fields as the removed value.
+/// - The removed item and a remaining item differ only in unknown fields.
+///
+/// Raise the [`VERSION`](Self::VERSION) where keeping a field is not enough:
+///
+/// - The new field is derived from other fields.
+/// - The state itself is an enum. With `#[serde(tag)]`, the fields of a variant are at the top level, and stay when the variant changes.
+///   Without a tag they are nested, so they block every change.
+/// - You add a variant to an enum with `#[serde(other)]`. The older version would save its fallback in place of that variant.
+///
+/// A state that haulout 0.1.9 or earlier has saved last may still have nested fields that your service removed long ago. Such a field
+/// blocks nothing. A change of the value around it drops the field, with a warning. All such fields are also dropped when the state gains a
+/// field name or a map key that it did not have.
 pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The name under which nodes register this type, and the first part of each id. It must not change, or the saved states and messages
     /// stay behind under their old ids.
@@ -171,6 +200,10 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
 /// A caller gets the reply after the handler's commit. If the handler changes nothing or fails, the caller gets the reply when the store
 /// has confirmed that this copy of the actor is the current one. That costs a round trip to the database and writes nothing. Use a
 /// [`HandleRead`] for a query that may be answered from memory. See [`manual::actors`](crate::manual::actors#requests-that-only-read).
+///
+/// A handler that succeeds creates its actor if it changes the state, handles a durable message, or replies with `()`, `Ok(())` or a struct
+/// without fields. So a handler that ignores such a request for an unknown or erased actor creates that actor, unless the request uses
+/// [`if_exists`](ActorRef::if_exists) or the handler calls [`delete`](ActorContext::delete).
 #[diagnostic::on_unimplemented(
     message = "the actor `{Self}` has no handler for `{R}`",
     note = "write `impl Handle<{R}> for {Self}`, or list it as `ReadOnly<{R}>` or `Streamed<{R}>` if it has a `HandleRead` or a `HandleStream`",
@@ -183,6 +216,9 @@ pub trait Handle<R: Request>: Actor {
     /// An error or a panic undoes the handler's changes to the state and the tables, its messages and its alarms. A caller gets the text in
     /// [`Undelivered::Refused`](crate::Undelivered::Refused). A message or an alarm is [retried](crate::messages::Delivery::fail) without
     /// end, so return `Ok` to reject one for good.
+    ///
+    /// A handler that is aborted because its actor has to stop is undone too, and its call ends [in doubt](crate::CallError::InDoubt). A
+    /// handler that outlasts the timeout of its call keeps running, and may still commit.
     fn handle(
         &mut self,
         request: R,
@@ -236,6 +272,10 @@ pub trait HandleRead<R: Request>: Actor {
 }
 
 /// The handler of a request that is answered with a stream. List the request as [`Streamed<R>`].
+///
+/// A stream opens with the first item that its handler [sends](Subscriber::send). That item may be stale, and it does not prove that the
+/// handler's changes are saved. If the handler sends no such item, the stream opens when a [`Handle`] would reply. The end of a stream
+/// waits for the same commit or confirmation.
 ///
 /// # Example
 /// ```

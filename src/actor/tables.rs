@@ -3,6 +3,9 @@
 //! The state is loaded and saved as a whole, so it is no place for data that keeps growing. Rows stay in the store, are read on demand, and
 //! are written in the same commit as the state (W1 to W8). The types here encode keys and values. `uncommitted` holds the writes until they
 //! are committed, and merges them into reads. `read_rows` keeps the fields of a row that its type does not know.
+//!
+//! - **W7** The bytes of keys sort as the keys do in Rust (`src/proto/store/row_keys.rs`). `put` refuses a value that would not come back
+//!   equal from JSON, or that `jsonb` rejects. Otherwise one user's text could fail a shared commit, or everyone's query.
 
 mod keys;
 mod range_read;
@@ -219,6 +222,8 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
     ///
     /// If this handler has read the row, the new value [keeps the stored fields](crate::manual::tables#changing-the-types) that `V` does
     /// not know. The handler fails if it has changed a nested value with such a field.
+    ///
+    /// The new value replaces the whole row if this handler has not read the row with that key, or has deleted the row first.
     ///
     /// The handler fails if a limit is exceeded, or if the value would not come back equal from JSON: if it contains a NaN, an infinity,
     /// `Some(None)` or a NUL character, or a map whose keys are neither text nor numbers.

@@ -75,6 +75,19 @@ pub use task_limits::TaskLimits;
 ///
 /// The input and the output may each take 64 KiB. Their types may change between versions of the service like those of a request.
 ///
+/// # Cost
+/// Starting and finishing a task each add one row change to a handler's commit, and a running attempt needs no database statements. A
+/// checkpoint and a failed attempt each take an extra commit, which does not write the state. So does beginning an attempt that had to
+/// wait.
+///
+/// # Commands on the actor
+///
+/// - `haulout delete` stops the tasks, and removes them with the state.
+/// - `haulout restart` drops running attempts at once, and the tasks run again. A failing `finish` is retried without waiting for its
+///   backoff.
+/// - `haulout terminate` drops running attempts. The tasks stay in the database, and start the actor again within minutes.
+/// - `haulout state delete` removes the tasks from the database. A running attempt continues until it ends, and its result is discarded.
+///
 /// # Example
 /// ```
 /// use haulout::actor::{Actor, ActorContext, Background, Finish, Handle, Task, TaskContext, TaskError};
@@ -197,6 +210,8 @@ pub trait Task<A: Actor>: Serialize + DeserializeOwned + Send + 'static {
     /// It is called once for each attempt, between the actor's handlers. The attempt begins when the state that it has seen is committed,
     /// and that wait does not count towards the timeout. It may also be called for an attempt that then does not begin. If the type
     /// has a limit for the node, it is not held up by a handler that awaits, and gets a deserialized copy of the state before that.
+    ///
+    /// With a rate limit, attempts are prepared before their time has come. On a slow database, the lead is a few seconds.
     ///
     /// A panic holds the tasks of this type back until the next handler, costs no attempt, and is in the log and the status.
     fn prepare_attempt(actor: &A, input: &mut Self) {

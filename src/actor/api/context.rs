@@ -104,6 +104,8 @@ impl<A: Actor> ActorContext<A> {
     ///
     /// One handler can start 2,000 tasks with 15 MiB of input together, less its messages and alarms. It may fail with more, so start the
     /// rest from an alarm.
+    ///
+    /// An actor reads its tasks when it starts, and holds them in memory while it runs. So spread millions of tasks over many actors.
     #[doc(alias = "spawn")]
     pub fn start_task<T: Task<A>, I>(&self, name: &str, task: T)
     where
@@ -218,6 +220,9 @@ impl<A: Actor> ActorContext<A> {
     ///
     /// Some keys stay until they expire, because they guard retries: that of this request, those of messages that are still pending, and
     /// those that haulout has generated. The commit takes a few seconds for each million keys.
+    ///
+    /// haulout's own retry of a call with a key does not create the actor again. If that call began before the erasure, or up to 5 s after
+    /// it, the retry fails [in doubt](crate::CallError::InDoubt).
     #[doc(alias = "erase", alias = "purge", alias = "forget")]
     pub fn delete_with_keys(&self) {
         self.delete();
@@ -278,6 +283,9 @@ impl<A: Actor> ActorContext<A> {
 
     /// Waits until the state that this handler began with is committed. Await it before you tell another system about that state. If the
     /// commit fails, the handler is dropped here.
+    ///
+    /// The wait also limits how much a crash repeats. Without it, a crash repeats the effects of all handlers since the last commit, which
+    /// can be hundreds.
     pub async fn earlier_commits(&self) {
         if !self.run.earlier.is_committed().await {
             std::future::pending().await

@@ -66,6 +66,11 @@ impl Default for ActorOptions {
 
 impl ActorOptions {
     /// Sets after how long without a request, a subscriber or a task an actor stops. Default: 2 minutes. Its state and alarms stay in the store.
+    ///
+    /// A [dormant](crate::manual::actors#dormant-actors) actor stays listed for this long too. If the node that would run it has joined
+    /// since the actor stopped, it stays for a sixteenth of this time, but at least 30 s, at most 4 minutes, and never longer than the
+    /// timeout. It stays for 5 s if the scope has more than half of `limits.children_max` children, and for 10 minutes if no member has
+    /// registered its kind.
     pub fn idle_timeout(self, idle_timeout: Duration) -> Self {
         ActorOptions { idle_timeout, ..self }
     }
@@ -85,11 +90,18 @@ impl ActorOptions {
     /// one that stalls delays first calls on all others.
     ///
     /// Once most nodes have answered, the rest get three times as long as that took, and at least 20 ms, whatever
-    /// [`confirm_timeout`](crate::Config::confirm_timeout) is. [`manual::actors`](crate::manual::actors) lists the starts that still wait.
+    /// [`confirm_timeout`](crate::Config::confirm_timeout) is. `haulout_starts_with_skips` counts such starts.
     ///
     /// **The price** is one more way to a stale read. A node that was cut off may have started the actor unnoticed. If it is skipped, the
     /// actor runs twice until the two nodes hear from each other, and no [`StartedUnconfirmed`](crate::Event::StartedUnconfirmed) reports
     /// it. The store still refuses the commits of the older run. An [exclusive](crate::actor::Actor::EXCLUSIVE) actor never runs twice.
+    ///
+    /// Even with the option, a start waits for slow members in these cases:
+    ///
+    /// - A member of the scope has joined, left or been drained in the last 10 s, as happens during a deploy.
+    /// - The slow node knows members that the starting node does not know, or has just returned after being declared down.
+    /// - The actor is moving from another node.
+    /// - The slow node would own the actor if it were not for the actor's node selector, its group, a move or its failures.
     ///
     /// # Example
     /// ```

@@ -204,6 +204,16 @@ impl<A: Actor> SqlMessage<A> {
     /// The request arrives equal. One that `jsonb` would change or make too large is sent in another form, which takes about 260 bytes
     /// more.
     ///
+    /// A body that you write by hand has no such protection, and `jsonb` changes it in these ways:
+    ///
+    /// - The keys of an object are sorted, and only the last value of a repeated key is kept. So a map that preserves its insertion order
+    ///   gets a different order. An enum with `#[serde(tag, content)]` can't be read if its content is sorted before its tag and contains a
+    ///   `u128` or a map with numbers as keys.
+    /// - Numbers are written without an exponent, and `-0.0` becomes `0.0`. So a `serde_json::Value` or an `untagged` enum reads `1e16` as
+    ///   an integer.
+    /// - A space is added after each comma and colon. That can push a body over the limit of 65,533 bytes.
+    /// - Text with a NUL character is refused.
+    ///
     /// # Errors
     /// [`MessageError`] if the id, the key or the schema is invalid, or if the request exceeds 65,533 bytes as JSON, has more than 127
     /// levels, or would not come back equal from JSON.

@@ -9,6 +9,11 @@
 //!
 //! If the store does not answer, a reply is given up shortly before its call times out. The caller then learns that the database is the
 //! cause, which a timeout would not tell.
+//!
+//! - **H10** Without a commit, these wait for a later commit or a check of the token: the reply of a `Handle`, the refusal of `if_exists`
+//!   for a `Handle`, the result of a stream's handler, and the reply to a request about tasks. That does not apply to exclusive actors.
+//!   With 2,048 waiting replies the actor takes no requests for up to 500 ms, and then gives up further replies until the check ends. While
+//!   checks are inconclusive, it keeps only the latest 256. It also gives up a reply when a twentieth of its call's remaining time is left.
 
 use std::collections::VecDeque;
 use std::pin::Pin;

@@ -3,6 +3,9 @@
 //! A state that can be written but not read would end its actor for good, so none may be committed. Reading a large state back after each
 //! handler is slow, though. So the handlers that share a commit wait here, and only their last state is read. If that fails, the first
 //! handler whose state is unreadable is undone, and so are all later ones, which have run on top of it (H8).
+//!
+//! - **H8** A changed state is deserialized before its commit: after each handler up to 4 KiB, and otherwise once for each commit. After
+//!   the first failure of such a shared check, the node checks the state after each request to an actor of that kind.
 
 use super::actor_type::ActorType;
 use super::confirmation::{Confirmation, Confirmer};

@@ -6,6 +6,14 @@
 //!
 //! No background task drives the commits. The actor awaits everything through this module, which polls the commit, the check of its token
 //! and the table of tasks beside it.
+//!
+//! - **H3** The next handler does not wait for the store. One commit is under way at a time, and the next takes everything since.
+//! - **H4** Replies, errors and published items wait for their handler's commit. Calls and the items that a handler sends to its own
+//!   subscriber wait only for earlier handlers, and are not undone. Commits proceed while a handler awaits.
+//! - **H5** If a commit fails, the run ends, because its memory is ahead of the store. Everything that waits for the commit ends in doubt.
+//!   An outage does not fail the commit of a run with tasks (T5), whose callers time out instead.
+//! - **H7** A batch stays within the limits of one commit and 1,024 handlers, and ends with a delete. When the batch behind the running
+//!   commit has overflowed, the actor takes no requests, so that a slow database does not fill the memory.
 
 use std::collections::VecDeque;
 use std::future::{IntoFuture, poll_fn};

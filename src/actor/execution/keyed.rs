@@ -3,6 +3,15 @@
 //! A caller that got no reply can't know whether its handler has run. So the key and the reply are committed with the handler, and each
 //! call with a key is looked up first. A repeat gets the recorded reply, and no handler runs for it (O4). To save a statement for each
 //! call, a lookup also asks for the keys of the calls that wait in the inbox.
+//!
+//! - **O4** The key of a call, its reply and the outline of its request are committed with the handler, even if that has changed nothing. A
+//!   lookup follows W2, W4 and W5, and also asks for up to 128 keys of queued calls. Those answers are used once, for a second at most.
+//! - **O7** After an attempt of a call with a key has ended in doubt, only a reply ends the doubt. After a refusal, the caller would pay
+//!   again under a new key.
+//! - **O10** A delete with keys leaves a *mark*: a key in the form of a generated one, whose digest is the store's time. The mark expires
+//!   after an hour, and stays for 10 more minutes like any expired key (O3). haulout's own retry has the age of its call in its metadata,
+//!   which takes up to 40 bytes. If its key is unknown and it began before the mark, the retry is refused, and the caller keeps its doubt
+//!   (O7). Otherwise the retry of a sign-up would bring the erased customer back.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};

@@ -8,6 +8,14 @@
 //! random number. So a load reads twice, and a state that is *unstable* in that way is saved before the first handler (H9).
 //!
 //! The saved state may have fields that the type does not know, for example after a rollback. Each save keeps them, or is refused (H11).
+//!
+//! - **H6** A handler needs no commit if it leaves the bytes as they were, and sends, cancels and acknowledges nothing. Its reply still
+//!   waits for earlier commits. A commit with unchanged bytes keeps the saved state. After a load or a rollback, the state is serialized
+//!   again for that comparison, so that reads write nothing even with a `HashMap` in the state.
+//! - **H9** A default, a default field or a migration that differs between two readings is committed before the first handler.
+//! - **H11** A load finds the saved fields that the type ignores, by reading the state again with each such field twice. A save keeps those
+//!   at the top level and those in unchanged values. Otherwise it undoes the handler, unless the state lacks the mark of
+//!   `src/proto/store/state_mark.rs`. The value of a row that a handler has read is treated alike, and its mark is a space at the end.
 
 use std::sync::Arc;
 

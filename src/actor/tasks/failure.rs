@@ -2,6 +2,10 @@
 //!
 //! The failure is *marked* in the head until the commit of that handler. Usually the handler runs at once, and the mark is never stored.
 //! If it has to wait, the mark is committed, so that a later run calls the handler in place of this one.
+//!
+//! - **K17** While a failure is marked, its task stays out of its queue. The mark is stored if the handler has waited a second, and at a
+//!   planned stop. A marked head is due at once. A run that finds such a head commits it as open and calls the handler. An operator's
+//!   restart or cancel, or `crashes_max` crashes alone (K12), fail the handler, so that it can't end its process for ever.
 
 use std::future::pending;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! Reads that are wanted at the same time share a statement, as when many actors start after a crash. A read that fails is repeated until
 //! it works, so trouble of the store costs no task an attempt.
+//!
+//! A shared statement reads up to 32 rows for each of 128 actors. An actor with more rows reads them in pages of 8,000, and skips the
+//! inputs. Each page waits for its own permit, so a backlog delays another actor by one page.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};

@@ -85,6 +85,9 @@ impl TaskOptions {
     /// The actor answers meanwhile, and tasks that have not begun wait for its next node. An attempt that takes longer is dropped, and runs
     /// again there. A leave waits no longer than a `leave_timeout` that [includes tasks](crate::NodeBuilder::leave_timeout_includes_tasks),
     /// and `join` warns if that is too short. Give the process enough time to terminate too.
+    ///
+    /// A task that a running attempt [waits for](crate::actor::ActorRef::wait_for_task) still begins during the move, and gets no grace
+    /// period of its own.
     #[doc(alias = "drain")]
     pub fn grace_period(self, period: Duration) -> Self {
         TaskOptions { grace_period: period.min(TIME_MAX), ..self }
@@ -94,6 +97,9 @@ impl TaskOptions {
     ///
     /// A free slot goes to the waiting actor that holds the fewest, so the backlog of one delays the others only until its running
     /// attempts end. The wait does not count towards the timeout.
+    ///
+    /// An actor whose task waits for this limit or for [`rate_max`](Self::rate_max) stays in memory, unless the node needs the room for
+    /// other actors. Blocking code that a dropped attempt has left running does not count towards the limit.
     #[doc(alias = "concurrency")]
     pub fn running_max(self, attempts: usize) -> Self {
         TaskOptions { running_max: Some(attempts.max(1)), ..self }
@@ -135,6 +141,9 @@ impl TaskOptions {
     /// actor's node, in 8 bytes for each attempt, and also while the actor is idle. One of a minute or more is in the store too, so it
     /// outlasts moves and crashes, and each attempt needs a commit of its own. A shorter one begins anew after a crash, or the move of an
     /// actor without tasks. Like [`running_max_per_actor`](Self::running_max_per_actor), it holds for each run.
+    ///
+    /// A saved count is lost if you lengthen the period. If a deploy raises the rate, the waiting tasks of an idle actor adopt the new rate
+    /// later, usually within ten minutes.
     #[doc(alias = "rate_limit", alias = "throttle")]
     pub fn rate_max_per_actor(self, attempts: usize, period: Duration) -> Self {
         TaskOptions { rate_max_per_actor: Some(Rate::new(attempts, period.min(TIME_MAX))), ..self }

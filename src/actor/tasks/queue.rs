@@ -6,6 +6,11 @@
 //!
 //! Tasks whose time has not come are kept apart from those that are due, so that none of them can stand in front of a due one, whatever the
 //! store's clock does. If the tasks run in order, one that has had an attempt counts as due during its backoffs, and so holds up the rest.
+//!
+//! - **K11** A run has a queue for each type, ordered by due time and then by the serial number in the id. Nothing begins before the stored
+//!   tasks are listed, so that new tasks do not overtake them. A queue waits for the node's limits with one ticket, which the node keeps if
+//!   the actor makes room. Scarce slots go to the actor that holds the fewest. An attempt that holds a permit of the node waits for no
+//!   handler. The rates are checked last, after the attempt's commit, and so is whether a stricter limit has revoked the turn.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -12,6 +12,11 @@
 //! `resuming` takes over the tasks in the store, except for the `distant` ones, and `stopping` leaves them there. `holds` keeps the store from starting an actor whose
 //! tasks can't begin. `pending` has the calls that need the actor's state. `requests` answers waiting callers and operators, and `sweeps`
 //! changes all tasks in slices. `rate_records` keeps the usage of long rates in the store.
+//!
+//! - **K1** A task begins after the commit that has created it, so that no card is charged for an order that does not exist. Its result
+//!   goes to an ordinary handler, whose commit removes the task, so that the result is applied once.
+//! - **K9** Only the table commits rows, in the actor's queue of commits and also while a handler awaits. It ignores the checkpoints,
+//!   results and progress of a task that it no longer holds.
 
 mod distant;
 mod holds;

@@ -11,6 +11,18 @@
 //!
 //! A worker commits nothing itself, but sends notes to the table. The table aborts it when the end of the task is committed, or when the
 //! run ends. That is why some functions here wait for ever in place of returning.
+//!
+//! The worker keeps these rules:
+//!
+//! - **K3** A result is stored if `finish` fails, if it has waited a second for other handlers, and at a planned stop. Until then, or until
+//!   `finish` is committed, the task counts as running.
+//! - **K4** Only errors, panics and timeouts count as failures, so that deploys do not use up the retries. Each attempt is committed as
+//!   open before it begins: with its task if it is expected to begin at once, and otherwise by a commit of its own. A planned stop closes
+//!   it. A run that finds it open counts a crash.
+//!
+//! An attempt holds its slot of `running_max` while it is committed as open. Attempts are not opened ahead of their turn, as K13 does for
+//! rates, because the end of a running attempt can't be foreseen. Opened attempts could wait for minutes behind a slow one, hold up a move
+//! meanwhile, and be counted after a crash although they never began.
 
 use std::future::{pending, poll_fn};
 use std::pin::pin;

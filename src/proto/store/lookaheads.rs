@@ -2,6 +2,11 @@
 //!
 //! Both are in one queue, and no index tells them apart. So a run remembers how far it has searched for each, and the store passes each
 //! row of a backlog about once.
+//!
+//! - **A18** After an ordinary fetch that has left due messages behind, the next fetch *looks ahead*: it takes only alarms or only other
+//!   messages, whichever were rarer, and is an ordinary fetch if it finds none. It takes the oldest ones, so a sender's order is kept. The
+//!   run moves the position of its search back if the wake time or an alarm of its own is earlier. One search passes up to 65,536 rows, and
+//!   none that is due later. So a due alarm waits for one or two batches of up to 256 messages, and not for the whole backlog.
 
 use super::messages::{Exchange, Fetched, Lookahead, MessageId, QueuePosition};
 

@@ -3,6 +3,25 @@
 //!
 //! This is not part of the node, because it has to change in step with the child's own code. The driver keeps one for each run, and
 //! has at most one load, save or fetch of that run in progress.
+//!
+//! - **A3** Only the token's holder fetches, in turn with its saves. A fetch names the messages that the run holds, and leaves them out.
+//!   Replacing, cancelling or deleting also removes alarms that are already fetched. A load voids all deliveries. A run that holds messages
+//!   is not idle. Otherwise duplicates or cancelled alarms would reach the handler.
+//! - **A5** Once a commit with messages, cancellations or acknowledgements is built, saves fail until it succeeds or the run loads again.
+//!   That includes a commit that is dropped or too large. Otherwise a later save would store the debit alone.
+//! - **A15** At its stop signal, a run gives back the messages that it has not taken, which undoes their fetch. Otherwise two moves would
+//!   reorder a backlog. The run ends when the store has answered. After an operator's restart it also reports an aborted message as failed,
+//!   so that a hung message does not block every new run.
+//! - **A19** The sender's first wake call *carries* a message of up to 4 KiB without a due time, if its transaction has left that message
+//!   unfetched and no other due for the receiver. That saves the transaction of a fetch. The call names the token and the number that the
+//!   receiver's slot then had. A run takes the message only if it has that token, holds no message, is not stopping, and has made no fetch,
+//!   acknowledgement, report or second load above that number. Otherwise the run fetches, because the message could overtake another or be
+//!   handled twice. The store counts such an attempt only if it is reported as failed.
+//! - **A20** A fetch is *uncounted* if all its messages have had no attempt, and have become due after the run's first request since its
+//!   load. Such a fetch changes no message, which saves an update of each row and of three indexes, and it returns nothing if it is
+//!   repeated. As in A19, the store counts the attempt only if it is reported as failed. The next run finds those messages older than
+//!   itself, so at most one attempt of a message is uncounted, and a message that ends its process is still isolated. A fetch that looks
+//!   ahead always counts.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;

@@ -1,4 +1,7 @@
 //! The id of a durable message.
+//!
+//! - **A4** An acknowledgement names the message's id: the sender's token, the number of its commit, and a position. With only a name, the
+//!   acknowledgement could delete a newer alarm of that name.
 
 use std::fmt;
 use std::str::FromStr;

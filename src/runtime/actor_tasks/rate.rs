@@ -4,6 +4,10 @@
 //! period would be longer by one commit, and "one in 10 ms" could never be reached. So a turn is given up to a *lead* before its time, and
 //! *reserves* its share of the rate. The attempt waits for the rest of that time after its commit. It counts only from when it begins, so
 //! the attempts that a stall of the store has held up do not all begin at once (K13).
+//!
+//! - **K13** A rate gives a turn ahead of its time by about two commits, and counts the attempt when it begins. Such an attempt is
+//!   committed as *early*, and a crash does not count against it, unless the previous crash has cut the task off too. A planned stop leaves
+//!   a summary of the period in one head, so that a move does not begin a new period.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -4,6 +4,13 @@
 //! again. So a task that several crashes in a row have cut off is a *suspect*, and needs a turn to begin an attempt. Those with the fewest
 //! crashes go first, a quarter of them at a time. Each crash so leaves only a quarter as many suspects with the next higher count, while
 //! the others finish (K12).
+//!
+//! - **K12** After two crashes in a row, an attempt needs a turn of its node. Only a crash of an attempt that was committed as alone counts
+//!   towards `crashes_max`, so that healthy tasks are not given up in place of the cause.
+//!
+//! A running suspect makes way for the next suspect when its attempt ends, or when the attempt has run for 10 s. That time doubles with
+//! each further crash, up to 10 minutes. While a suspect waits for its turn, it counts towards the limits as if it were running. The
+//! exception is the node's `rate_max`.
 
 use std::sync::Arc;
 

@@ -7,6 +7,14 @@
 //!
 //! Both only add starts to the timetable of the kind, which `starts` follows. `holds` has idle actors check their limits again after a
 //! deploy.
+//!
+//! - **K7** A run whose tasks are running or due is followed by another, unless its node is lost. A scan reads those tasks, and starts the
+//!   actors that are dormant or have no record. Otherwise tasks would wait for a caller after a crash, a full stop or a terminate. Three
+//!   nodes scan as soon as a member has gone or can run actors again.
+//! - **K10** The head of a task that waits for a time is *deferred*: its id sorts after all others, by that time. Scans stop before it.
+//!   Each node reads the next minute of deferred heads, again when the members change, and starts the actors that it would own among the
+//!   members whose store works. A run that stops leaves its next time with its node if that is within two minutes, because the nodes may
+//!   have read past it.
 
 mod holds;
 mod starts;

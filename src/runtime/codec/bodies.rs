@@ -8,6 +8,10 @@
 //!
 //! The SQL function takes only `jsonb`, so an *envelope* is valid JSON: a letter and the content, inside 128 arrays. That is one more than
 //! the parser reads.
+//!
+//! - **O6** Each special form of a body is one that can't be read as a plain request, whatever the request's type. A call with a key or for
+//!   an existing actor is wrapped in a request of its own (`src/runtime/rpc/wrappers.rs`). A receiver that ignored the condition would
+//!   double a payment, or revive an erased actor.
 
 use std::borrow::Cow;
 

@@ -1,6 +1,10 @@
 //! Splits a batch of saves or commits that the database refuses for its data, so that only the guilty ones are rejected (W8).
 //!
 //! An index, a constraint or a trigger of the user can refuse a value, and a right that only rows need may be revoked while a node runs.
+//!
+//! - **W8** A batch that the database refuses for its data, or for rights on rows, is split until only the commits that cause the refusal
+//!   are rejected. Otherwise a user's index or trigger would stall unrelated actors. A rejected commit with rows fails at once. Any other
+//!   is repeated every 250 ms, and fails as in T3 and T5. A rejection does not count against the node (F1).
 
 use std::borrow::Cow;
 

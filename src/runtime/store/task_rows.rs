@@ -1,7 +1,14 @@
-//! How the tasks of an actor are stored: as alarms that never become due. No other module knows that. `docs/internals/tasks.md` has the
-//! format and the reasons. `listings` reads the rows of a scope, and `of_actors` those of its actors.
+//! How the tasks of an actor are stored: as alarms that never become due. No other module knows that. `docs/internals/formats.md` has the
+//! format. `listings` reads the rows of a scope, and `of_actors` those of its actors.
 //!
 //! Users keep these rows, so every later version must read them.
+//!
+//! The rows are alarms so that everything which holds for alarms holds for them:
+//!
+//! - They change in the fenced commit of the state, and a repeated commit changes nothing (A1, A2).
+//! - Every delete removes them with the state (A13), so the next actor with that key inherits none.
+//! - No node fetches them, so they are not reported as overdue, hold up no message, and need no heartbeat.
+//! - They need no table or rights of their own, and exports keep them.
 
 mod listings;
 mod of_actors;

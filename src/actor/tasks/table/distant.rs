@@ -3,6 +3,11 @@
 //! Such a *distant* task has had no attempt and holds up no other task, so the run does not need it to decide what begins. A handler can
 //! replace or cancel it by its name. The run lists the distant tasks only when the first of them may be due soon, or when a request asks
 //! for a task that it does not know. Other tasks go on beginning during that second listing.
+//!
+//! - **K19** A head that only waits for its start time has a mark in its id. Such a task is distant if that time is more than an hour away.
+//!   Once a listing has read a full page with a distant task, it leaves the remaining distant tasks in the store. A second listing reads
+//!   them shortly before that hour ends, or when a request names an unknown task or covers all tasks. It waits for the run's earlier
+//!   commits, and ignores the tasks that have ended since. Without that wait, a finished task would run again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

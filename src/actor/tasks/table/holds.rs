@@ -6,6 +6,10 @@
 //!
 //! Rewriting all those heads when the limit ends would take as long as the backlog is. But one due head is enough to have the actor
 //! started. So only the first task of a queue is kept up to date, and each other one is released when it becomes the first (K14).
+//!
+//! - **K14** An actor that becomes idle behind a rate, a pause or an order holds its heads. Only the first head of a queue has the exact
+//!   time. A commit that ends the limit, or removes that task, also releases the next head, and the others stay held. If a crash leaves
+//!   only held heads, as one during the listing or a cancel can, K15 starts the actor.
 
 use std::sync::Arc;
 

@@ -2,6 +2,10 @@
 //!
 //! Each type of task with such a rate has one record. The table adds it to the commit that opens an attempt. A worker could not do that,
 //! because the records of two workers might reach the table in the wrong order.
+//!
+//! - **K18** For an actor's rate with a period of a minute or more, the commit that opens an attempt also writes a *record* of the period.
+//!   The record counts all attempts that have a turn, as if they began 2.5 s later, and is written again if one of them does not begin. A
+//!   listing continues from the record, unless the node or a head knows better, and removes it if it has expired.
 
 use std::sync::Arc;
 

@@ -3,6 +3,8 @@
 //! An actor may have a huge backlog, and its callers should not wait until that is read. So the *listing* runs beside the handlers, and
 //! passes the tasks to the table in parts. Each head tells how the previous run has left its task: waiting, cut off by a crash, or with an
 //! outcome that only needs `finish`. A task of a type that this node does not know is left as it is, so that a rollback loses nothing (K8).
+//!
+//! - **K8** A node leaves a task alone if it does not know its type, or can't read its input or its checkpoint.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

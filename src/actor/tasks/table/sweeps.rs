@@ -2,6 +2,9 @@
 //!
 //! Commits are made in order, so one change to 200,000 tasks would keep every call waiting for minutes. A *sweep* changes a slice of them,
 //! and takes the next only when that is committed. The actor's requests share those commits.
+//!
+//! - **K16** A change to all tasks of an actor is committed in slices, one at a time. A cancel first takes the tasks that it covers out of
+//!   the queues, so that none begins while it is being cancelled. The caller asks for the progress after its request has timed out.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -5,6 +5,10 @@
 //!
 //! A leave first holds back the ordinary work of all runs, and their grace periods count from then. A run may stay for long after that, in
 //! a later stage or on a node that lingers, so it may begin work that running work waits for until its own stop is due.
+//!
+//! - **K5** A run whose tasks are running or about to is neither idle nor evicted. A move or a leave waits for its running tasks, up to the
+//!   grace period. The run keeps its claim and serves meanwhile. Until the move is called off, it begins only the tasks that an attempt in
+//!   a grace period is waiting for. A leaving node lingers while attempts run, and a run with tasks outlasts an outage of the store (T5).
 
 use std::time::Duration;
 

@@ -3,6 +3,12 @@
 //! A sender in SQL can't notify the nodes, because PostgreSQL commits the transactions that notify one at a time. So a node asks the store
 //! at a short interval. One node is enough for that, and the cost of an idle scope then does not grow with its nodes. If the members
 //! disagree on that node, or if it makes no checks, the polls of all nodes still find every message.
+//!
+//! - **O12** One node *checks* for messages between its polls, every 25 ms by default. It is the member with the lowest instance id that
+//!   reaches the store and can run any of the accepted kinds. A check only reads, and sees only committed messages. It misses a message
+//!   whose transaction has stayed open while more than 1,000 other messages were sent, which then waits for the next poll.
+//!
+//! `NOTIFY` also fails in a prepared transaction, and PgBouncer in transaction mode has no `LISTEN`.
 
 use std::time::Duration;
 

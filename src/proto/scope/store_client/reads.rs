@@ -4,6 +4,9 @@
 //! answers, for up to a lease, and carries the run's token and last confirmed commit for the store to check (W4, W5).
 //!
 //! Reads have requests of their own, so they wait for no commit, not even one of their own run.
+//!
+//! - **W5** A read that fails is repeated for the length of the lease, and then ends the run. A run with tasks outlasts an outage (T5).
+//!   Only a lack of rights reaches the handler, which then fails.
 
 use std::collections::VecDeque;
 use std::time::Duration;

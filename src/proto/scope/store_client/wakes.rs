@@ -13,6 +13,20 @@
 //! is *behind*. The usual polls pass over its rows, and it makes polls of its own as it gets room (A14).
 //!
 //! Only the store's clock decides what is due. Its times are `u64` microseconds here, and those of this node are [`Time`]s.
+//!
+//! - **A9** Only the store's clock decides what is due, so that one wrong node can't fire alarms early. A node's loads wait for its first
+//!   poll, so `ctx.now()` follows that clock too. Leases still compare no wall clocks.
+//! - **A10** Polls share no statement with renewals, and in PostgreSQL no connection. Otherwise a poll that has to pass many dead rows
+//!   would delay the lease.
+//! - **A14** The children of a kind form two groups with the bounds of A11. The usual polls skip a group that has no room for wake calls.
+//!   When the group has room again, the node polls for it separately. All children that are not on demand count as one kind. At
+//!   `on_demand_max`, children with callers start first, except for one turn in eight.
+//! - **A16** Polls and fetches begin at a cursor, so that they do not pass all dead rows and backlogs. Polls also sweep from the start,
+//!   once a second unless that is slow, which finds a row behind a cursor. A fetch begins at the wake time if that is earlier, and at the
+//!   start after a poll. A run never concludes from its cursor alone that it has nothing due.
+//! - **A17** If a run's next message is due within half a second, its node makes a wake call without a poll. The wake time is then up to a
+//!   second ahead, and moves only when it comes close. Otherwise each frequent alarm would leave four dead wake rows, which every later
+//!   commit of the child passes.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,14 @@
 //! What commits, reads and sweeps do to the tables of actors.
+//!
+//! - **W1** Rows change in the fenced commit of the state, and only if that commit is new. Otherwise a replaced run would overwrite newer
+//!   rows.
+//! - **W4** A read checks the token and the last confirmed commit in the snapshot that reads the rows. Otherwise a replaced run would mix
+//!   its state with newer rows, or after a restore with older ones.
+//! - **W6** An actor with rows has a state. Deleting the state drops its tables, so that the next actor with that key inherits no rows, and
+//!   `clear` drops one table. A dropped table is hidden, and sweeps remove 5,000 of its rows at a time, so that one delete does not block a
+//!   batch.
+//!
+//! A node with actors sweeps 10 s after its start. It goes on once a minute only while the scope has tables or keys.
 
 use std::sync::Arc;
 

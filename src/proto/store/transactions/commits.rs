@@ -1,4 +1,31 @@
 //! What commits, polls and the edits of operators do to messages and wake times.
+//!
+//! A message is a row that the sender's save inserts and the receiver's save deletes. An alarm is a named message to oneself. Each child
+//! that has messages also has a *wake row*, with a time and, if the child is on demand, its spec. PostgreSQL has a copy of these rules in
+//! SQL.
+//!
+//! - **A1** State, new messages, cancellations and acknowledgements are one transaction, fenced by S2. Otherwise a debit could lack its
+//!   credit.
+//! - **A2** Messages change only if the commit's number is above the slot's, so that a retry does not recreate a consumed message. A commit
+//!   is refused as superseded if the slot's number is below the run's last confirmed number, as after a restore, or if the commit is new
+//!   and acknowledges a missing message. Once a run has used messages, all its saves are commits.
+//! - **A6** A fetch is numbered like a save, and counts the attempt, except as in A20. A repeated fetch returns the same rows. A reported
+//!   failure and each fetch but the first begin a backoff, from 1 s to 1 h. So an ordinary move does not reorder messages, and a message
+//!   that kills its process does not do so without pause. Retries never end.
+//! - **A7** A message whose last attempt had no result is fetched alone, and the next fetch waits for its acknowledgement or a wake call.
+//!   Otherwise a message that ends its run would starve its batch. A message that was reported as failed has not ended its run, so it
+//!   shares a fetch.
+//! - **A8** A send to another child lowers its wake time, and a poll only postpones that time. A commit that reads or changes its own
+//!   messages sets the wake time to the next due or retry time, and to at most a second from now while any message is due, fetched or not.
+//!   The wake row goes with the last message. It is not part of the slot, because S4 deletes slots.
+//! - **A13** Deleting a state cancels all alarms of its child, also those of the same commit, so that a deleted child does not come back.
+//!   Messages from others stay, because each may be a credit. A child with an alarm therefore has a slot, whose token protects the alarm
+//!   from a late erase.
+//! - **O11** A message to its own sender has bit 30 of the position in its id set. A delete with keys removes those messages, so that a
+//!   reminder does not bring the erased actor back. Its commit fetches nothing, and the run drops the messages that it holds.
+//!
+//! A sender's spec is recorded only if the wake row has none, and a child that sets an alarm records its own spec. So a sender with a wrong
+//! spec can't keep a child's alarms from starting it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

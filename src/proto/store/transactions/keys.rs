@@ -1,4 +1,9 @@
 //! What commits, sweeps and operators do to the idempotency keys of requests.
+//!
+//! - **O5** Sweeps remove expired keys. A plain delete of their actor does not, because a late webhook would recreate a deleted order.
+//! - **O8** A delete with keys spares the generated keys, the key of its own request, and the keys of pending messages. Otherwise a retry
+//!   would double a message, or erase the next actor. A moved message has a hash of its key's row in its id for that. The keys go in the
+//!   transaction that deletes the state: the commit of a handler, or the erase of S7.
 
 use super::{Result, Tables, Transaction, Visit};
 use crate::base::ordered::OrdSet;

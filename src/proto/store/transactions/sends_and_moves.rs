@@ -1,4 +1,16 @@
 //! What sends and moves do to the messages from outside.
+//!
+//! - **O1** A sender only appends to `outside_messages`. It creates no scope and notifies nobody, so its open transaction stalls no actor.
+//!   Nodes record the kinds and requests that they accept, with their specs, and never take one back.
+//! - **O2** A poll reports that rows wait in `outside_messages`. A *move* takes up to 1,000 of them, or 4 MiB, to their receivers in one
+//!   transaction, and sees every committed message, even if later numbers were moved before. One node moves at a time, under an advisory
+//!   lock, so that two moves can't add one key.
+//! - **O3** A move drops a message whose receiver has its key. A node's or client's message without a key gets a generated key and a
+//!   deadline, after which the store refuses it. A key stays for 10 minutes after it expires, and while a message waits that repeats it.
+//!   Otherwise a retry would double a message.
+//! - **O9** Each kind that has messages gets an equal share of a move, so that one bulk send does not delay every payment. A move takes up
+//!   to 10,000 messages instead, unless one of the node's moves had several kinds or failed in the last minute. With only small moves, a
+//!   backlog for many receivers would cost twice as much, because each fetch would find one message.
 
 use std::sync::Arc;
 

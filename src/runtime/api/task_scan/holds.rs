@@ -4,6 +4,9 @@
 //! lift that limit, and only the actor can tell. No node knows when code has changed, so any change of the members counts as a deploy. The
 //! store has no index for holds, so a *review* reads all heads of the next day. To keep that cheap, one node does it for each kind, when
 //! the members have settled, and at a bounded pace (K15).
+//!
+//! - **K15** When the members have changed and settled, one node for each kind starts the actors with held heads. That happens within ten
+//!   minutes, plus 5 ms for each such actor.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -4,6 +4,11 @@
 //! take all of its places. So each group of receivers has a limit of its own, and a child has at most one open call (A11, A14).
 //!
 //! A call that fails or finds no place is not lost, because the child's wake row stays in the store for a later poll.
+//!
+//! - **A11** A node has at most 512 open wake calls for a kind, and 64 for its children that were polled before. A wake call times out
+//!   after 2 s, and one that fails sooner keeps its place for a second. Polls of a child that does not fetch back off from 1 s to 30 s, so
+//!   a run fetches once without a wake call. Otherwise a child that takes 2 s to start would never get its messages. The first run of an
+//!   on-demand child makes that fetch only if it is exclusive, or finds no request in its inbox.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
