@@ -5,7 +5,7 @@
 //! cargo run --features sqlite --example webhooks
 //! ```
 //!
-//! Kill it and start it again with `--events 0`, and it goes on with what is left. `docs/webhooks.md` explains it.
+//! Kill it and start it again with `--events 0`, and it goes on with what is left. `examples/webhooks/README.md` explains it.
 
 mod endpoint;
 mod http;

@@ -1,4 +1,4 @@
-//! A chat service with rooms on demand. `cargo run -p haulout-chat` runs three processes; `docs/chat-tutorial.md` explains it.
+//! A chat service with rooms on demand. `cargo run -p haulout-chat` runs three processes; `examples/chat/README.md` explains it.
 
 mod room;
 mod service;
