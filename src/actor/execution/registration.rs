@@ -19,6 +19,10 @@ impl ScopeBuilder {
     /// Registers a kind of [actor](crate::actor), so that this node can run such actors. This also turns
     /// [durable messages](Self::durable_messages) on.
     ///
+    /// You can replace a plain child by an actor in a rolling update, under two conditions. The child's ids must have the form `KIND/key`,
+    /// and its saved state must deserialize as the actor's struct. Durable messages and alarms then start the actor, including the messages
+    /// and alarms that were stored for the plain child.
+    ///
     /// # Errors
     /// [`join`](Self::join) fails if the scope has no [store](Self::store). If two requests of the actor have the same name, the program
     /// does not compile.

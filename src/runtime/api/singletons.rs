@@ -64,6 +64,18 @@ impl ScopeBuilder {
     /// - If the members declare different start-up children, the singleton stays listed for as long as they do. So give each service its
     ///   own scope.
     ///
+    /// # Replacing another child
+    /// To turn a start-up child or a child of [`start_child`](Supervisor::start_child) into a singleton, give the singleton the id of the
+    /// old child. In the same release, remove the code that starts the old child and the code that registers its type. The old child runs
+    /// until the last old node leaves, and the singleton starts about 3 s later.
+    ///
+    /// If the old child came from `start_child`, there are two more things to know:
+    ///
+    /// - If the last old node crashes instead of leaving, the singleton waits 10 minutes before it replaces the old child. To end the wait,
+    ///   terminate the child and then restart it.
+    /// - After a rollback, a plain `start_child` fails as long as the singleton exists. To be able to roll back, have the old release add
+    ///   [`or_update`](crate::StartChild::or_update), which replaces the singleton.
+    ///
     /// # Errors
     /// [`join`](Self::join) fails if the name is empty, is longer than 200 bytes, or contains a slash. `join` also fails if another
     /// singleton, a `child_per_row` or a start-up child has the same name.
@@ -133,6 +145,25 @@ impl ScopeBuilder {
     /// [encoded](ChildSpec::new). If such a row already has a child, that child is kept.
     ///
     /// The status reports all of these cases. It also reports listings that keep restarting the same children.
+    ///
+    /// If the listing fails on every node, the lister stays on the last node, and the other nodes try again about every 10 minutes. If the
+    /// listing fails only on a new release, the lister runs on an old node, and [`ready_for_rollout`](Supervisor::ready_for_rollout) halts
+    /// the rollout.
+    ///
+    /// # Deploys
+    /// If a new release can't decode the arguments of the existing children, those children stay on the old nodes, and `ready_for_rollout`
+    /// halts the rollout. If the lister moves to a new node first, it gives all children the new arguments, and the old nodes can't take
+    /// them back.
+    ///
+    /// Plan for at most 50,000 rows on each node, or raise [`leave_timeout`](crate::Config::leave_timeout). The children that a leaving
+    /// node has not handed over in time are down until another node has started them.
+    ///
+    /// A child's saved state stays in the store when you delete its row or remove the `child_per_row`.
+    ///
+    /// # Replacing a set
+    /// To replace a set that you maintain with [`apply`](Supervisor::apply), give the `child_per_row` **a different name** than the set.
+    /// Each child then runs under both names until the last old node has stopped. After the deploy, apply an empty list to the old set. If
+    /// you reused the name, the first new node would take over all children, and after a rollback no child would run.
     ///
     /// # Errors
     /// [`join`](Self::join) fails in the same cases as for [`singleton`](Self::singleton), and also if actors or start-up children have ids

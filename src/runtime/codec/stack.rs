@@ -1,6 +1,9 @@
 //! A second stack for deeply nested values. Reading or writing one recurses once for each level, and an overflow ends the process.
 //!
 //! The work stays on its thread, because the types of users need not be `Send` or `Sync`, and their code may use thread-locals.
+//!
+//! Without a deep stack, a value is refused when reading it takes 1 MiB of stack, or writing it takes 512 KiB. In a debug build, that
+//! allows a few hundred levels, or a few dozen levels of large structs.
 
 /// The size of a deep stack. It is address space: only the pages that a value reaches take memory.
 pub(super) const DEEP_STACK_BYTES: usize = 256 << 20;

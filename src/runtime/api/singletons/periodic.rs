@@ -144,6 +144,25 @@ impl ScopeBuilder {
     /// A tick also runs again if its closure has seen the stop signal, whatever the closure returns. Taking the cancellation token counts
     /// as seeing a signal that comes later.
     ///
+    /// # Clocks
+    /// With SQLite or without a store, a job follows the clock of its machine. If the clock is set back, no finished tick runs again. The
+    /// job waits until the clock has caught up, and the status reports that.
+    ///
+    /// # Outages of the store
+    /// A job that is not [exclusive](ChildOptions::exclusive) goes on while the store is unreachable, also after its node has shut down. If
+    /// its node crashes in the outage, the job waits for the store.
+    ///
+    /// # Changing a job
+    /// After a change of the schedule, a tick of the old schedule that is due still runs, and so does a tick that the new schedule has
+    /// moved into the past. If a tick of the new schedule follows that tick by less than half a period, only one of the two runs.
+    ///
+    /// If a release removes the job and a later release adds it again, the ticks in between count as missed. To reset a job,
+    /// [delete](crate::Supervisor::delete_child) it and then [restart](crate::Supervisor::restart_child) it. Do that if the job takes the
+    /// name of a singleton that has saved a state, or if a clock was far ahead for a while.
+    ///
+    /// Beyond about 200 jobs, depending on the length of their names, haulout registers the jobs as one kind. In the deploy that crosses
+    /// that number, each job pauses for a few seconds after the last old node has gone.
+    ///
     /// # Errors
     /// [`join`](Self::join) fails in the same cases as for [`singleton`](Self::singleton).
     ///
