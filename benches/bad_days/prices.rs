@@ -21,7 +21,7 @@ pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) 
         // failures.md: a new version grants a quarantined child a trial, which ends the first new process. `ready_for_rollout` then
         // waits for that version to prove itself, for at most 2 minutes.
         (Subject::Quarantine, Measure::DeploySecs) if has_killer(day) && day.service.has_versions => 120.0,
-        // failures.md: a suspect may start away from its owner, and moves there when it is cleared.
+        // A suspect may start away from its owner, and moves there when it is cleared.
         (Subject::Quarantine, Measure::Moves) if day.change.what == Change::KillingDeploy => {
             day.service.children as f64 / day.service.nodes as f64
         }

@@ -67,7 +67,8 @@ impl ChildSpec {
     ///   [`SpecError::GroupFull`]). To change the kind or selector, update the children one at a time: those that differ from the oldest
     ///   child are placed without the group until the rest are updated.
     /// - Starting or ending a child may move other children of its group, usually one or two, so start a group's children together.
-    ///   [`manual::placement`](crate::manual::placement) has measurements.
+    ///   When a node joins or leaves, a few more children move than that node's share.
+    /// - A [suspended](crate::manual::placement#suspending-a-child) child still counts for its node.
     /// - A [`Temporary`](crate::Restart::Temporary) child is never moved, so such a group stays balanced only until a child ends.
     ///
     /// The group is placed again whenever one of its children or a member is added or removed, which takes microseconds. The name is stored

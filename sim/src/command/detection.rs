@@ -1,4 +1,25 @@
 //! `detection`: how soon a silent node is detected, and how often a healthy one is declared down.
+//!
+//! These commands produce the table of detection times in `docs/failure-detection.md`, for the profile `lan`:
+//!
+//! - A process dies: `haulout-sim sweep --sync-interval 5s --nodes 2,3,10,50 --loss 0 --seeds 9 --timings lan`
+//! - A node goes silent: `haulout-sim detection --nodes 2,3,10 --loss 0,0.1 --trouble none --node-hours 1 --timings lan`
+//! - The last node takes over: `haulout-sim run --scenario FILE` with the scenario below, for five seeds. The time is the longest value of
+//!   `orphans` in the output.
+//!
+//! ```toml
+//! seed = 1
+//! duration = "60s"
+//! config = { profile = "lan" }
+//! cluster = { count = 3 }
+//! kinds = { steady = { for_ever = true } }
+//! events = [
+//!   { at = "3s", do = "start-many", id = "child", count = 30, on = "node-0" },
+//!   { at = "10s", do = "down", node = "node-1", how = "power" },
+//!   { at = "10s", do = "down", node = "node-2", how = "power" },
+//! ]
+//! end = { heal = false, stay_down = ["node-1", "node-2"] }
+//! ```
 
 use clap::Args;
 use haulout_sim::crew;

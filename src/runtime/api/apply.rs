@@ -38,6 +38,13 @@ impl Supervisor {
     /// Another version of the service may have applied the same revision with other
     /// [types of arguments](crate::Child#how-arguments-may-change). The two lists count as the same if they are equal in the fields that
     /// both versions have, and no child is restarted. The children get the values of new fields with the next revision.
+    /// The first process that applies the next revision decides the arguments, so they lack the new fields if that process still runs the
+    /// old version. A renamed field counts as one lost field and one gained field.
+    ///
+    /// Any other difference between the two lists fails with [`ApplyError::SameRevision`], including a field that `skip_serializing_if`
+    /// omits in only one list, and other bytes in a [`ChildSpec::raw`]. A valid list can get that error too, if listed children have ended
+    /// or been updated since, or if the other version has only just begun to apply the revision. The error lasts until the other version
+    /// applies its list again, or until you increase the revision.
     ///
     /// Only members that can reach each other compare revisions. If each side of a network partition applies a revision, the higher
     /// revision is kept when the partition heals. Apply that revision again afterwards.

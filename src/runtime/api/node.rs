@@ -293,6 +293,10 @@ impl Node {
     /// deadline that [`Config::leave_timeout`] sets. Children that are still here then are stopped according to their shutdown policies.
     /// All later requests fail with [`Unavailable::NodeGone`].
     ///
+    /// The grace periods of all tasks count from the start of the leave. If no other node can take over, this node keeps serving until its
+    /// tasks have ended, because a task may need to call other children. Its children then keep running, it accepts clients, and it starts
+    /// on-demand children, including those of nodes that have already left. It takes over no other children.
+    ///
     /// The leave begins when the future is first polled, and goes on if it is dropped. Further calls wait for the same leave and return its
     /// outcome, also after the node has left.
     ///

@@ -292,6 +292,9 @@ impl ScopeBuilder {
     /// [restart](crate::Supervisor::restart_child) it. The same holds for a [`Transient`](crate::Restart::Transient) child that has
     /// completed. If you update a start-up child, the child keeps the spec that you gave it.
     ///
+    /// A terminated child also stays stopped through releases that don't list it, so haulout keeps one small record for it. If no running
+    /// node lists the child, a restart of the child deletes that record.
+    ///
     /// # Errors
     /// [`join`](Self::join) returns [`JoinScopeError::DuplicateChild`] if two start-up children have the same id.
     ///
@@ -544,6 +547,8 @@ impl ScopeBuilder {
     /// If a new node has a kind in common with nodes of another version, the new node [waits](crate::MemberInfo::waits_for_place) up to
     /// 30 s for one of those nodes to leave. The new node then takes over the children of the node that leaves. If no node leaves in that
     /// time, the new node takes its share of all children.
+    ///
+    /// If several new nodes are waiting, the node that has waited longest takes over.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.setup.version = version.into();
         self
@@ -618,6 +623,10 @@ impl ScopeBuilder {
     /// Children report their loads with [`set_load`](crate::ChildContext::set_load) or [`add_load`](crate::ChildContext::add_load), and
     /// `load_min` is in the same unit. A node whose load is at most `load_min` keeps its children, however idle the other nodes are. Choose
     /// a load that a node carries with ease, such as half of its capacity. With 0, a negative number or NaN, there is no such threshold.
+    ///
+    /// A child that is heavier than its node's whole share stays where it is, and the other children of that node are moved away instead.
+    /// The balancer pauses while nodes join or leave, and never delays a failover. But if a node has received many light children, a crash
+    /// of that node moves more children.
     ///
     /// A node starts to move children when its load has been above 1.2 times its share for 4 minutes. The balancer does not move the same
     /// child again for 10 minutes. Balancing costs one small message from each member to every other member every 10 s. See

@@ -381,6 +381,9 @@ impl Supervisor {
     /// One faulty child does not fail the check. Neither does a kind that fails on the older version as well. Actors fail the check if
     /// only the older version can load their saved states.
     ///
+    /// A check that has failed passes as soon as the kind has worked on the new version, or after 2 minutes in which no child of that kind
+    /// was failing there. A periodic job is tried again with its next tick, and the update stays halted until then.
+    ///
     /// Once a node has passed the check, this method equals `ready` on that node. So the nodes that serve traffic stay ready, and the
     /// update halts at the next new node. The [status](Self::status) then names the version, the kind and the error.
     ///

@@ -3,6 +3,23 @@
 //! A node is ready before it has children, because it gets them from the old node that the orchestrator stops next. So the first new
 //! node can't know whether its release works. The second one waits until the first has shown that, and the update stops with it if not.
 //!
+//! The newest version is the one that appeared in the cluster last, and members that only make calls count too. A node considers only the
+//! kinds that it has registered itself and that an older version runs. Besides children that fail on the new version and work on an older
+//! one, each of these fails the check:
+//!
+//! - Two processes of the new version crash before any child has worked on that version. Processes that an earlier deploy has killed do not
+//!   count, so they do not affect a rollback.
+//! - Older members decline the children of a kind without trying them, as they do with arguments that they can't decode, while those
+//!   children fail on the new version and none works there.
+//! - An older version runs two on-demand children whose saved states the new version can't deserialize or migrate. One such child fails the
+//!   check unless another child of its kind has moved to the new version and works there.
+//!
+//! The failures of a kind are ignored once a node of the new version has published that the kind has worked there (`fitness::releases`).
+//! That proof ends with that node, and on-demand children do not give it.
+//!
+//! If the first new node runs on a host that is faulty itself, its children fail just as they would in a broken release. The check can't
+//! tell the two apart until the next new node has run a child.
+//!
 //! This only reads the table, and decides nothing in the protocol. So it may use the wall-clock times of claims: a wrong clock makes a
 //! node wait a little less or longer.
 

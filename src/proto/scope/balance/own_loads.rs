@@ -3,6 +3,14 @@
 //! A child need not have the same load after a move: its cache is cold, it catches up, or it hangs on this node. So each planned move brings
 //! the child's *old load* along. Until the two agree, the higher one keeps further children away, and only the lower one can make this node
 //! too busy. A move has *shown* once the child has reported most of its old load here.
+//!
+//! A child without an old load counts with what it reports. That is so in its first run, where a backlog can therefore cause a move, and
+//! after a crash of its node. For `YOUNG_FOR` after a crash, new runs can't make a node count as too busy, and a node that has just started
+//! accepts no children.
+//!
+//! Two faults still make a node look idle. If children report the work that they finish, a slow node keeps what it has received, and may
+//! receive a fifth of its share again each time that the old loads expire. And if children hang only after their moves have shown, the node
+//! can attract nearly all children.
 
 use std::time::Duration;
 

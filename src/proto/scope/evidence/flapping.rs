@@ -5,6 +5,16 @@
 //! and the network or the member that declared it down is to blame.
 //!
 //! The other members carry the share of a reserve, and may not be able to. So it stops being one when any of them crashes.
+//!
+//! These downs do not count either:
+//!
+//! - a leave
+//! - a crash of a process that ran another version of the service
+//! - a crash that is attributed to a child
+//! - a down that the node learns of long after it has joined (`BEGINS_WITHIN`), for example because of a partition
+//! - a down that half of the nodes share, and therefore any down in a cluster of two
+//!
+//! If more than half of the members are flapping, no member is a reserve.
 
 use std::time::Duration;
 
