@@ -8,6 +8,18 @@
 //! 3. While requests also arrive much faster than they are served, a `limit` keeps it short.
 //!
 //! `admission` has the decision about one request. An inbox also spares the types of request whose `costs` are low.
+//!
+//! Three queues have an `Overload`, from the time that an entry expires until the queue has recovered:
+//!
+//! - An inbox. Each request carries its remaining time.
+//! - A lane in front of a full inbox. A refused call ends before it is sent, unless the child's node has answered
+//!   `Returned::FullWithoutShedding`.
+//! - The on-demand children of a kind that wait on a node for room or for a start slot. If only calls of users wait for a child, the
+//!   caller's node sends `ScopeMessage::WantedWithin` in place of `Wanted`. A refusal is `ScopeMessage::Overloaded`, and the child is then
+//!   removed as idle. A child is not refused if it is moving, or if a send, a wake call or another child waits for it too.
+//!
+//! Other queues need none of this. Loads and saves have no caller's deadline and are batched, and commands are carried out even if their
+//! caller gives up.
 
 mod admission;
 mod costs;

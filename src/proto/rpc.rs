@@ -7,6 +7,24 @@
 //! the host sends (`replies/streams.rs`) and the caller buffers (`subscriptions.rs`).
 //!
 //! This module does not decide where a child runs, or interpret requests.
+//!
+//! # The path of a request
+//!
+//! `Calls` and the protocol loop never wait for each other. The loop only locates children, and performs the handshake on new connections.
+//! Both ends send their protocol number in that handshake, and close the connection if they do not accept the other's number. A connection
+//! stays open after its first call.
+//!
+//! - A request waits in its lane until the child is located and a connection to its node is open. It is then sent after the earlier
+//!   requests.
+//! - The request is returned if no run accepts requests, if the inbox is full, or if the run stops before it has taken the request. Its
+//!   lane then pauses until the child is located again or the inbox has room, and sends all waiting requests in order.
+//! - The request is withdrawn when nine tenths of its timeout have elapsed. If no run has taken it, the caller learns that it was not
+//!   executed.
+//! - When a connection closes, the unanswered requests that were sent on it are in doubt. The next connection declares the old one closed,
+//!   so that no delayed request is executed.
+//! - A request that reaches an older run than the run that replied last is returned. If no other node has the later run, the child restarts
+//!   with a higher epoch. Runs are compared within one version of the child. Another version counts as older if the child's node knows that
+//!   it has ended.
 
 mod connections;
 mod draining;

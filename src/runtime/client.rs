@@ -35,6 +35,17 @@ const UNKNOWN_SCOPE: &str = "none has joined the scope";
 /// to one of its seeds, which forwards its requests. If that node leaves, dies or is silent for 3 s, the client switches to another seed.
 /// The connection closes when the client and all handles obtained from it are dropped.
 ///
+/// # Limits
+/// - A node accepts half of `limits.streams_max` clients, so 512 by default. A further client tries the next seed.
+/// - A client can have 1,024 pending requests or 16 MiB for one child, and 8,192 requests or 128 MiB for all children. Further callers
+///   wait, and get `Undelivered::InboxFull` at their timeout.
+/// - A client can have 16,384 concurrent watches, commands and listings, and 65,536 streams. Further ones are refused.
+/// - While a client has 32 MiB of unread replies, its requests wait. At 64 MiB, the node also withdraws the requests that no child has
+///   taken, and the client resends them. At 288 MiB of queued stream items, the node closes the connection.
+/// - The node drops a client whose host has not answered for 10 s. On Linux, the node also drops a client that has replies waiting and
+///   reads nothing for 10 s.
+/// - While no seed accepts the client, calls fail with `NoNode` at their timeout, and watches fail with `NoNode` after 5 s.
+///
 /// # Example
 /// ```no_run
 /// # #[derive(serde::Serialize, serde::Deserialize)] struct Deposit { amount: u64 }

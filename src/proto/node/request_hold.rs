@@ -1,5 +1,8 @@
 //! Holds back requests to children after a pause. If the others may have declared this node down, its runs may have been replaced, and
 //! whatever they acknowledge would be lost. So they get no requests until the node knows.
+//!
+//! A pause of `suspicion_min` begins the hold, and three members are probed. The hold ends when they have answered, when the node has
+//! rejoined and stopped its replaced runs, or after another `suspicion_min`.
 
 use std::time::Duration;
 

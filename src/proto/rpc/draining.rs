@@ -1,5 +1,11 @@
 //! How connections end. A planned close drains the connection: no new requests are sent, and those in flight can run until their own
 //! timeouts. Connections that this node has dialled to a member that was declared down are closed at once.
+//!
+//! A node drains a connection when it is about to leave, or when it removes the connection's key. It announces that on the connection, and
+//! returns further requests. The caller's later requests to a child wait until the earlier ones are taken. Only then does a leaving node
+//! announce its departure.
+//!
+//! The connections to a member that has left gracefully are drained too, and are not closed at once.
 
 use std::time::Duration;
 

@@ -35,6 +35,10 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 /// It holds up to 1,024 requests and 16 MiB; callers wait while it is full. Requests that the child has not taken go to its next run.
 ///
 /// Once the run has loaded, the inbox also returns its [durable messages](crate::messages), which share its time with calls.
+///
+/// A backlog of messages delays a cheap call by one or two handlers, and calls get about half of the child's time. If calls are always
+/// waiting and each takes up to 0.8 s, the backlog takes up to about 9 times as long as it would alone. Slower calls delay the backlog
+/// further, in proportion to their length.
 pub struct Inbox {
     ctx: ChildContext,
     reader: Option<InboxReader>,

@@ -28,6 +28,10 @@ const DROP_DELAY: Duration = Duration::from_millis(20);
 /// All streams to one other node and its clients also share a send queue. `send` waits while that holds 2 MiB, and `try_send` fails from
 /// 32 MiB until less than 16 MiB are left, however fast the subscriber reads.
 ///
+/// Those two limits do not apply to subscribers on the child's own node, or to the clients of that node. Each waiting `send` holds its own
+/// encoded copy of the item. To save that memory and the bandwidth, subscribe only once from each node, and distribute the items to the
+/// local consumers there.
+///
 /// Only [`finish`](Self::finish) ends a stream as complete. If the sender is dropped or its run ends, the subscriber gets a
 /// [`StreamError`]. While a subscriber waits for items, the child is not idle.
 ///

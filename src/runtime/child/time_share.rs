@@ -3,6 +3,14 @@
 //! If they alternated one by one, a backlog of slow background work would limit even the cheapest requests to its own pace, and the other
 //! way round. So each side has a *turn* whose length follows from the turn before it. A turn has at least one item, and ends early if its
 //! side has nothing left.
+//!
+//! After a turn of background work, the waiting requests get as much time as that turn has taken. After a turn of requests, the background
+//! work gets an eighth of their time, and at most 0.1 s. That cap takes effect when a request takes more than 0.8 s. From there on, the
+//! slowdown of a backlog has no bound. For example, requests of 5 s alternate with two handlers of 50 ms each, which makes the backlog 51
+//! times slower.
+//!
+//! The inbox divides the time between calls and durable messages. An actor applies the same rule once more, between its inbox and the
+//! handlers of its tasks.
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
 //! The task that takes the requests that are addressed to a node. It runs on the children's runtime, because some run user code.
+//!
+//! A request for a node's status, history or drain is an ordinary call, to a target that names the node instead of a child. The asking side
+//! combines the answers. A connection that has carried nothing else is closed after a while without requests, so a cluster that nobody
+//! watches sends nothing for it.
 
 use std::future::poll_fn;
 use std::sync::Arc;

@@ -1,6 +1,9 @@
 //! Which children their owner starts only when something asks for them: the actors that have run before.
 //!
 //! Nothing is replicated for that. Such an actor is *dormant* while it has a record and no member claims it.
+//!
+//! A kind's on-demand children may be dormant if every member with that kind publishes that the kind is an actor, unless the children stay
+//! on their node or wait for it. The start of a dormant actor needs permission like any other start.
 
 use super::Owners;
 use crate::proto::crdt::{ChildKey, Desired, Record};

@@ -5,6 +5,10 @@
 //!
 //! The run reports that its idle timeout has passed. If that is a safe time to stop, the calls close its inbox unless a request has come
 //! meanwhile, and the run is stopped. The child is removed when the run has ended, so the next one can't overlap with it.
+//!
+//! An on-demand call carries a spec. If its lookup finds no child, the caller's node writes a version, as for a start. Racing calls write
+//! concurrent versions, and the start round picks the winner before anything runs. With a store, the node first reads the child's row. It
+//! does not wait for the commit, because a call promises nothing about the record.
 
 use super::Runner;
 use crate::proto::context::Context;

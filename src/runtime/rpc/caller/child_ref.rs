@@ -28,6 +28,9 @@ const DETACHED_TIMEOUT: Duration = Duration::from_secs(60);
 /// The handle stays valid when the child moves, restarts or crashes, and can be created before the child is started. It does not keep its
 /// node from leaving. Calls through one handle and its clones reach the child in the order in which they were first polled, as long as the
 /// child does not move.
+///
+/// The connections for calls are served by the tokio runtime on which you started the node. That runtime needs its I/O and time drivers,
+/// which `#[tokio::main]` and `enable_all` provide. You can await a call anywhere, even outside tokio.
 #[derive(Clone)]
 pub struct ChildRef {
     pub(in crate::runtime::rpc) handle: Result<Arc<ChildHandle>, SpecError>,

@@ -73,6 +73,8 @@ impl ChildRef {
 }
 
 /// The status of a child and its changes. Returned by [`ChildRef::watch`].
+///
+/// The watch continues after the child has ended, and reports when the same id is started again. A watch does not wake a dormant actor.
 #[must_use = "nothing is watched until next is awaited"]
 pub struct ChildWatch {
     child: ChildRef,
