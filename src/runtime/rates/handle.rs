@@ -13,7 +13,31 @@ use crate::runtime::child::init::{self, InitWait};
 ///
 /// [`ScopeBuilder::shared_rate`](crate::ScopeBuilder::shared_rate) declares it. Get it from [`ChildContext::shared_rate`](crate::ChildContext::shared_rate) or
 /// [`Node::shared_rate`](crate::Node::shared_rate). Clones are cheap, and do not keep the node alive.
-/// [`manual::rates`](crate::manual::rates) has the guarantees.
+/// [`manual::rates`](crate::manual::rates) is the guide.
+///
+/// # Timing
+/// - A permit can be used late by 20 ms or by a tenth of the interval between two permits, whichever is longer. After that, the permit
+///   expires.
+/// - A backlog on one node gets at least 90 % of a rate of up to 1,000 permits a second, if the nodes are less than 100 ms apart.
+/// - A node receives its permits up to 100 ms before they are due. If a waiter gives up in that time and the node has no other waiter, the
+///   permit is lost.
+/// - After a crash, permits may pause until the crash is detected, and then for one interval and 100 ms more. The first permit of a new
+///   cluster has the same delay, because an earlier cluster may just have used a permit.
+/// - While the tokio runtime of a node is blocked, permits on the other nodes may pause for about 4 s.
+/// - If all nodes start while the scope's store is down, nodes with seeds give permits after a few seconds, and nodes without seeds wait
+///   for the store.
+///
+/// # Rolling updates
+/// [`ready_for_rollout`](crate::Supervisor::ready_for_rollout) waits while moved children wait in `init` for their first permit. The
+/// waiting node takes no children from healthy nodes. Children that wait after a restart, or that wait in `run`, do not delay the update. A
+/// new node also does not wait in these cases:
+///
+/// - The release is known to be broken. The readiness check fails immediately.
+/// - You roll back an unfinished update. Only nodes of the newest version wait.
+/// - The node has no kind of child in common with a node of another version.
+///
+/// Only the version that appeared in the cluster last counts as the newest. So if your web servers and your workers have separate versions,
+/// deploy them one after the other.
 ///
 /// # Example
 /// ```
