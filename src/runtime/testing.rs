@@ -4,6 +4,8 @@
 //! Start with [`seeds`]. [`Cluster`], [`TestNode`] and [`TestStore`] have the faults. [`manual::testing`](crate::manual::testing) builds a test step by step, and
 //! lists what the kit can't do.
 //!
+//! Outside the kit's tests, a build with this feature still uses real time and real sockets.
+//!
 //! # Example
 //! ```
 //! use haulout::testing::{self, Host};

@@ -26,6 +26,10 @@ use crate::spec::ChildId;
 ///
 /// Virtual time passes whenever all tasks wait, and computing takes none. A packet takes 1 to 5 ms. This type is not `Send`, so use
 /// `tokio::join!` to inject faults beside a workload. The [module](super) has an example.
+///
+/// A loop that never sleeps and never waits for anything outside its own node stops the clock, even if the loop contains an `await`. A
+/// timer fires exactly on time according to the `Instant` of its own node. Other nodes may see the timer's effects up to 10 ms later, so
+/// don't compare the `Instant`s of two nodes. The log lines of `tracing` carry real timestamps, not virtual time.
 #[derive(Clone)]
 pub struct Cluster(Rc<Inner>);
 
