@@ -15,7 +15,7 @@
 //!   the database, and `loopback` detects a replica that other hosts can't reach.
 //! - `waking` wakes the receivers of durable messages, and moves those from outside.
 //!
-//! Codes such as (D2) name the rules in `docs/internals/store.md`.
+//! Codes such as (D2) are defined in the module comments of the files that implement them. `docs/internals/store.md` explains the design.
 
 use super::api::{Api, ApiState};
 use super::delivery::DeliveryState;

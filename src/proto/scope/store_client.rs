@@ -14,7 +14,7 @@
 //! - `wakes` and `message_mover`: the delivery of durable messages.
 //! - `sweeps`: the removal of data that is no longer needed.
 //!
-//! Codes such as (L3) name the rules in `docs/internals/`.
+//! Codes such as (L3) are defined in the module comments of the files that implement them.
 
 use crate::base::ordered::OrdSet;
 use crate::base::store_gate::store_only;

@@ -1,5 +1,20 @@
 //! What each operation does to the tables of a store. The simulator's store and SQLite run this code. PostgreSQL has a copy in SQL, which a
 //! test compares with it.
+//!
+//! - **S1** A run's first load takes a new token, and is refused if its version is over or a session holds the lock. A repetition gets the
+//!   same token. A run that has a token, from a grant or a load, keeps it. Without this rule, an ordinary run takes the state from an
+//!   exclusive one.
+//! - **S2** A save applies only with the current token, and only if no later load or save of its run has applied. So it can be repeated.
+//!   Without this rule, a stale run, or a late request, overwrites a newer state.
+//! - **S4** A state outlives its child. A row without a state is deleted when its run has ended. One that a crash or a restore leaves
+//!   behind stays until the child's next run ends. Without this rule, the table grows with every id.
+//! - **S5** Tokens come from one counter for the whole store. It is never below the highest token that the asking node has seen, nor below
+//!   the database's clock in microseconds since 2020. Without this rule, tokens fall after a restore.
+//! - **S6** A save records its run's kind with the token, and a new token carries it over. If the slot has another token than the kind, as
+//!   in stored data that has no record of kinds, the kind is unknown. An on-demand start is refused if the kind is of another type. So is
+//!   the first load of an on-demand run, which removes the child. Without this rule, one kind overwrites the state of another. See
+//!   `reply_without_change` in `src/proto/scope/durability/commands.rs`, and `remove_other_kind` in
+//!   `src/proto/scope/runner/store_requests.rs`.
 
 mod actor_tables;
 mod commits;

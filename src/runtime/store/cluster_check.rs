@@ -3,6 +3,9 @@
 //! A store keeps everything under the name of the cluster. So before a node's first request, a back end looks whether the node's cluster is
 //! new to the store while another cluster has a scope of the same name. Another scope without children or states does not make a cluster
 //! known, because the misnamed node itself may just have joined that scope.
+//!
+//! - **M7** Each request of a node first checks that its cluster has this scope or any child or slot in the store, or that no other cluster
+//!   has this scope. The check ends when it has passed once. Without this rule, a node with another cluster name begins with empty data.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

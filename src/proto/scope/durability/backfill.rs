@@ -3,6 +3,11 @@
 //! Such members exist during the deploy that adds the store. Their changes are in no journal, so a full stop right after that deploy would
 //! lose them. So a node that has met one waits until all members have the store, then compares all children with it and writes the
 //! differences. Only then does it report the scope as durable (D6).
+//!
+//! - **D6** A member without the store journals nothing. A node that has met one, or a member whose own backfill is pending, says so in its
+//!   member record. When all members have the store, it compares all children, and reports `Durable` only after the differences are
+//!   committed. Without this rule, a full stop right after the deploy that adds the store loses the older children, or undoes their
+//!   changes.
 
 use super::Durability;
 use super::compare::Repair;

@@ -3,6 +3,10 @@
 //! If the node just went away, its last changes would be lost, and its locks would stay taken until its lease expires. So it writes those
 //! changes, and then deletes its session (L7). If no other member stays that could repair the store later, it first compares all children
 //! with it (D7). The store may be down, so the node waits only while that makes progress.
+//!
+//! - **D7** A leaving node compares all children with the store and commits the differences, unless a settled member with a lease stays. It
+//!   waits up to the leave timeout, but gives up when the store has made no progress for 2 s. Without this rule, an orderly stop loses what
+//!   D5 or D6 would have stored a moment later.
 
 use std::time::Duration;
 

@@ -9,6 +9,17 @@
 //! 3. It is *uncommitted* until the store has confirmed the child. Then the user gets the reply.
 //!
 //! The report of a completed child waits for the store in the same way (D4).
+//!
+//! - **D2** A command first reads its child. The node raises its clock, drops its version if the store has removed it, and merges the row.
+//!   It reads again if another version has arrived meanwhile, or if an open pull holds the row back. An apply compares all children
+//!   instead. Without this rule, an acknowledged start loses to an older row, or is answered from a version that is over.
+//! - **D3** After its read (D2), a command is decided and gossiped as without a store. Its child stays in a journal until the store answers
+//!   that it holds what the node holds, and the reply waits for that, even if it is "already there" or "not found". The write names the
+//!   command's version even if another node has removed it meanwhile. Without this rule, a child is lost or resurrected by a full stop. See
+//!   `Journal` in `src/proto/scope/store_client/journal.rs`.
+//!
+//! D2 also holds for the call that starts an actor, which could otherwise replace a child whose start another node has just acknowledged.
+//! Equal checksums do not rule that out, because they are as old as the last renewal.
 
 use std::collections::VecDeque;
 use std::time::Duration;

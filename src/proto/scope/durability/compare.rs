@@ -6,6 +6,10 @@
 //!
 //! A snapshot is expensive. The request names this node's checksum, and the store leaves the rows out if its own is the same. Each renewal
 //! also returns the store's checksum, from which one member decides when a comparison is needed.
+//!
+//! - **D5** A node compares all children with a snapshot before it settles alone. Afterwards one member does that when the checksum in its
+//!   renewals differs from its own: at once after a change of members or an outage, after half a second if both stay the same, and
+//!   otherwise every minute. Without this rule, children are missing after a cold start, and a restored backup is never repaired.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -8,6 +8,11 @@
 //! 3. It terminates the child again, because a call may have started a run in between that has loaded the state.
 //!
 //! `commands` carries out the terminates. This file has the second step. `lock_waits` may then hold back the reply.
+//!
+//! - **S7** A delete terminates the child, so that no run of that version can take a token. It then erases the state and outdates the
+//!   token, on condition that the token is the one that it has seen. Last, it terminates the child again, because a call may have started a
+//!   run that loaded in between. Without this rule, a stopping run saves the state again, a late request erases a later state, or a run
+//!   answers from a deleted one. See `erase` in `src/proto/store/transactions.rs`.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -6,6 +6,12 @@
 //!
 //! A node that has acknowledged the terminate has told its run to stop, so its lock is not awaited. That run may take long to end, or may
 //! itself be the one that waits for the reply.
+//!
+//! - **S9** A delete is answered when no node that may have missed one of its terminates holds the lock with an unused token. Such a node
+//!   is silent, has not acknowledged a terminate, or has not been a member since the delete began. A holder whose session is unknown counts
+//!   as one until a later renewal shows that the session has expired. The holder is read every 250 ms, for up to 15 s. Sessions with a
+//!   lease above 12 s are not awaited, because they would not expire in time after a crash. Without this rule, an exclusive run that is cut
+//!   off answers from a deleted state.
 
 use std::collections::VecDeque;
 use std::time::Duration;

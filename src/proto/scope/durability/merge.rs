@@ -3,6 +3,13 @@
 //! The store decides no conflicts. If it has another version of a child than the node names, it keeps that and returns its row. The node
 //! merges the row like a record from a member, and journals the child if the store does not hold the winner. Its next write then removes
 //! the loser (D1).
+//!
+//! - **D1** A write removes versions, and remembers them even if it never held them. It then stores the node's record if the child has no
+//!   row and the version is new. Otherwise it returns its row, the node decides by R3, and its next write removes the loser. If a row keeps
+//!   the record out, the removals that came with it are ignored too. Without this rule, a late write resurrects a child, or two updates
+//!   that overtake each other remove it.
+//!
+//! The store leaves no trace of a record that it refuses, which is why a placeholder can't lose to an outdated row for good.
 
 use super::Durability;
 use crate::base::ordered::OrdMap;

@@ -12,6 +12,18 @@
 //!
 //! A node that is cut off or was paused may still count nodes as members that have left meanwhile, and whose sessions are rightly gone. So
 //! the time in which members are silent does not count.
+//!
+//! - **M5** A node reports a settled member that says it has a lease, and whose session its renewals have not returned for 10 s, or for
+//!   twice the longest suspicion. The time in which a member is silent does not count, because the missing one may have left unnoticed. If
+//!   the missing member is the one that settled first among those with a working store, the node stops using its store and publishes that
+//!   it has no lease. It keeps renewing, and goes on only when it sees that member renew. A member that commits on any server
+//!   (`previous::commits_on_any_server`) counts as the first, because it never stops. Without this rule, nodes keep writing to a database
+//!   and to its copy.
+//! - **M6** While a settled member has a lease and a working store, a new node sends only probes and the requests of its session until it
+//!   has a proof. After each answer or timeout of its session, it asks one such member to look for its session. That member renews at once,
+//!   and answers if it finds the session. Seeing such a member renew is a proof too. Without a proof the node publishes no lease, and
+//!   settles only if its own store fails. After 10 s without a silent member it reports that member as on another server, and from then on
+//!   only a proof ends its refusal. Without this rule, a node that reaches a copy of the database acknowledges writes there.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,6 +6,15 @@
 //!
 //! A renewal also shows whether the database has lost commits. Its locks can't be trusted then, so the node aborts its exclusive runs and
 //! opens a new session.
+//!
+//! - **L1** The store chooses a session's id, from the counter of tokens, and never re-creates a session. Without this rule, a late request
+//!   revives a dead session.
+//! - **L2** Each renewal has a higher number than the last, or the store ignores it. Changes of locks are repeated until they are
+//!   acknowledged. A node whose session is gone aborts its exclusive runs and opens a new one. Without this rule, a late release frees a
+//!   lock that was granted again.
+//! - **L6** A run is told to stop a fifth of the lease before its end, and is aborted at the end. A later renewal does not authorise it
+//!   again. The runtime also checks the clock before each poll, request and reply. Without this rule, two runs can be authorised at once.
+//!   See `is_authorised` in `src/runtime/child/state/store_use.rs`.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -3,6 +3,18 @@
 //! Two databases in one scope would grant each lock twice. So members publish the id of their store, and a node whose id is not that of the
 //! member that settled first stops using its own (M3). Two clusters on one database are prevented too: a node does not settle alone while
 //! the store has the live session of a node that it should join (M2).
+//!
+//! - **M1** A session has its node's name and address. Nodes visit those that are not members as they visit seeds. Without this rule, a
+//!   cluster needs a seed list. See `handle_store_seeds` in `src/proto/joining.rs`.
+//! - **M2** A node does not settle alone while it can't reach a node that has settled or has an older session, and whose session is renewed
+//!   or has been watched for less than 2.5 s. If its own renewals were interrupted, the node waits for such a live node until the store has
+//!   worked for that node's whole lease, even if the session is gone. Without this rule, the node forms a second cluster. See `awaited` in
+//!   `src/proto/scope/store_client/lease.rs`.
+//! - **M3** Members publish the id of their store. A node whose id is not that of the member that settled first does not settle, and stops
+//!   using its store. Without this rule, two databases each grant the same lock.
+//! - **M4** A node whose store connects lazily publishes an unknown id, and sends only `Operation::Identify` until it knows the id. It may
+//!   settle by pulling from a member meanwhile. If the id then differs from that member's, it never uses its store. Without this rule, a
+//!   node can't join during an outage, or writes the cluster's records into another database.
 
 use std::mem::discriminant;
 use std::sync::Arc;

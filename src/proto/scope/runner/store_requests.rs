@@ -3,6 +3,10 @@
 //! The permission of all members does not reach across a partition or a full stop. So before it starts, an exclusive child also needs its
 //! lock, and a temporary one the record that it runs here. Afterwards a run loads and saves with a token, and is stopped if the store
 //! reports that a later run has taken over its state.
+//!
+//! - **S3** A run whose token is outdated is stopped as superseded. If its node still owns the child, it restarts after a backoff, unless
+//!   it is a job that had returned `Ok` before the signal. The signal precedes the error. Without this rule, two sides of a partition take
+//!   the state from each other without pause, or a finished job runs again.
 
 use std::time::Duration;
 

@@ -6,6 +6,12 @@
 //! The node publishes in its member record up to which stage it is draining, so that no member asks for the other children yet. There may
 //! be a hundred thousand of them, and their rounds would take all start slots of the new owners. An ask that arrives anyway, from a member
 //! that has not seen the record, is remembered.
+//!
+//! - **P4** From the beginning of a leave until its timeout, a save or commit is repeated for as long as the store is away, also before the
+//!   stop signal. That ends with F2, for an actor also after its signal, so that it can run on a member that works. An actor's fetch of
+//!   messages fails after one lease, even after the signal. A run that ends during a leave with a save that is not confirmed counts as
+//!   unsaved, whatever has ended it, unless it was terminated. Without this rule, the child gives up its save while its stop waits for the
+//!   store, and the leave returns `Ok`. See `loses_commit_in_leave` in `src/proto/scope/stops/saving.rs`.
 
 use std::time::Duration;
 

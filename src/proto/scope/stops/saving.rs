@@ -3,6 +3,15 @@
 //! The store may fail just after the signal, and the run would then be aborted with its state at the end of its shutdown timeout. So that
 //! timeout stands still while the run saves, and the save is repeated without limit. A save that is lost all the same is logged and
 //! counted.
+//!
+//! - **P3** In a stop that haulout has decided on, the run's shutdown timeout is suspended while it saves, and the save is retried without
+//!   limit. Each save uses up at most a tenth of the timeout, so that a child that keeps saving is still aborted. A `Brutal` run is aborted
+//!   at once. After 500 ms the claim says that the run waits, which `explain` shows. Without this rule, the state is lost if the database
+//!   fails just after the signal.
+//!
+//! Any other reason to stop ends the wait, and leaves the run the rest of its timeout: a terminate, an update, a restart, or a later run
+//! elsewhere. An exclusive run waits until L6 aborts it, because a renewal may still succeed. A newer token fails the save. When
+//! `leave_timeout` expires, P1 to P4 no longer apply.
 
 use std::time::Duration;
 

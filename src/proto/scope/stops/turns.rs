@@ -3,6 +3,14 @@
 //! A child is down from its stop until its last save is committed. If the store is away, or thousands of saves are queued, it is better for
 //! the child to wait while it still runs. So a stop begins only right after a save or a probe was committed, and while the *window* of
 //! stops that are saving has room. Until then it waits in a queue.
+//!
+//! - **P1** A stop for idleness, room, a move or a leave begins only if a save or probe was committed in the last 10 ms, and no request is
+//!   failing. Otherwise the node probes, and the run continues meanwhile. This holds for every idle stop and eviction, and for the move or
+//!   leave of a run that has loaded, except for a `Brutal` one on a leaving node. Without this rule, a child is stopped when it can't save.
+//!   See `needs_turn` and `wait_for_turn` in `src/proto/scope/stops/waits.rs`.
+//! - **P2** A stop that waits for the store (P1) begins only while fewer than 256 stopping runs, with less than 4 MiB of state, are saving
+//!   or about to. A run that has not begun to save counts for 100 ms, with a size estimated from its state and its kind. Evictions may fill
+//!   twice that window, because callers wait for them. Without this rule, thousands of children are down while their saves queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;

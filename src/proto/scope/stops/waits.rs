@@ -2,6 +2,10 @@
 //!
 //! Whoever decides on a stop and whoever explains one to an operator must not disagree. So each condition is written once, here, in a view
 //! that can change nothing.
+//!
+//! - **P5** P1 ends for actors 10 s after a leave has begun. An actor commits each change at once, so it either ends at its signal or waits
+//!   under P3. A plain child that has loaded may keep changes until its stop, so P1 holds for it until the leave's timeout. Without this
+//!   rule, during an outage, a leave uses up the time for tasks although none runs and nothing is unsaved.
 
 use std::time::Duration;
 

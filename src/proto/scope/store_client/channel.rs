@@ -3,6 +3,12 @@
 //! A request may never be answered, and a fixed timeout would fail every request to a slow database. So a channel adapts its timeout to the
 //! recent ones that expired and to the last latency, and backs off after failures. It does not keep the request: its owner builds a new one
 //! from what is still to be done. Each request has a new ticket, so a late answer is never taken for that of a retry.
+//!
+//! - **T1** A back end reports progress every 100 ms during a transfer, a login, or a wait behind requests that make progress. Each report
+//!   restarts the request's timeout. Without this rule, a large state never loads.
+//! - **T2** The timeout of a request is 2 s. It doubles after each timeout, and is at least twice the last latency, up to 8 s. A batch of
+//!   saves gets a second more for each megabyte. Renewals follow L8. A back end that knows why a request waits fails it with that cause
+//!   just before. Without this rule, a slow database answers nothing in time.
 
 use std::time::Duration;
 

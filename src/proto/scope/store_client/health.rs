@@ -3,6 +3,13 @@
 //! A node should not stop a child that can't save, or take over one that can't load. Its lease does not tell, because renewals use another
 //! connection and other rows. So the node records the results of its loads and saves. If there is no recent one, it sends a *probe*: a
 //! request that needs what loads and saves need, and changes nothing.
+//!
+//! - **F1** A member *works* if it has a lease and does not say that its loads and saves fail. A member record says whether loads, saves or
+//!   probes have been failing for a second, and which kinds have loaded on that node. A node probes when it is in doubt: after a failed
+//!   request or renewal, and when another member begins to fail. It takes over a running child of such a kind only within 5 s of a
+//!   successful request, and a runner does not yield to a member that fails. Without this rule, a node with a lease passes for healthy, and
+//!   children move to where they can't load. See `uses_store` in `src/proto/scope/roster/kinds.rs`, and `owner_cannot_load` in
+//!   `src/proto/scope/stops/waits.rs`.
 
 use std::time::Duration;
 

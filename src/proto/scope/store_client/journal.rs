@@ -9,6 +9,12 @@
 //!
 //! Nothing waits for the record that a call writes to start its child, or for its removal when the child is idle. Such entries *gather*:
 //! they wait for a moment, and share a write.
+//!
+//! - **D4** Changes that no command made take effect at once and go through the journal of commands (D3). The records that calls create,
+//!   and their removals, wait up to 10 ms so that they share a write, unless the child is exclusive or a command waits for the journal. A
+//!   completion is reported after its commit. A temporary child starts only after the store has recorded its node. That node starts it even
+//!   if the owner has changed meanwhile, and reports the members that were silent when it asked. Without this rule, a finished job runs
+//!   again. See `waits_for_store` in `src/proto/scope/runner/store_requests.rs`.
 
 use std::time::Duration;
 

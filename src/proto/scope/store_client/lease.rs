@@ -7,6 +7,16 @@
 //! Both sides err towards safety. The holder counts its lease from when it *sent* a renewal, and uses only nine tenths of it. An observer
 //! counts from when the number *arrived*, and waits the whole length. So the holder has aborted its runs before any other node frees its
 //! locks (L1 to L4).
+//!
+//! - **L3** The holder's lease ends nine tenths of its length after it sent the acknowledged request. The margin allows for clock rates
+//!   that are 5 % off. Without this rule, two runs can be authorised at once.
+//! - **L4** Another node deletes a session whose number has not changed for that session's lease, counted from when the number arrived, on
+//!   condition that it is still the same. If an input is 100 ms late or more, the clock may have jumped, so that delay does not count.
+//!   Without this rule, two runs can be authorised at once.
+//! - **L8** The next renewal is sent when the last has been silent for one and a half times the last latency, within 15 to 35 % of the
+//!   lease. A late answer still extends the lease, from when its own request was sent. Its changes of locks are repeated. While a renewal
+//!   is overdue, later ones change no locks, because a grant waits for the counter. Without this rule, slow commits end every lease,
+//!   although each renewal succeeds.
 
 use std::time::Duration;
 

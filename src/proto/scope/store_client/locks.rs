@@ -4,6 +4,14 @@
 //! travel with the renewals of the session. They may fail, and a child may change its mind while one is in flight. So each lock has the
 //! step that this node wants or has reached, which is sent until the store acknowledges it. A serial number tells whether an answer is
 //! still about that step (L2, L5, L7).
+//!
+//! - **L5** After start permission, the owner asks for the lock, and holds no start slot while it waits. The store grants it with a new
+//!   token if no other session holds it and the version is not over. A grant counts only if it was asked for after the node last gave the
+//!   lock up. A node that is no longer the owner stops waiting once another member runs the child. Without this rule, two runs can be
+//!   authorised at once, or a finished job runs again beyond a partition.
+//! - **L7** A lock is released after its run has ended and its completion is committed. A node without a lease says so in its member
+//!   record, and owns no exclusive children. A leaving node deletes its session. Without this rule, two runs overlap, a job is repeated, or
+//!   a child waits on a node which is cut off from the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

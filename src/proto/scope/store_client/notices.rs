@@ -4,6 +4,10 @@
 //! for one reserved slot. A node with runs reads that slot every few seconds, and verifies all its runs when the token has changed (V7).
 //!
 //! The slot is not read with the renewals, because a lock on the table of the slots would then cost the lease.
+//!
+//! - **V7** An operator who takes a child's token without the nodes also takes a new token for the slot `haulout:notice`. A node with runs
+//!   that use the store reads that slot every 5 s. After a change it makes a pass of V1 at once, and another after the next read. Without
+//!   this rule, an erased actor that is only read keeps showing its data.
 
 use std::time::Duration;
 

@@ -7,6 +7,12 @@
 //! A *stranger* is a settled node that has a session in the store and is not a member here. The pass also waits until there is no stranger,
 //! because only the expiry of its session shows that such a node is dead. So no pass is made while a partition lasts, where it would only
 //! make the two sides take the tokens from each other.
+//!
+//! - **V4** There are four signs of a split: the node has rejoined, a member went down without having left, a member appears that has
+//!   already settled, or a stranger has renewed its session. For a node that has just settled, any stranger is a sign. The node makes a
+//!   pass of V1 one lease after the last sign, but not while a stranger's session exists. After a rejoin it also makes one at once. Such a
+//!   pass puts no commit at risk (V2). Without this rule, a run that only reads stays outdated for ever. With passes during a partition,
+//!   its two sides take the tokens from each other.
 
 use std::time::Duration;
 

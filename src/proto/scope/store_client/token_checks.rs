@@ -5,6 +5,13 @@
 //! reads only the slot, so it writes nothing and needs no rights on the tables of actors.
 //!
 //! Only the store can confirm a token. While the store fails, a check ends as *inconclusive*, and the run may ask again (V6).
+//!
+//! - **V5** A run may have its token checked. One request reads the slots of up to 1,024 runs, and compares them as V1 does. Actors use
+//!   that before a reply without a commit (H10). Without this rule, an outdated copy acknowledges a write that changes nothing there.
+//! - **V6** No check passes without the store. A check that has waited a second is *inconclusive* if the requests have been failing for
+//!   100 ms, and the run may ask again. The store's late answer to a check still supersedes an outdated run. Under F2 the check fails
+//!   instead, if the run has no work and a member that works may own its child. Without this rule, a node that is cut off from everything
+//!   acknowledges writes that are lost. See `is_better_off_elsewhere` in `src/proto/scope/runner/fitness/store_failures.rs`.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -11,6 +11,11 @@
 //! | The sessions have the numbers that the last renewal returned. | the commits since that renewal |
 //! | The ids of the last transactions are committed. | ids that the copy has given to transactions of its own |
 //! | Recovery has replayed a commit from after the last transaction began. | everything, once the copy has restarted |
+//!
+//! A node's check covers the commits of other nodes only up to the node's own last commit, which is at most a second old. If a replica
+//! lacks less than that second, some nodes may switch at once while other nodes wait. The last two checks need `txid_current_if_assigned`,
+//! `txid_status` and `pg_last_xact_replay_timestamp`, which every role may call by default. A server that forbids them is checked only up
+//! to the last renewal.
 
 use std::collections::VecDeque;
 use std::time::SystemTime;

@@ -4,6 +4,23 @@
 //! beside healthy nodes. Every member publishes whether its requests work, so this node blames itself when its own have failed for some
 //! seconds while those of another succeed. It then declines the kinds that use the store, until its requests have worked for a while (F1 to
 //! F4).
+//!
+//! - **F2** If a node fails for 6 s while another member works, its kinds that use the store are broken there. It declines their children
+//!   that have to start or restart, and stops and declines those that wait for their first load. Other runs stay, because they may hold
+//!   unsaved state. Without this rule, children stay down beside healthy nodes.
+//! - **F3** A node whose loads and saves fail declines a child only if a member that works may own it. So if all nodes fail, nothing moves.
+//!   Without this rule, an outage of the database moves children in circles. See `next_with_store` in `src/proto/scope/placement.rs`.
+//! - **F4** A node that declines children under F2 probes every second, and takes children again when its requests have succeeded for a
+//!   healthy period, or at once if no other member works. The period is 5 s, and doubles with each relapse within 10 minutes, up to 320 s.
+//!   Without this rule, an unstable route moves children back and forth.
+//! - **F5** One lease after F2 has begun, T5 ends for the runs whose child a working member may own. Their commits fail, and F2 declines
+//!   them. The delay allows for a node that is the last to find the new server after a failover. Without this rule, an actor with a task
+//!   stays for ever on a node that is cut off from the store.
+//! - **T5** A run reports whether it has work: tasks that are running or due, or results that are not committed. While it has, its saves,
+//!   fetches and reads are repeated without limit, also those that began earlier. T3 applies again from its stop signal, under F5, and to
+//!   an error that the content may have caused (`Database`, `Corrupt`) while the lease is renewed. A read fails when it has failed for a
+//!   lease in which loads, saves and probes have not. L6, S3 and V1 end the run as any other. Without this rule, a failover of the database
+//!   repeats every task. See `expire` in `src/proto/scope/store_client/reads.rs`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,6 +5,9 @@
 //! for the length of the lease (T3), or when the store has refused it for good.
 //!
 //! This code answers the runs. Anything else that a result calls for, such as stopping a run, is returned as [`Findings`].
+//!
+//! - **T3** A load or save fails only when the store has failed it, or all requests like it, for the length of the lease. Time in the queue
+//!   does not count. T5, P3 and P4 are the exceptions. Without this rule, in a large takeover, runs fail although the store works.
 
 use std::time::Duration;
 

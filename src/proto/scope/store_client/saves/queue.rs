@@ -2,6 +2,10 @@
 //!
 //! In a single line, a takeover of many large states would time out the first calls to all other children. So each kind and size has a line
 //! of its own, called a *flow*, and the flow that has been served the fewest bytes goes next (T4).
+//!
+//! - **T4** Queued loads and saves are served fairly by bytes, between kinds and sizes. Large ones have two requests of their own: saves
+//!   above 80 KiB, and loads whose state the store has left out of its first answer. Without this rule, a takeover of large states times
+//!   out the first calls to all other children. See `leaves_out` in `src/proto/store.rs`.
 
 use std::collections::VecDeque;
 

@@ -6,6 +6,20 @@
 //! has met one is compared too (V1 to V3).
 //!
 //! The same comparison finds the runs whose tokens another node has taken during a split of the cluster (V4).
+//!
+//! - **V1** When a renewal has a new generation, shows a loss or finds its session gone, the node reads the slots of all its runs, 1,024 at
+//!   a time. It queues them in steps, and at once one that ends, fails or loads. It does so again for an answer whose request was sent
+//!   before that. A run whose slot has another token or a lower number is superseded. Without this rule, a run that only reads answers for
+//!   ever from a state that the store lacks.
+//! - **V2** A run that the store has failed or refused, or that ends while the store fails, has its slot read and compared (V1), also after
+//!   its end. A higher token is not a loss. A missing slot counts as a loss only if it had a state, the generation has changed, and its
+//!   last commit may be later than the last renewal that the store still has. Without this rule, a loss looks like a takeover, or a delete
+//!   looks like a loss. See `intact_until` in `src/proto/scope/store_client/lease.rs`.
+//! - **V3** A load waits until its child is verified. Other loads and all saves go on. Without this rule, after a long failover, the next
+//!   run's token overwrites the evidence.
+//!
+//! A plain save replaces the whole state, so one that arrives first makes up for the loss, and nothing is reported. A commit that T5 has
+//! kept through a failover names the last confirmed number, so the store refuses it after a loss, and V2 follows.
 
 use std::ops::Bound::{Excluded, Unbounded};
 

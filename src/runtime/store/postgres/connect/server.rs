@@ -3,6 +3,9 @@
 //! A promotion keeps the system identifier of a database and raises its timeline. So these two tell a promoted standby from a copy of the
 //! files, and from the former primary. A point-in-time restore raises the timeline too. It differs in that it lacks
 //! [acknowledged commits](crate::runtime::store::postgres::acknowledged), as a standby that has lagged does.
+//!
+//! If one PgBouncer changes the server behind it, a store refuses only a former primary. It may write to the former primary for a second
+//! before it notices the change.
 
 use std::time::Duration;
 
