@@ -1,9 +1,10 @@
 //! The documentation agrees with the code.
 
-mod catalogue;
+mod definitions;
 mod excerpts;
 mod golden;
 mod layers;
 mod operations;
 mod packages;
 mod pages;
+mod rules;

@@ -8,29 +8,16 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::catalogue;
+use crate::rules;
 
 /// The pages whose names of files and items are checked.
-const CHECKED: [&str; 16] = [
+const CHECKED: [&str; 5] = [
     "ARCHITECTURE.md",
     "docs/internals/protocol.md",
-    "docs/internals/rates.md",
-    catalogue::PAGE,
-    PROTOCOL,
-    "docs/internals/protocol-of-calls.md",
     "docs/internals/store.md",
-    "docs/internals/messages.md",
-    "docs/internals/tasks.md",
-    "docs/internals/sql.md",
     "docs/internals/changing.md",
-    "docs/internals/singletons.md",
-    "docs/internals/placement.md",
-    "docs/internals/deployments.md",
-    "docs/internals/failures.md",
-    "docs/internals/status.md",
+    "docs/internals/formats.md",
 ];
-/// The page that defines R1 to R7.
-const PROTOCOL: &str = "docs/internals/mechanisms.md";
 /// The prefixes by which a path in a page is recognised.
 const FOLDERS: [&str; 8] = [".ci/", "benches/", "docs/", "examples/", "fuzz/", "sim/", "src/", "tests/"];
 
@@ -192,35 +179,18 @@ fn what_pages_name_is_defined_there() {
 /// Goal: the pages name only rules that exist. Method: each `Rule::Name` is looked up in the enum.
 #[test]
 fn every_rule_that_a_page_names_exists() {
-    let rules = catalogue::rule_names();
+    let names = rules::rule_names();
     let mut wrong = Vec::new();
     for page in CHECKED {
         for (number, line) in prose(&read(page)) {
             for (_, span) in spans(&line) {
                 let Some(name) = span.strip_prefix("Rule::") else { continue };
-                if !rules.contains(name) {
-                    wrong.push(format!(
-                        "{page}:{number}: `{span}` is not in {}. Write its present name",
-                        catalogue::SOURCE
-                    ));
+                if !names.contains(name) {
+                    let source = rules::SOURCE;
+                    wrong.push(format!("{page}:{number}: `{span}` is not in {source}. Write its present name"));
                 }
             }
         }
-    }
-    assert_none(&wrong);
-}
-
-/// Goal: the numbers R1 to R7 in the code lead to a definition. Method: each one that the code cites must have a row on the page.
-#[test]
-fn every_number_that_the_code_cites_is_defined() {
-    let page = read(PROTOCOL);
-    let mut wrong = Vec::new();
-    for path in all_files("rs").iter().filter(|path| path.starts_with("src/proto")) {
-        let code = fs::read_to_string(root().join(path)).expect("it is readable");
-        let words = code.split(|letter: char| !letter.is_alphanumeric());
-        let cited: BTreeSet<&str> = words.filter(|word| matches!(word.as_bytes(), [b'R', b'1'..=b'9'])).collect();
-        let unknown = cited.into_iter().filter(|rule| !page.contains(&format!("\n| **{rule}**")));
-        wrong.extend(unknown.map(|rule| format!("{} cites {rule}, which has no row in {PROTOCOL}", path.display())));
     }
     assert_none(&wrong);
 }
@@ -248,7 +218,7 @@ fn definition(line: &str) -> Option<(&str, &str)> {
     line.strip_prefix('[')?.split_once("]: ").filter(|(label, _)| !label.contains(']'))
 }
 
-fn without_code(line: &str) -> String {
+pub(crate) fn without_code(line: &str) -> String {
     line.split('`').step_by(2).collect::<Vec<_>>().join("`")
 }
 

@@ -1,12 +1,37 @@
 //! Protocol rules that a test can disable, to show that the checks detect their absence (mutation testing).
 //!
-//! Each rule is either a part of the protocol or a guard against a likely bug. It has one entry, in the file of its subject: a doc
-//! comment with the statement, a paragraph that begins with "Without it:", and a list of labelled items. The items say what the rule
-//! protects and what finds its absence, and `.ci/run full` runs what they name.
+//! Each rule is either a part of the protocol or a guard against a likely bug. It has one entry, in the file of its subject.
+//! `haulout-sim list rules` prints the statements of all rules, and `tests/docs/rules.rs` checks that what the entries name exists.
 //!
-//! `docs/internals/catalogue.md` is an index of the entries, and explains the labels. `tests/docs/catalogue.rs` generates it, and checks
-//! that what the entries name exists. A group of entries begins with a comment of two lines: its title, and the sections of
-//! `docs/internals/` that explain it.
+//! # How to read an entry
+//!
+//! An entry is a doc comment with the statement of the rule, followed by these labelled parts. An entry may use no other label.
+//!
+//! | label | meaning |
+//! |---|---|
+//! | Without it | what breaks if the rule is disabled |
+//! | Protects | safety, progress or speed |
+//! | Stale after a pause | what the rule discards after a pause of the process |
+//! | Code | the files that enforce the rule, each followed by its items |
+//! | Test | a test whose script holds with the rule and fails without it. Where a second rule would hide that, the test disables it too |
+//! | Scenario | a scenario of the simulator that passes with the rule and fails without it |
+//! | Invariant | the invariant that the scenario then violates |
+//! | Profile | the random runs in which `haulout-sim mutants` tries the rule. `--only-quick` tries those marked "within a few seeds" |
+//! | Covered by | a rule that hides the absence of this one from random runs and the scenario, so they are run without both |
+//! | Unnoticed in random runs | why no invariant is expected to fail there. It says nothing about the harm |
+//! | Part of | the numbered definition that includes the rule. To find it, search `src/` for its number between double asterisks |
+//!
+//! Every rule has a test or a scenario, whatever it protects. `.ci/run full` runs each of them with and without its rule.
+//!
+//! # What a rule protects
+//!
+//! A rule is classed by the worst that happens without it, even if that takes a fault or the loss of a second rule.
+//!
+//! - **Safety.** Something happens that must not: a second run, a lost or repeated effect, a false report, an exceeded limit, a forbidden
+//!   stop, or a live node that is declared down.
+//! - **Progress.** Something fails to happen: a child stays down or misplaced, a call gets no reply, or nodes do not converge.
+//! - **Speed.** The result is the same, but takes more time, messages, moves or restarts. Such behaviour normally has a test and no rule.
+//!   The exceptions have a rule because an invariant of the simulator checks them, or because they shorten a second run.
 
 use crate::proto::simulation::named::named;
 
@@ -48,7 +73,7 @@ macro_rules! collect {
     };
     ([] [$({ $($collected:tt)* })*] { $($entries:tt)* }) => {
         named! {
-            /// A protocol rule that can be disabled. `docs/internals/catalogue.md` has an index of the rules.
+            /// A protocol rule that can be disabled. `haulout-sim list rules` prints all rules.
             pub enum Rule { $($($collected)*)* $($entries)* }
         }
     };

@@ -1,4 +1,6 @@
-//! Reads from the entry of a rule how the simulator finds its absence. `docs/internals/catalogue.md` explains the labels.
+//! Reads from the entry of a rule how the simulator finds its absence.
+//!
+//! `src/proto/simulation/rules.rs` in the package `haulout` explains the labels.
 
 use haulout::proto::Rule;
 use haulout_sim::scenario::rule_named;

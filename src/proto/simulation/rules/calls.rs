@@ -2,7 +2,6 @@
 
 subject! {
     // Calls: requests
-    // Explained in: protocol-of-calls.md#requests, protocol-of-calls.md#overload
 
     /// A request that may have reached a run is not sent again.
     ///
@@ -147,7 +146,6 @@ subject! {
     OverloadIsShed,
 
     // Calls: streams
-    // Explained in: protocol-of-calls.md#streams
 
     /// A stream sends only while it has credit.
     ///
@@ -180,7 +178,6 @@ subject! {
     LostStreamsFail,
 
     // Calls: watches
-    // Explained in: protocol-of-calls.md#watches
 
     /// The watchers of a child are notified when other members' claims on it change.
     ///

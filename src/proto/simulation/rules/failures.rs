@@ -2,7 +2,6 @@
 
 subject! {
     // Failed starts
-    // Explained in: mechanisms.md#failed-runs
 
     /// A child that fails to start on one node moves to another.
     ///
@@ -146,7 +145,6 @@ subject! {
     DeclinesMoveNoSibling,
 
     // Crashes and downs
-    // Explained in: mechanisms.md#crashes-and-downs
 
     /// Children that were running when two processes ended are tried apart, and the one that is left waits between its trials.
     ///

@@ -2,7 +2,6 @@
 
 subject! {
     // Settling
-    // Explained in: mechanisms.md#settling
 
     /// If other members have settled, a node settles only after it has pulled the state of one.
     ///
@@ -15,7 +14,6 @@ subject! {
     SettleByExchange,
 
     // Joining the cluster
-    // Explained in: mechanisms.md#joining-the-cluster
 
     /// A node that its seeds refuse, or whose datagrams do not get through, does not form its own cluster.
     ///
@@ -141,7 +139,6 @@ subject! {
     MembersAreAwaited,
 
     // Other releases
-    // Explained in: mechanisms.md#other-releases
 
     /// A member record shows the release of its node.
     ///

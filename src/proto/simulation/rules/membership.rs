@@ -2,7 +2,6 @@
 
 subject! {
     // Failure detection
-    // Explained in: mechanisms.md#failure-detection
 
     /// Under overload, a node extends its timeouts and probes less often.
     ///
@@ -157,7 +156,6 @@ subject! {
     DeathReportsAreVerified = ObituariesAreChecked,
 
     // After a pause of the process
-    // Explained in: mechanisms.md#after-a-pause-of-the-process
 
     /// After a pause of the process, a member that SWIM suspects gets its full time to answer again.
     ///
@@ -246,7 +244,6 @@ subject! {
     PauseInTurnCounts,
 
     // Differences from foca
-    // Explained in: mechanisms.md#differences-from-foca
 
     /// A suspicion that was refuted in time has no effect.
     ///
@@ -304,7 +301,6 @@ subject! {
     FalseDownsAreNoConflict,
 
     // Wire format
-    // Explained in: mechanisms.md#wire-format
 
     /// An encrypted packet is accepted only once.
     ///

@@ -2,7 +2,6 @@
 
 subject! {
     // Durable messages
-    // Explained in: messages.md#durable-messages
 
     /// A commit whose save is refused changes no messages.
     ///
@@ -14,7 +13,7 @@ subject! {
     /// - Scenario: `sim/regressions/rows-are-written-from-both-sides.toml`
     /// - Invariant: `money-is-conserved`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A1 in `docs/internals/messages.md`
+    /// - Part of: A1
     MessagesAreFenced,
 
     /// A repeated commit does not send or cancel its messages again.
@@ -26,7 +25,7 @@ subject! {
     /// - Scenario: `sim/regressions/message-is-handled-before-its-commit-is-repeated.toml`
     /// - Invariant: `money-is-conserved`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A2 in `docs/internals/messages.md`
+    /// - Part of: A2
     RepeatsChangeNoMessages,
 
     /// A commit is refused if the store has lost an earlier one of its run.
@@ -38,7 +37,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_run_does_not_save_a_debit_whose_credit_a_restore_has_lost`
     /// - Scenario: `sim/regressions/message-is-lost-in-a-restore.toml`
     /// - Profile: `messages`
-    /// - Part of: A2 in `docs/internals/messages.md`
+    /// - Part of: A2
     CommitsNoticeRestores,
 
     /// A commit is refused if a message that it acknowledges is gone.
@@ -50,7 +49,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_message_that_an_operator_has_deleted_changes_no_state`
     /// - Scenario: `sim/regressions/message-is-deleted-while-it-is-handled.toml`
     /// - Profile: `messages`
-    /// - Part of: A2 in `docs/internals/messages.md`
+    /// - Part of: A2
     AcksNeedTheirMessage,
 
     /// A fetch leaves out the messages that its run holds.
@@ -62,7 +61,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-and-alarms-of-one-account.toml`
     /// - Invariant: `money-is-conserved`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A3 in `docs/internals/messages.md`
+    /// - Part of: A3
     HeldAreNotFetched,
 
     /// An alarm that is cancelled or replaced is not delivered, even if it was already fetched.
@@ -74,7 +73,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `an_alarm_that_is_cancelled_after_its_fetch_is_not_delivered`
     /// - Scenario: `sim/regressions/alarms-are-cancelled.toml`
     /// - Profile: `messages`
-    /// - Part of: A3 in `docs/internals/messages.md`
+    /// - Part of: A3
     CancelsReachFetched,
 
     /// A message that was taken before a load can't be acknowledged after it.
@@ -86,7 +85,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_message_that_is_kept_across_a_load_counts_once`
     /// - Scenario: `sim/regressions/message-is-kept-across-a-load.toml`
     /// - Profile: `messages`
-    /// - Part of: A3 in `docs/internals/messages.md`
+    /// - Part of: A3
     LoadsVoidDeliveries,
 
     /// A run that fetches or holds durable messages is not idle.
@@ -98,7 +97,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-and-alarms-of-one-account.toml`
     /// - Invariant: `messages-prevent-idle`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A3 in `docs/internals/messages.md`
+    /// - Part of: A3
     MessagesPreventIdle,
 
     /// After a commit with messages was dropped or has failed, its run can't save until it has loaded again.
@@ -110,7 +109,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-and-alarms-of-one-account.toml`
     /// - Invariant: `money-is-conserved`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A5 in `docs/internals/messages.md`
+    /// - Part of: A5
     OpenCommitsBlockSaves,
 
     /// A repeated fetch returns the same messages, and counts no attempt.
@@ -122,7 +121,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_repeated_fetch_does_not_reorder_messages`
     /// - Scenario: `sim/regressions/message-fetch-is-repeated.toml`
     /// - Profile: `messages`
-    /// - Part of: A6 in `docs/internals/messages.md`
+    /// - Part of: A6
     RepeatedFetchesAreEqual,
 
     /// The first fetch of a message does not postpone it, so the next run gets it in order.
@@ -134,7 +133,7 @@ subject! {
     /// - Scenario: `sim/regressions/message-fetch-is-repeated.toml`
     /// - Invariant: `messages-keep-order`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A6 in `docs/internals/messages.md`
+    /// - Part of: A6
     FirstAttemptsKeepTheirPlace,
 
     /// A message whose last attempt had no result is fetched alone.
@@ -146,7 +145,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_message_that_has_ended_a_run_is_fetched_alone`
     /// - Scenario: `sim/regressions/message-ends-its-run.toml`
     /// - Profile: `messages`
-    /// - Part of: A7 in `docs/internals/messages.md`
+    /// - Part of: A7
     InterruptedAreFetchedAlone,
 
     /// A new message lowers the wake time of its receiver.
@@ -158,7 +157,7 @@ subject! {
     /// - Scenario: `sim/regressions/message-is-due-before-an-earlier-one.toml`
     /// - Invariant: `wakes-are-kept`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A8 in `docs/internals/messages.md`
+    /// - Part of: A8
     SendsLowerWakes,
 
     /// A poll postpones a wake time, and never deletes it.
@@ -170,7 +169,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-and-alarms-of-one-account.toml`
     /// - Invariant: `wakes-are-kept`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A8 in `docs/internals/messages.md`
+    /// - Part of: A8
     PollsOnlyPostpone = ClaimsOnlyPostpone,
 
     /// A child keeps a wake time for the messages that it has fetched.
@@ -182,7 +181,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-and-alarms-of-one-account.toml`
     /// - Invariant: `wakes-are-kept`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A8 in `docs/internals/messages.md`
+    /// - Part of: A8
     WakesCoverFetched,
 
     /// A fetch takes only messages that are due by the store's clock.
@@ -194,7 +193,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-and-alarms-of-one-account.toml`
     /// - Invariant: `nothing-is-early`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: A9 in `docs/internals/messages.md`
+    /// - Part of: A9
     OnlyDueAreFetched,
 
     /// A node has a limited number of open wake calls.
@@ -206,7 +205,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_backlog_does_not_flood_the_cluster_with_wake_calls`
     /// - Scenario: `sim/regressions/messages-to-many-children.toml`
     /// - Profile: `messages`
-    /// - Part of: A11 in `docs/internals/messages.md`
+    /// - Part of: A11
     WakeCallsAreBounded = KnocksAreBounded,
 
     /// An on-demand run that finds no request fetches once, because the wake call that has started it may have timed out.
@@ -218,7 +217,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_child_that_starts_after_its_wake_call_has_timed_out_gets_its_messages`
     /// - Scenario: `sim/regressions/message-to-a-child-that-starts-slowly.toml`
     /// - Profile: `messages`
-    /// - Part of: A11 in `docs/internals/messages.md`
+    /// - Part of: A11
     UncalledRunsFetch,
 
     /// Deleting the state of a child cancels its alarms.
@@ -230,7 +229,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_deleted_child_gets_no_alarm`
     /// - Scenario: `sim/regressions/alarms-are-cancelled.toml`
     /// - Profile: `messages`
-    /// - Part of: A13 in `docs/internals/messages.md`
+    /// - Part of: A13
     DeletesCancelAlarms,
 
     /// Each kind has its own limit of open wake calls, and polls pass over the backlog of a kind that has reached it.
@@ -242,7 +241,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-to-a-kind-that-cannot-start.toml`
     /// - Invariant: `kinds-wake-apart`
     /// - Profile: `messages`
-    /// - Part of: A14 in `docs/internals/messages.md`
+    /// - Part of: A14
     WakeCallLimitIsPerKind = KindsKnockApart,
 
     /// At `on_demand_max`, a child that a caller waits for starts before those that only have durable messages.
@@ -254,7 +253,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-fill-the-limit-of-a-kind.toml`
     /// - Invariant: `callers-go-first`
     /// - Profile: `messages`
-    /// - Part of: A14 in `docs/internals/messages.md`
+    /// - Part of: A14
     CallersGoFirst,
 
     /// A run that stops gives back the messages that it has not taken, and their attempt does not count.
@@ -266,7 +265,7 @@ subject! {
     /// - Scenario: `sim/regressions/messages-are-given-back-in-a-deploy.toml`
     /// - Invariant: `stops-count-no-attempt`
     /// - Profile: `messages`
-    /// - Part of: A15 in `docs/internals/messages.md`
+    /// - Part of: A15
     StopsGiveBack,
 
     /// Polls for wake times go back to the start from time to time, for the rows that have appeared behind their cursor.
@@ -278,7 +277,7 @@ subject! {
     /// - Scenario: `sim/regressions/message-is-retried-behind-the-cursor.toml`
     /// - Invariant: `messages-arrive`
     /// - Profile: `messages`
-    /// - Part of: A16 in `docs/internals/messages.md`
+    /// - Part of: A16
     PollsRescanFromStart = ClaimsSweep,
 
     /// A run with a backlog of messages also fetches the alarms behind it, and the other way round.
@@ -290,7 +289,7 @@ subject! {
     /// - Scenario: `sim/regressions/alarm-is-behind-a-backlog.toml`
     /// - Invariant: `alarms-take-turns`
     /// - Profile: `messages`
-    /// - Part of: A18 in `docs/internals/messages.md`
+    /// - Part of: A18
     FetchesLookAhead,
 
     /// A wake call carries a message only if no other is due for its receiver.
@@ -302,7 +301,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_carried_message_overtakes_no_other`
     /// - Scenario: `sim/regressions/message-is-carried-past-another.toml`
     /// - Profile: `messages`
-    /// - Part of: A19 in `docs/internals/messages.md`
+    /// - Part of: A19
     CarriedAreNextInLine,
 
     /// A run takes a message that a wake call carries only if the sender's transaction has seen its token.
@@ -314,7 +313,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `the_next_run_does_not_take_a_carried_message`
     /// - Scenario: `sim/regressions/message-is-carried-to-the-next-run.toml`
     /// - Profile: `messages`
-    /// - Part of: A19 in `docs/internals/messages.md`
+    /// - Part of: A19
     CarriedNeedToken,
 
     /// A run takes a message that a wake call carries only if the sender's transaction has seen all its fetches, acknowledgements and
@@ -328,7 +327,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `a_run_does_not_take_a_carried_message_that_it_has_fetched`
     /// - Scenario: `sim/regressions/message-is-carried-too-late.toml`
     /// - Profile: `messages`
-    /// - Part of: A19 in `docs/internals/messages.md`
+    /// - Part of: A19
     CarriedFollowRequests,
 
     /// The failure of a message that a wake call has carried counts as an attempt.
@@ -340,7 +339,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/messages.rs` `the_failure_of_a_carried_message_counts`
     /// - Scenario: `sim/regressions/message-is-carried-and-fails.toml`
     /// - Profile: `messages`
-    /// - Part of: A19 in `docs/internals/messages.md`
+    /// - Part of: A19
     CarriedFailuresCount,
 
     /// A fetch counts the attempt of a message that was due before the run's first request, because an earlier run may have had it.
@@ -353,6 +352,6 @@ subject! {
     /// - Scenario: `sim/regressions/message-ends-its-run.toml`
     /// - Invariant: `one-attempt-is-uncounted`
     /// - Profile: `messages`
-    /// - Part of: A20 in `docs/internals/messages.md`
+    /// - Part of: A20
     OlderMessagesAreCounted,
 }

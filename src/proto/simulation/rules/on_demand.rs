@@ -2,7 +2,6 @@
 
 subject! {
     // Calls: children on demand
-    // Explained in: protocol-of-calls.md#children-on-demand, protocol-of-calls.md#overload
 
     /// A call whose on-demand child has ended before it took the request starts the child again.
     ///
@@ -66,7 +65,7 @@ subject! {
     /// - Code: `src/proto/scope/stops/waits.rs` `can_save`
     /// - Test: `sim/tests/rules/calls/on_demand.rs` `an_idle_stop_waits_for_the_store`
     /// - Profile: `on-demand`
-    /// - Part of: P1 in `docs/internals/store.md`
+    /// - Part of: P1
     IdleStopsAwaitStore,
 
     /// A run that may have been replaced does not remove its child as idle.
@@ -169,7 +168,6 @@ subject! {
     FirstCallsAreShed,
 
     // Calls: kinds
-    // Explained in: protocol-of-calls.md#kinds
 
     /// An on-demand call reaches neither a child nor a saved state of another type.
     ///
@@ -181,11 +179,10 @@ subject! {
     /// - Test: `sim/tests/rules/calls/kinds_and_room.rs` `a_call_does_not_reach_a_child_of_another_kind`,
     ///   `a_call_does_not_start_a_child_on_the_state_of_another_kind`
     /// - Profile: `on-demand`
-    /// - Part of: S6 in `docs/internals/store.md`
+    /// - Part of: S6
     KindsDoNotMix,
 
     // Dormant actors
-    // Explained in: protocol-of-calls.md#dormant-actors
 
     /// The owner of an actor that has run before starts it only for a call or an offer.
     ///

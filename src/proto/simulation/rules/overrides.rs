@@ -2,7 +2,6 @@
 
 subject! {
     // Suspensions, moves and balance
-    // Explained in: mechanisms.md#suspensions-moves-and-balance
 
     /// A suspended child is stopped, and is not started.
     ///

@@ -2,7 +2,6 @@
 
 subject! {
     // Leave stages
-    // Explained in: mechanisms.md#leave-stages
 
     /// A leaving node drains its children stage by stage.
     ///
@@ -15,7 +14,6 @@ subject! {
     LeaveInStages,
 
     // Waiting for a node
-    // Explained in: mechanisms.md#waiting-for-a-node
 
     /// A child that is configured to wait for its node does not start elsewhere meanwhile.
     ///
@@ -64,7 +62,6 @@ subject! {
     LastRunIsAwaited,
 
     // Groups
-    // Explained in: mechanisms.md#groups
 
     /// The children of a group are spread evenly.
     ///
@@ -77,7 +74,6 @@ subject! {
     GroupsAreSpread,
 
     // Plans and drains
-    // Explained in: mechanisms.md#plans-and-drains
 
     /// A plan does not move children that stay where they run.
     ///

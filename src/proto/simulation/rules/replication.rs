@@ -2,7 +2,6 @@
 
 subject! {
     // Replicated state
-    // Explained in: mechanisms.md#replicated-state
 
     /// The logical clock of a write is higher than any that its writer has seen.
     ///
@@ -183,7 +182,6 @@ subject! {
     ScopesAreNamed,
 
     // Start-up children
-    // Explained in: mechanisms.md#start-up-children
 
     /// A start-up child that was removed and is listed again gets a new version.
     ///
@@ -361,7 +359,6 @@ subject! {
     StartupChildHasOneVersion = StartupIsOneLife,
 
     // Sets
-    // Explained in: mechanisms.md#sets
 
     /// A revision of a set is applied only when no node is still applying a lower one.
     ///
@@ -374,7 +371,6 @@ subject! {
     AppliedInTurn,
 
     // Claims and member records
-    // Explained in: mechanisms.md#claims-and-member-records
 
     /// The claims of a member are void once it is down.
     ///
@@ -407,7 +403,6 @@ subject! {
     RunOutlivesClaim,
 
     // Commands
-    // Explained in: mechanisms.md#commands
 
     /// A command that removes or replaces a child is answered only when every settled member knows of it.
     ///

@@ -2,7 +2,6 @@
 
 subject! {
     // Rows
-    // Explained in: sql.md#rows
 
     /// The rows of an actor change only in a commit that passes the fence of its state.
     ///
@@ -13,7 +12,7 @@ subject! {
     /// - Scenario: `sim/regressions/rows-are-written-from-both-sides.toml`
     /// - Invariant: `rows-match-state`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: W1 in `docs/internals/sql.md`
+    /// - Part of: W1
     RowsAreFenced,
 
     /// A read of rows needs the current token.
@@ -25,7 +24,7 @@ subject! {
     /// - Scenario: `sim/regressions/rows-are-written-from-both-sides.toml`
     /// - Invariant: `reads-match-state`
     /// - Profile: `messages`
-    /// - Part of: W4 in `docs/internals/sql.md`
+    /// - Part of: W4
     ReadsAreFenced,
 
     /// A read of rows is refused if the store has lost a commit that it has confirmed to the run.
@@ -37,7 +36,7 @@ subject! {
     /// - Scenario: `sim/regressions/rows-are-deleted-and-restored.toml`
     /// - Invariant: `reads-match-state`
     /// - Profile: `messages`
-    /// - Part of: W4 in `docs/internals/sql.md`
+    /// - Part of: W4
     ReadsNoticeRestores,
 
     /// Deleting a state drops the tables of its actor.
@@ -49,11 +48,10 @@ subject! {
     /// - Scenario: `sim/regressions/rows-are-deleted-and-restored.toml`
     /// - Invariant: `rows-match-state`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: W6 in `docs/internals/sql.md`
+    /// - Part of: W6
     DeletesDropTables,
 
     // Keys and messages from outside
-    // Explained in: sql.md#keys-and-messages-from-outside
 
     /// A poll for wake times reports that messages from outside wait.
     ///
@@ -64,7 +62,7 @@ subject! {
     /// - Scenario: `sim/regressions/outside-messages-are-sent-twice.toml`
     /// - Invariant: `messages-arrive`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: O2 in `docs/internals/sql.md`
+    /// - Part of: O2
     PollsReportOutsideMessages = ClaimsReportOutside,
 
     /// A message from outside is dropped if its receiver has had its key.
@@ -76,7 +74,7 @@ subject! {
     /// - Scenario: `sim/regressions/outside-messages-are-sent-twice.toml`
     /// - Invariant: `messages-count-once`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: O3 in `docs/internals/sql.md`
+    /// - Part of: O3
     KeysStopRepeats,
 
     /// A message with a generated key is refused after its deadline, when that key may be gone.
@@ -88,7 +86,7 @@ subject! {
     /// - Scenario: `sim/regressions/outside-messages-are-sent-twice.toml`
     /// - Invariant: `messages-count-once`
     /// - Profile: `messages`, within a few seeds
-    /// - Part of: O3 in `docs/internals/sql.md`
+    /// - Part of: O3
     LateSendsAreRefused,
 
     /// An expired key stays while a message from outside that has it, and was sent before its expiry, is not moved.
@@ -100,7 +98,7 @@ subject! {
     /// - Scenario: `sim/regressions/outside-copy-waits-through-a-rollback.toml`
     /// - Invariant: `messages-count-once`
     /// - Profile: `messages`
-    /// - Part of: O3 in `docs/internals/sql.md`
+    /// - Part of: O3
     KeysOutlastCopies,
 
     /// A move of messages from outside takes the oldest of each kind, and not the oldest of all.
@@ -112,7 +110,7 @@ subject! {
     /// - Scenario: `sim/regressions/outside-backlog-of-one-kind.toml`
     /// - Invariant: `kinds-move-apart`
     /// - Profile: `messages`
-    /// - Part of: O9 in `docs/internals/sql.md`
+    /// - Part of: O9
     KindsAreMovedApart,
 
     /// A delete with keys leaves the generated ones, and those of the messages that are still pending.
@@ -124,7 +122,7 @@ subject! {
     /// - Scenario: `sim/regressions/outside-copies-follow-a-delete-of-keys.toml`
     /// - Invariant: `messages-count-once`
     /// - Profile: `messages`
-    /// - Part of: O8 in `docs/internals/sql.md`
+    /// - Part of: O8
     DeletesSpareRetries,
 
     /// A delete with keys also removes the messages that its actor has sent to itself.
@@ -137,6 +135,6 @@ subject! {
     /// - Scenario: `sim/regressions/erased-account-has-a-reminder.toml`
     /// - Invariant: `messages-count-once`
     /// - Profile: `messages`
-    /// - Part of: O11 in `docs/internals/sql.md`
+    /// - Part of: O11
     ErasuresTakeOwnMessages,
 }

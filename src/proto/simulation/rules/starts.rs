@@ -2,7 +2,6 @@
 
 subject! {
     // Start permission
-    // Explained in: mechanisms.md#start-permission
 
     /// The owner asks for permission before it starts a child.
     ///

@@ -2,7 +2,6 @@
 
 subject! {
     // State transfer
-    // Explained in: mechanisms.md#state-transfer
 
     /// A node that holds handed-over state permits the next start only after the state has arrived there.
     ///

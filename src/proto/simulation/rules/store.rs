@@ -2,7 +2,6 @@
 
 subject! {
     // The store: durable children
-    // Explained in: store.md#durable-children
 
     /// The store remembers a removed version that it never held.
     ///
@@ -12,7 +11,7 @@ subject! {
     /// - Code: `src/proto/store/transactions.rs` `write`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_late_write_does_not_resurrect_a_child`
     /// - Profile: `store`
-    /// - Part of: D1 in `docs/internals/store.md`
+    /// - Part of: D1
     StoreRemembersRemovals,
 
     /// The store remembers no removal of a change whose record another row keeps out.
@@ -24,7 +23,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/durable_children.rs` `an_update_that_is_refused_does_not_end_the_version_before_it`
     /// - Scenario: `sim/regressions/store-updates-overtake-each-other.toml`
     /// - Profile: `store`
-    /// - Part of: D1 in `docs/internals/store.md`
+    /// - Part of: D1
     RefusedChangesRemoveNothing,
 
     /// A node tells the store of each version that it writes, even if another node has removed it by then.
@@ -36,7 +35,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_version_that_ends_before_it_is_sent_does_not_come_back`
     /// - Scenario: `sim/regressions/store-terminate-overtakes-an-update.toml`
     /// - Profile: `store`
-    /// - Part of: D3 in `docs/internals/store.md`
+    /// - Part of: D3
     WrittenVersionsAreJournaled,
 
     /// A command reads its child from the store before it is decided.
@@ -48,7 +47,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/applies.rs` `begin_apply`; `src/proto/scope/durability/commands.rs` `take_commands`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_command_sees_what_was_acknowledged_elsewhere`
     /// - Profile: `store`, within a few seeds
-    /// - Part of: D2 in `docs/internals/store.md`
+    /// - Part of: D2
     CommandsReadFirst,
 
     /// A command is answered, and a completion reported, only after the store has committed the change.
@@ -59,7 +58,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/applies.rs` `advance_apply`; `src/proto/scope/durability/commands.rs` `collect_replies`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_start_is_acknowledged_only_after_its_commit`
     /// - Profile: `store`, within a few seeds
-    /// - Part of: D3 in `docs/internals/store.md`
+    /// - Part of: D3
     RepliesAwaitCommit,
 
     /// A temporary child starts only after the store has recorded its node.
@@ -70,7 +69,7 @@ subject! {
     /// - Code: `src/proto/scope/runner/store_requests.rs` `waits_for_store`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_temporary_child_does_not_run_again_after_a_cold_start`
     /// - Profile: `store`
-    /// - Part of: D4 in `docs/internals/store.md`
+    /// - Part of: D4
     TemporaryRunsAreRecorded,
 
     /// A temporary child that starts after its permission has expired still reports the members that were silent.
@@ -82,7 +81,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_recorded_start_reports_the_silent_members`
     /// - Scenario: `sim/regressions/temporary-start-waits-into-a-leave.toml`
     /// - Profile: `store`
-    /// - Part of: D4 in `docs/internals/store.md`
+    /// - Part of: D4
     RecordedStartsStayUnconfirmed,
 
     /// A node reads all children from the store before it settles alone.
@@ -93,7 +92,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/status.rs` `may_settle_alone`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_cold_start_begins_with_the_stored_children`
     /// - Profile: `store`
-    /// - Part of: D5 in `docs/internals/store.md`
+    /// - Part of: D5
     ColdStartLoads,
 
     /// One member compares its children with the store's when their checksums differ.
@@ -104,7 +103,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/compare.rs` `note_checksums`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_restored_store_is_repaired`
     /// - Profile: `store`
-    /// - Part of: D5 in `docs/internals/store.md`
+    /// - Part of: D5
     StoreIsCompared,
 
     /// A node that may hold changes from a member without the store reports `Durable` only after the store has confirmed them.
@@ -117,7 +116,7 @@ subject! {
     ///   `a_newcomer_takes_over_a_pending_backfill`
     /// - Scenario: `sim/regressions/store-is-added-before-a-full-stop.toml`
     /// - Profile: `store`
-    /// - Part of: D6 in `docs/internals/store.md`
+    /// - Part of: D6
     DurableAwaitsBackfill,
 
     /// A leaving node compares its children with the store's and repairs it, unless another member with the store stays.
@@ -129,11 +128,10 @@ subject! {
     /// - Test: `sim/tests/rules/store/backfill.rs` `the_last_node_finishes_the_backfill`, `nodes_that_leave_together_repair_the_store`
     /// - Scenario: `sim/regressions/store-is-added-during-a-full-stop.toml`
     /// - Profile: `store`
-    /// - Part of: D7 in `docs/internals/store.md`
+    /// - Part of: D7
     LastNodeRepairsStore,
 
     // The store: sessions and locks
-    // Explained in: store.md#sessions-and-locks
 
     /// The store ignores a renewal whose number is not higher than the last one.
     ///
@@ -144,7 +142,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/leases.rs` `a_late_renewal_is_ignored`
     /// - Scenario: `sim/regressions/store-renewal-is-replayed.toml`
     /// - Profile: `store`
-    /// - Part of: L2 in `docs/internals/store.md`
+    /// - Part of: L2
     RenewalsAreOrdered,
 
     /// The holder of a lease uses only nine tenths of it.
@@ -157,7 +155,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/leases.rs` `a_lease_allows_for_drift`
     /// - Scenario: `sim/regressions/store-clocks-drift-apart.toml`
     /// - Profile: `store`
-    /// - Part of: L3 in `docs/internals/store.md`
+    /// - Part of: L3
     LeaseHasMargin,
 
     /// A lease counts from when its renewal was sent, not from the answer.
@@ -169,7 +167,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/leases.rs` `a_lease_counts_from_its_request`
     /// - Scenario: `sim/regressions/store-answers-late-before-a-pause.toml`
     /// - Profile: `store`
-    /// - Part of: L3 in `docs/internals/store.md`
+    /// - Part of: L3
     LeaseCountsFromSending,
 
     /// Another session expires after its own lease, not after the observer's.
@@ -180,7 +178,7 @@ subject! {
     /// - Code: `src/proto/scope/store_client/lease.rs` `observe`
     /// - Test: `sim/tests/rules/store/leases.rs` `a_session_expires_after_its_own_lease`
     /// - Profile: `store`
-    /// - Part of: L4 in `docs/internals/store.md`
+    /// - Part of: L4
     ExpiryUsesHoldersLease,
 
     /// Another session's lease counts from when its number arrived, not from the request.
@@ -193,7 +191,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/leases.rs` `an_expiry_counts_from_the_answer`
     /// - Scenario: `sim/regressions/store-request-late-before-a-pause.toml`
     /// - Profile: `store`
-    /// - Part of: L4 in `docs/internals/store.md`
+    /// - Part of: L4
     ExpiryCountsFromArrival,
 
     /// The store deletes an expired session only if it has not been renewed since.
@@ -204,7 +202,7 @@ subject! {
     /// - Code: `src/proto/store/transactions.rs` `renew`
     /// - Test: `sim/tests/rules/store/leases.rs` `a_session_that_was_renewed_meanwhile_does_not_expire`
     /// - Profile: `store`
-    /// - Part of: L4 in `docs/internals/store.md`
+    /// - Part of: L4
     ExpiryIsConditional,
 
     /// A pause of the process does not count towards the expiry of other sessions, because it may be a jump of the clock.
@@ -216,7 +214,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/leases.rs` `a_jump_of_the_clock_expires_no_other_session`
     /// - Scenario: `sim/regressions/store-clock-of-another-node-jumps.toml`
     /// - Profile: `store`
-    /// - Part of: L4 in `docs/internals/store.md`
+    /// - Part of: L4
     ExpirySkipsPauses,
 
     /// The store grants no lock that another session holds.
@@ -227,7 +225,7 @@ subject! {
     /// - Code: `src/proto/store/transactions.rs` `acquire`
     /// - Test: `sim/tests/rules/store/locks.rs` `a_lock_has_one_holder`
     /// - Profile: `store`, within a few seeds
-    /// - Part of: L5 in `docs/internals/store.md`
+    /// - Part of: L5
     LockIsExclusive,
 
     /// The store grants no lock for a version that has ended.
@@ -238,7 +236,7 @@ subject! {
     /// - Code: `src/proto/store/transactions.rs` `acquire`
     /// - Test: `sim/tests/rules/store/locks.rs` `a_completed_job_is_not_granted`
     /// - Profile: `store`
-    /// - Part of: L5 in `docs/internals/store.md`
+    /// - Part of: L5
     GrantNeedsLiveVersion,
 
     /// A run is aborted when its lease ends, and stays so if a later renewal succeeds.
@@ -249,7 +247,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/session.rs` `check_lease`
     /// - Test: `sim/tests/rules/store/leases.rs` `a_new_lease_does_not_revive_a_run`
     /// - Profile: `store`
-    /// - Part of: L6 in `docs/internals/store.md`
+    /// - Part of: L6
     LapsedGrantsAreVoid,
 
     /// A lock is released only after its run has ended.
@@ -260,7 +258,7 @@ subject! {
     /// - Code: `src/proto/scope/runner/supervision.rs` `stop_run_within`
     /// - Test: `sim/tests/rules/store/locks.rs` `a_lock_is_kept_until_the_run_has_ended`
     /// - Profile: `store`
-    /// - Part of: L7 in `docs/internals/store.md`
+    /// - Part of: L7
     ReleaseAwaitsExit,
 
     /// A lock is released only after the completion of its child is committed.
@@ -272,7 +270,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/locks.rs` `a_lock_is_kept_until_the_completion_is_stored`
     /// - Scenario: `sim/regressions/store-job-ends-while-writes-fail.toml`
     /// - Profile: `store`
-    /// - Part of: L7 in `docs/internals/store.md`
+    /// - Part of: L7
     ReleaseAwaitsCommit,
 
     /// A member without a lease owns no exclusive children.
@@ -284,7 +282,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/locks.rs` `a_child_leaves_a_node_without_a_lease`
     /// - Scenario: `sim/regressions/store-owner-without-a-lease.toml`
     /// - Profile: `store`
-    /// - Part of: L7 in `docs/internals/store.md`
+    /// - Part of: L7
     OwnersNeedLease,
 
     /// A node that does not own a child stops waiting for its lock once another member runs it.
@@ -296,7 +294,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/locks.rs` `only_the_owner_waits_for_a_held_lock`
     /// - Scenario: `sim/regressions/lock-is-awaited-beside-a-failing-owner.toml`
     /// - Profile: `store`
-    /// - Part of: L5 in `docs/internals/store.md`
+    /// - Part of: L5
     OnlyOwnersAwaitHeldLocks,
 
     /// The answer to a renewal extends the lease even if the next renewal has been sent meanwhile.
@@ -307,11 +305,10 @@ subject! {
     /// - Code: `src/proto/scope/store_client/lease.rs` `keep_late`
     /// - Test: `sim/tests/rules/store/half_working.rs` `a_lease_survives_slow_answers`
     /// - Profile: `store`
-    /// - Part of: L8 in `docs/internals/store.md`
+    /// - Part of: L8
     LateRenewalsCount,
 
     // The store: saved state
-    // Explained in: store.md#saved-state, store.md#lost-commits
 
     /// While a session holds a child's lock, no other run can load its state.
     ///
@@ -322,7 +319,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/saved_state.rs` `a_load_does_not_take_a_lock_away`
     /// - Scenario: `sim/regressions/store-ordinary-version-loads.toml`
     /// - Profile: `store`
-    /// - Part of: S1 in `docs/internals/store.md`
+    /// - Part of: S1
     LoadRespectsLock,
 
     /// A save applies only with the current token.
@@ -333,7 +330,7 @@ subject! {
     /// - Code: `src/proto/store/transactions.rs` `slot_for`
     /// - Test: `sim/tests/rules/store/saved_state.rs` `only_the_newest_run_can_save`
     /// - Profile: `store`, within a few seeds
-    /// - Part of: S2 in `docs/internals/store.md`
+    /// - Part of: S2
     SavesAreFenced,
 
     /// A late save does not overwrite a later one of the same run.
@@ -344,7 +341,7 @@ subject! {
     /// - Code: `src/proto/store/transactions.rs` `slot_for`
     /// - Test: `sim/tests/rules/store/saved_state.rs` `a_late_save_does_not_overwrite_a_later_one`
     /// - Profile: `store`
-    /// - Part of: S2 in `docs/internals/store.md`
+    /// - Part of: S2
     SavesAreOrdered,
 
     /// A job that has returned `Ok` before its stop signal is complete, even if its token was outdated.
@@ -356,7 +353,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/saved_state.rs` `a_job_that_has_finished_is_not_restarted_as_superseded`
     /// - Scenario: `sim/regressions/store-job-ends-as-it-is-superseded.toml`
     /// - Profile: `store`
-    /// - Part of: S3 in `docs/internals/store.md`
+    /// - Part of: S3
     SupersededJobsComplete,
 
     /// A new token is higher than any that the asking node has seen.
@@ -367,7 +364,7 @@ subject! {
     /// - Code: `src/proto/store/transactions.rs` `next_token`
     /// - Test: `sim/tests/rules/store/saved_state.rs` `a_token_is_higher_than_those_that_its_node_has_seen`
     /// - Profile: `store`
-    /// - Part of: S5 in `docs/internals/store.md`
+    /// - Part of: S5
     TokensHaveFloor,
 
     /// A delete ends the child once more after it has erased the state, which a new run may have loaded meanwhile.
@@ -379,7 +376,7 @@ subject! {
     /// - Test: `sim/tests/rules/calls/kinds_and_room.rs` `a_delete_ends_a_run_that_has_loaded_meanwhile`
     /// - Scenario: `sim/regressions/on-demand-call-during-a-delete.toml`
     /// - Profile: `on-demand`
-    /// - Part of: S7 in `docs/internals/store.md`
+    /// - Part of: S7
     DeletesEndLaterRuns,
 
     /// A delete is answered only when no node that may have missed its terminate holds the child's lock.
@@ -391,7 +388,7 @@ subject! {
     /// - Scenario: `sim/regressions/store-exclusive-child-is-deleted-beyond-a-partition.toml`
     /// - Invariant: `deletes-stop-exclusive-runs`
     /// - Profile: `on-demand`
-    /// - Part of: S9 in `docs/internals/store.md`
+    /// - Part of: S9
     DeletesAwaitUnreachedHolders,
 
     /// When the database has restarted, failed over or been restored, a node compares the last commit of each run with the store.
@@ -403,7 +400,7 @@ subject! {
     /// - Scenario: `sim/regressions/store-loses-commits-between-two-renewals.toml`
     /// - Invariant: `no-run-stays-ahead`
     /// - Profile: `store`
-    /// - Part of: V1 in `docs/internals/store.md`
+    /// - Part of: V1
     RunsAreVerified,
 
     /// The last commit of a run that the store has failed or refused is compared with the store before its child loads again.
@@ -415,7 +412,7 @@ subject! {
     /// - Scenario: `sim/regressions/store-loses-commits-in-a-long-failover.toml`
     /// - Invariant: `losses-are-reported`
     /// - Profile: `store`
-    /// - Part of: V3 in `docs/internals/store.md`
+    /// - Part of: V3
     LoadsAwaitVerification,
 
     /// A run that a newer one has superseded is not reported as a loss of commits.
@@ -427,11 +424,10 @@ subject! {
     /// - Scenario: `sim/regressions/store-is-reached-from-both-sides.toml`
     /// - Invariant: `reported-losses-are-real`
     /// - Profile: `store`
-    /// - Part of: V2 in `docs/internals/store.md`
+    /// - Part of: V2
     NewerTokensAreNoLoss,
 
     // The store: outdated runs
-    // Explained in: store.md#outdated-runs
 
     /// A node verifies the tokens of all its runs one lease after the last sign of a split, and at once when it rejoins.
     ///
@@ -442,7 +438,7 @@ subject! {
     /// - Scenario: `sim/regressions/store-outdated-run-outlives-the-newer-one.toml`
     /// - Invariant: `no-run-stays-outdated`
     /// - Profile: `store`
-    /// - Part of: V4 in `docs/internals/store.md`
+    /// - Part of: V4
     SplitsAreVerified,
 
     /// A split lasts while a settled node that is not a member has a session, and a renewal of that session is a sign of a split.
@@ -453,7 +449,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/session.rs` `extend_lease`
     /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_split_lasts_while_the_store_shows_a_live_stranger`
     /// - Profile: `store`
-    /// - Part of: V4 in `docs/internals/store.md`
+    /// - Part of: V4
     StrangersProlongSplits,
 
     /// A run's check of its token asks the store.
@@ -465,7 +461,7 @@ subject! {
     /// - Scenario: `sim/regressions/store-outdated-run-checks-its-token.toml`
     /// - Invariant: `outdated-runs-pass-no-check`
     /// - Profile: `store`
-    /// - Part of: V5 in `docs/internals/store.md`
+    /// - Part of: V5
     TokensAreChecked,
 
     /// A check passes only with the store's answer, even while the store is away.
@@ -476,7 +472,7 @@ subject! {
     /// - Code: `src/proto/scope/store_client/token_checks.rs` `expire`
     /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_node_that_is_cut_off_from_everything_passes_no_check`
     /// - Profile: `store`
-    /// - Part of: V6 in `docs/internals/store.md`
+    /// - Part of: V6
     OutagesPassNoCheck,
 
     /// A node verifies the tokens of all its runs after an operator has changed a saved state without the nodes.
@@ -487,11 +483,10 @@ subject! {
     /// - Code: `src/proto/scope/store_client/notices.rs` `send`
     /// - Test: `sim/tests/rules/store/outdated_runs.rs` `a_run_stops_after_an_operator_has_taken_its_token`
     /// - Profile: `store`
-    /// - Part of: V7 in `docs/internals/store.md`
+    /// - Part of: V7
     OutsideChangesAreNoticed,
 
     // The store: timeouts
-    // Explained in: store.md#timeouts
 
     /// A request to the store does not time out while it makes progress.
     ///
@@ -501,11 +496,10 @@ subject! {
     /// - Code: `src/proto/scope/store_client/channel.rs` `note_progress`
     /// - Test: `sim/tests/rules/store/half_working.rs` `a_transfer_that_makes_progress_does_not_fail`
     /// - Profile: `store`
-    /// - Part of: T1 in `docs/internals/store.md`
+    /// - Part of: T1
     ProgressIsNoTimeout,
 
     // The store: stops that wait for a save
-    // Explained in: store.md#stops-that-wait-for-a-save
 
     /// A run that has loaded is stopped for a move or a leave only when its node can save.
     ///
@@ -516,7 +510,7 @@ subject! {
     ///   `wait_for_turn`
     /// - Test: `sim/tests/rules/store/half_working.rs` `a_move_waits_until_the_old_node_can_save`
     /// - Profile: `store`, within a few seeds
-    /// - Part of: P1 and F1 in `docs/internals/store.md`
+    /// - Part of: P1 and F1
     MovesAwaitStore,
 
     /// The shutdown timeout of a run that haulout has chosen to stop does not run while it saves.
@@ -527,7 +521,7 @@ subject! {
     /// - Code: `src/proto/scope/stops/saving.rs` `note_signal`
     /// - Test: `sim/tests/rules/store/half_working.rs` `a_stop_waits_for_its_save`
     /// - Profile: `store`
-    /// - Part of: P3 in `docs/internals/store.md`
+    /// - Part of: P3
     StopsAwaitSaves,
 
     /// A stop waits for its save until the lease has ended, because a late renewal may still succeed.
@@ -542,7 +536,6 @@ subject! {
     SavesOutlastLateRenewals,
 
     // The store: a node whose loads and saves fail
-    // Explained in: store.md#a-node-whose-loads-and-saves-fail
 
     /// A node whose loads and saves fail while another's work declines the children that use the store.
     ///
@@ -552,7 +545,7 @@ subject! {
     /// - Code: `src/proto/scope/runner/fitness/store_failures.rs` `review_store`
     /// - Test: `sim/tests/rules/store/half_working.rs` `a_node_that_cannot_load_gives_its_children_up`
     /// - Profile: `store`
-    /// - Part of: F2 in `docs/internals/store.md`
+    /// - Part of: F2
     StoreFailuresAreDeclined,
 
     /// The failures of a request that all loads and saves wait for, such as the one for the store's id, end when that request succeeds.
@@ -566,7 +559,6 @@ subject! {
     UnblockingEndsFailure,
 
     // The store: membership
-    // Explained in: store.md#membership
 
     /// A node begins no cluster while the store shows a live one that it can't reach.
     ///
@@ -576,7 +568,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/status.rs` `may_settle_alone`
     /// - Test: `sim/tests/rules/store/membership.rs` `a_node_waits_for_a_cluster_that_it_cannot_reach`
     /// - Profile: `store`
-    /// - Part of: M2 in `docs/internals/store.md`
+    /// - Part of: M2
     LiveClusterIsAwaited,
 
     /// After its renewals were interrupted, a node waits a whole lease for the live nodes that it had seen in the store.
@@ -588,7 +580,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/membership.rs` `a_node_waits_for_its_cluster_after_an_outage`
     /// - Profile: `store`
     /// - Unnoticed in random runs: few have a node that waits for its cluster through a long outage
-    /// - Part of: M2 in `docs/internals/store.md`
+    /// - Part of: M2
     OutagesProveNoDeath,
 
     /// A node whose store is not that of the other members runs nothing.
@@ -600,7 +592,7 @@ subject! {
     /// - Test: `sim/tests/rules/store/membership.rs` `a_node_with_another_store_runs_nothing`
     /// - Scenario: `sim/regressions/store-of-another-cluster.toml`
     /// - Profile: `store`
-    /// - Part of: M3 in `docs/internals/store.md`
+    /// - Part of: M3
     OneStorePerScope,
 
     /// The time in which members are silent does not count towards the report of a member on another database server.
@@ -611,7 +603,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/other_server.rs` `lasted_by_now`
     /// - Test: `sim/tests/rules/store/membership.rs` `members_that_have_left_unnoticed_are_on_no_other_server`
     /// - Profile: `store`
-    /// - Part of: M5 in `docs/internals/store.md`
+    /// - Part of: M5
     SilenceIsNoOtherServer,
 
     /// A node stops committing if the member that has settled first renews its lease on another database server.
@@ -622,7 +614,7 @@ subject! {
     /// - Code: `src/proto/scope/durability/other_server.rs` `review_yielding`
     /// - Test: `sim/tests/rules/store/other_servers.rs` `running_members_on_a_copy_stop_committing`
     /// - Profile: `store`
-    /// - Part of: M5 in `docs/internals/store.md`
+    /// - Part of: M5
     OtherServersYield,
 
     /// A new node commits nothing until it knows that a member whose store works uses the same database server.
@@ -633,6 +625,6 @@ subject! {
     /// - Code: `src/proto/scope/durability/other_server.rs` `awaits_proof`
     /// - Test: `sim/tests/rules/store/other_servers.rs` `a_new_node_on_a_copy_commits_nothing`
     /// - Profile: `store`
-    /// - Part of: M6 in `docs/internals/store.md`
+    /// - Part of: M6
     NewNodesProveTheirServer,
 }

@@ -2,7 +2,6 @@
 
 subject! {
     // Tasks
-    // Explained in: tasks.md#rules, mechanisms.md#leaves-that-wait-for-work
 
     /// A run that has work is neither idle nor evicted.
     ///
@@ -13,7 +12,7 @@ subject! {
     /// - Scenario: `sim/regressions/on-demand-jobs-meet-a-join-and-a-leave.toml`
     /// - Invariant: `stops-await-work`
     /// - Profile: `on-demand`
-    /// - Part of: K5 in `docs/internals/tasks.md`
+    /// - Part of: K5
     WorkPreventsIdle,
 
     /// A move or a leave waits for the work of a run that has a grace period.
@@ -25,7 +24,7 @@ subject! {
     /// - Scenario: `sim/regressions/on-demand-jobs-meet-a-join-and-a-leave.toml`
     /// - Invariant: `stops-await-work`
     /// - Profile: `on-demand`
-    /// - Part of: K5 in `docs/internals/tasks.md`
+    /// - Part of: K5
     StopsAwaitWork,
 
     /// A move or a leave waits for the work of a run only until its grace period ends.
@@ -37,7 +36,7 @@ subject! {
     /// - Scenario: `sim/regressions/on-demand-jobs-meet-a-join-and-a-leave.toml`
     /// - Invariant: `graces-end`
     /// - Profile: `on-demand`
-    /// - Part of: K5 in `docs/internals/tasks.md`
+    /// - Part of: K5
     GracesAreLimited,
 
     /// A run whose move is called off may begin work again.
@@ -49,7 +48,7 @@ subject! {
     /// - Scenario: `sim/regressions/on-demand-job-stays-when-its-new-owner-leaves.toml`
     /// - Invariant: `graces-end`
     /// - Profile: `on-demand`
-    /// - Part of: K5 in `docs/internals/tasks.md`
+    /// - Part of: K5
     UnwantedGracesEnd,
 
     /// From the start of a leave, no ordinary work begins on that node, in any stage or later run.
@@ -116,7 +115,7 @@ subject! {
     /// - Scenario: `sim/regressions/on-demand-job-outlasts-an-outage.toml`
     /// - Invariant: `work-outlasts-outages`
     /// - Profile: `on-demand`
-    /// - Part of: T5 in `docs/internals/store.md`
+    /// - Part of: T5
     WorkOutlastsOutages,
 
     /// The saves and reads of a run that has work fail if only its node can't reach the store, and another one can take the child.
@@ -128,7 +127,7 @@ subject! {
     /// - Scenario: `sim/regressions/on-demand-job-is-cut-off-from-the-store.toml`
     /// - Invariant: `cut-off-work-ends`
     /// - Profile: `on-demand`
-    /// - Part of: F5 in `docs/internals/store.md`
+    /// - Part of: F5
     CutOffWorkEnds,
 
     /// On a leaving node, a save or commit is repeated until the store answers or the leave has run out of time.
@@ -140,7 +139,7 @@ subject! {
     /// - Scenario: `sim/regressions/actor-leaves-in-an-outage.toml`
     /// - Invariant: `leaves-await-commits`
     /// - Profile: `on-demand`
-    /// - Part of: P4 in `docs/internals/store.md`
+    /// - Part of: P4
     LeavesAwaitCommits,
 
     /// After the first 10 s of a leave, an actor gets its stop signal even if the store is away.
@@ -152,6 +151,6 @@ subject! {
     /// - Scenario: `sim/regressions/actor-leaves-in-an-outage.toml`
     /// - Invariant: `actors-are-passed-on`
     /// - Profile: `on-demand`
-    /// - Part of: P5 in `docs/internals/store.md`
+    /// - Part of: P5
     SavedActorsLeave,
 }
