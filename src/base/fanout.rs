@@ -1,4 +1,18 @@
 //! The threshold between small and large clusters.
+//!
+//! In a small cluster every node sends changes and Asks directly to all others. In a large cluster the cost of that would be quadratic, so
+//! these things differ:
+//!
+//! | | small | large | reason |
+//! |---|---|---|---|
+//! | changes | sent directly to every member | spread by gossip | |
+//! | the claim of a new run | sent to all | gossip, and directly to the previous runner and to the members that wait for the child or watch it | Gossip takes up to a second |
+//! | Asks | to all at once | paced | Simultaneous answers would fill the socket buffer |
+//! | rounds that begin together | each asks immediately | several ask together | Each child of a batch would cost every member a datagram |
+//! | an unknown child | every member is queried | the most likely owners are queried | |
+//! | a member joins | every member pulls from it | it pulls, and the others compare roots first | One restart would make every node pull from the same one |
+//! | a new node settles | it queries the members | each member reports to it whether it has settled | This halves the number of messages when all nodes start together |
+//! | a member leaves | all members are notified directly | it also notifies the new owners of its children | The notification would be queued behind claims in gossip |
 
 /// The most members that a node notifies of every change directly. In larger clusters, changes spread by gossip.
 const FANOUT_MAX: usize = 16;

@@ -7,6 +7,17 @@
 //!
 //! The parts return their verdicts to the node, which applies them to the scopes. They send every message in a datagram of its own:
 //! in a batch it could be delayed, or be sent over the very connection that is in doubt.
+//!
+//! The design relies on these facts:
+//!
+//! - The kernel accepts connections for a stopped process, so probes over TCP would prove less than datagrams. There are no such probes.
+//! - A paused process finds the probes in its socket when it resumes, and answers all of them. Each member that probes it needs only one
+//!   answer, so a suspicion can be short.
+//! - A heartbeat is weak evidence, because its sender may be unable to receive. It never ends a suspicion that other members share.
+//! - A firewall briefly refuses connections while it reloads. So a watch connection that closes triggers a crash check, and a connection
+//!   that is refused later does not.
+//! - A node that receives nothing eventually declares the others down, and announces that immediately. If it delayed the announcement until
+//!   it was reachable again, healthy members would declare each other down.
 
 pub(crate) mod crashes;
 pub(crate) mod death_reports;

@@ -59,7 +59,8 @@ const NUDGE_INTERVAL: Duration = Duration::from_millis(50);
 impl foca::Identity for Identity {
     type Addr = SocketAddr;
 
-    /// Doubling makes a restarted process overtake the bump of its predecessor within a few rounds.
+    /// Doubling makes a restarted process overtake the bump of its predecessor within a few rounds. From 2^30 the bump increases by one,
+    /// so that a forged value leaves room above it.
     fn renew(&self) -> Option<Self> {
         let bump = if self.bump < 1 << 30 { self.bump * 2 + 1 } else { self.bump.checked_add(1)? };
         Some(Identity { bump, ..*self })

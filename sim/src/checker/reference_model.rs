@@ -37,7 +37,7 @@ impl Reference {
         Reference { me, next: 1, top: 0, seen: BTreeSet::new(), store: BTreeMap::new(), pull: None }
     }
 
-    /// Writes locally, replacing the held record (R1 and R1').
+    /// Writes locally, replacing the held record (R1).
     pub fn write(&mut self, key: u64) -> Held {
         let dot = Dot { writer: self.me, n: self.next };
         self.next += 1;

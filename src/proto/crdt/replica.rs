@@ -1,4 +1,31 @@
-//! The replicated map, and the rules for merging its records. The rule numbers R1 to R7 refer to `docs/internals/mechanisms.md`.
+//! The replicated map, and the rules for merging its records.
+//!
+//! The desired children are one such map, and the member records and claims are another. A dot that is in `seen` but has no record was
+//! terminated, was replaced or lost a conflict.
+//!
+//! - **R1** A start writes a record with the next dot, and with a logical clock above the highest one seen. An update names the dot that it
+//!   replaces. If the same spec is already live, nothing is written. If only the encoding of a spec changes, its record is rewritten with
+//!   the old logical clock, so that any update wins against it.
+//! - **R2** A terminate removes the record. Its dot stays in `seen` and is sent to the other members.
+//! - **R3** An incoming record removes the one that it replaced. If its own dot was seen before, it is dropped. Otherwise the dot is marked
+//!   as seen, and of two records for one key the one with the greater (logical clock, dot) is kept.
+//! - **R4** An incoming removal marks the dot as seen, even if this node never held the record.
+//! - **R5** Two nodes synchronise by pulls, whose steps are below. A record is removed if the peer has seen its dot but does not hold it.
+//!   The peer's set of seen dots is adopted only when the pull is complete.
+//! - **R6** The seen dots of children are never forgotten. Nodes could not agree on which to forget, so their roots would differ for ever.
+//!   Each instance that has written a record costs about 170 bytes.
+//! - **R7** Only an instance itself knows what it wrote. It rejects and counts a dot in its name that it never wrote, and reports that once
+//!   (`SerialConflict`).
+//!
+//! A pull has five steps:
+//!
+//! 1. The peer takes a snapshot of its seen dots. From now on this node ignores records that arrive by other paths if the peer has seen
+//!    them. While this node does not know whether the peer has seen a record, it assumes that the peer has. Otherwise it would have to
+//!    compare all writers before the first record.
+//! 2. The nodes descend their tries in turns, until they know which dots each has seen and which spans of records differ.
+//! 3. The peer lists the key and dot of every record in those spans, and includes the records that this node has not seen.
+//! 4. This node removes the records that the peer has seen but does not list, and merges the rest by R3.
+//! 5. This node adopts the seen dots of the snapshot. If a pull is interrupted, its changes are kept and no seen dots are adopted.
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
@@ -292,7 +319,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         dot.writer == self.me && dot.n >= self.next
     }
 
-    /// Writes a new record, replacing any existing one (R1, R1').
+    /// Writes a new record, replacing any existing one (R1).
     pub fn write<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
         self.top += 1;
         // With a lower clock, this record could lose to a removed version on another node, and both would be lost.
@@ -305,7 +332,7 @@ impl<K: Key, V: Value> Replica<K, V> {
         self.write_own(store, key, 0, value)
     }
 
-    /// Rewrites a record in another encoding. It keeps its logical clock, so that a concurrent update wins (R1'').
+    /// Rewrites a record in another encoding. It keeps its logical clock, so that a concurrent update wins (R1).
     pub fn write_again<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
         let birth = store.get(&key).map_or(self.top, |held| held.birth);
         self.write_own(store, key, birth, value)

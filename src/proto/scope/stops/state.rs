@@ -1,4 +1,42 @@
-//! The states of a planned stop, and the transitions between them. `docs/internals/mechanisms.md` has the diagram.
+//! The states of a planned stop, and the transitions between them.
+//!
+//! ```text
+//!                 1 a move or a leave is due,               2 the work has ended,
+//!                   and the run has a grace period            or the grace period
+//!    +---------+ -------------------------------> +-----------+ ----------------> +----------+
+//!    | running |                                  | finishing |                   | finished |
+//!    +---------+ <------------------------------- +-----------+                   +----------+
+//!      |     |    3 the move is called off                                           |
+//!      |     |      (also when finished)                                             |
+//!      |     | a run without a grace period, or one                                  |
+//!      |     | that is idle, unused or evicted                                       |
+//!      |     +------------------------+----------------------------------------------+
+//!      |                              | 4 nothing is left to wait for: the stop signal
+//!      |                              v
+//!      |                        +----------+   5 a save begins   +--------+
+//!      |                        | stopping | ------------------> | saving |
+//!      |                        +----------+ <------------------ +--------+
+//!      |                          |      |     6 it has ended        |
+//!      | 7 the stop is demanded,  |      |                           |
+//!      |   or the leave overdue   | 7    | 8                         | 7
+//!      |   (in any state)         v      |                           |
+//!      +----------------> +----------+ <-|---------------------------+
+//!                         | expiring |   |
+//!                         +----------+   |
+//!                               | 8      v    8 the run returns, or is aborted
+//!                               +----> ended    at the end of its shutdown timeout
+//! ```
+//!
+//! | | transition | reason |
+//! |---|---|---|
+//! | 1 | The run is told to begin no more work | The next run would repeat work that is cut off, and a busy run would never be done if it began more |
+//! | 2 | The wait for the run's work ends | The grace period is a limit, or one task could keep a child from moving for ever |
+//! | 3 | The run may begin work again | Its owner has stopped asking, or leaves too. Its tasks would otherwise wait for a move that never comes |
+//! | 4 | The run gets its signal, and its shutdown timeout begins | Nothing in the list of waits holds. From here on the child is down, so a stop is never cancelled |
+//! | 5 | The shutdown timeout is suspended | If the store fails just after the signal, an abort would lose the state |
+//! | 6 | The shutdown timeout runs again, shorter by up to a tenth | A child that keeps saving must still be aborted |
+//! | 7 | The shutdown timeout runs whether the run saves or not | The state is no longer wanted or is about to be outdated, or the process has to exit |
+//! | 8 | The claim is released, and the owner is answered Free | The next run can't overlap this one. A last save that is not committed is counted and logged |
 //!
 //! A state says what the run has been told. A run without one has been told nothing, although its stop may stand in a queue. Nor does a run
 //! have one whose stop was demanded, or can't save: the runtime aborts it after its shutdown timeout, and there is nothing to decide.
