@@ -1,6 +1,10 @@
 //! Answers whether a start has to wait, for each reason in [`StartWait`].
 //!
 //! The code that starts a child asks the policies here, so that it need not name them. Each reason is answered by the part that owns it.
+//!
+//! If a wait has to take something or to join a queue, it does that in `reach`. Only a wait in `BEFORE_LAUNCHING` also delays a restart on
+//! the same node. The stages `WHILE_ASKING` and `BEFORE_RESTARTING` only describe waits that the round and the restart check themselves, so
+//! a new reason does not belong there.
 
 use super::{Decisions, Runner};
 use crate::proto::Rule;
