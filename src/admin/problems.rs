@@ -1,4 +1,5 @@
-//! What needs attention in a status, causes before their effects. [`manual::status`](crate::manual::status) explains each item.
+//! What needs attention in a status, causes before their effects.
+//! [`manual::troubleshooting`](crate::manual::troubleshooting) explains each item.
 
 use std::time::{Duration, SystemTime};
 
@@ -112,6 +113,25 @@ impl ScopeStatus {
     /// Returns what needs attention, causes first: the store and its effects, lost commits, a halted update, members, refused hosts,
     /// capacity, rates, children, handlers, tasks, inboxes and messages. Children that start, move or stop are no problem, and neither is a node
     /// that is drained or has left.
+    ///
+    /// The nodes keep the problems in memory, so the list starts empty after all nodes have stopped. Most problems are listed for as long
+    /// as their cause lasts. These have thresholds:
+    ///
+    /// | problem | appears when | stays |
+    /// |---|---|---|
+    /// | a failing store | A member's requests have failed for a second. | while that is true |
+    /// | two database servers | A member has been writing to another server than the others for 10 s. | while that is true |
+    /// | several writable servers, lost commits | A member has found them. | for an hour |
+    /// | a lost member | It has crashed or was declared down, unless it was leaving or drained. | until it or a new node joins, or for an hour |
+    /// | a member without file descriptors | It has failed to create a socket. | for 10 s |
+    /// | a refused host | Its handshakes were refused 5 times, over 3 s or more. | until it has not tried for 40 s |
+    /// | an overloaded member or child | Calls were refused. | for 30 s |
+    /// | a crash loop | A child has failed 3 times on one node, with no run of 10 minutes between. | until it moves, is updated, or has run 3 times as long as its longest run between the failures: 30 s to 10 minutes |
+    /// | a list that keeps restarting children | Listings have stopped one child five times, over a minute or more. | for 2 minutes, or three intervals of the lister if that is longer |
+    /// | a singleton that differs from its declaration | No member with start-up children has joined or gone for a minute. | while it differs |
+    /// | an unreadable state | An actor has failed because of it. | until it is repaired or deleted, or the actor's node ends |
+    /// | an unknown field | A handler was undone because of it. | for 10 minutes |
+    /// | a failing task | An attempt or `finish` has failed, or three crashes in a row have interrupted it. | until an attempt succeeds or the task ends |
     pub fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut is_outage = false;

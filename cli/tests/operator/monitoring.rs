@@ -16,7 +16,7 @@ async fn the_docs_and_the_alerts_name_metrics_that_exist() {
     assert!(!metrics.text.contains(r#"store_request_duration_seconds_count{node="node-a"} 0"#));
     let pages = concat!(
         include_str!("../../../docs/monitoring.md"),
-        include_str!("../../../docs/status.md"),
+        include_str!("../../../docs/troubleshooting.md"),
         include_str!("../../../docs/deploy/alerts.yml")
     );
     for name in pages.split(|it: char| !it.is_alphanumeric() && it != '_').filter(|word| word.starts_with("haulout_")) {
