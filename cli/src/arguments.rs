@@ -30,6 +30,21 @@ Exit codes:
 /// Inspects and changes a running haulout cluster.
 ///
 /// It reads the cluster's configuration file or the HAULOUT_* variables, and connects as a client.
+///
+/// It tries the configured seeds and the node's own address. If there are no seeds and that address does not answer, it looks for nodes in
+/// the store that `HAULOUT_STORE`, `DATABASE_URL` or the `PG*` variables name.
+///
+/// Times: --since, --at and --tick take a date with an optional time. The time is in UTC unless it has an offset, as in
+/// `2030-01-31T11:00+02:00`.
+///
+/// Files: every text file may be UTF-8, with or without a byte order mark, or UTF-16 with a mark. Lines may end with CRLF. The limit is 1
+/// MiB for a key file, 4 MiB for --config, and 16 MiB for the files of TLS. It is 128 MiB for a request, a message or arguments, and 192
+/// MiB for each entry of an import.
+///
+/// Ids: you can pass every id that the program prints back to the program. An id is printed as `bytes:` and a percent-encoded string if it
+/// is not UTF-8, contains control characters, begins or ends with a space, looks like a flag, or looks like this encoded form itself. JSON
+/// output encodes a text id only if the id contains NUL or looks like the encoded form. An id from JSON can therefore look like a flag, so
+/// put `--` before it. The nodes' logs and exports show an id that is not UTF-8 in hexadecimal. Pass such an id with --hex.
 #[derive(Parser)]
 #[command(name = "haulout", version, after_help = EXIT_CODES, max_term_width = 80)]
 pub(crate) struct Cli {
@@ -62,26 +77,48 @@ pub(crate) struct Common {
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// Shows what needs attention, the members, the children and the store
+    ///
+    /// The exit code is 1 if a problem is listed. Up to five cases of each problem are named, and the rest are counted.
+    ///
+    /// A member is `up`, `joining`, `leaving`, `drained` or `not answering`. A member in `standby` runs a new version, and waits to replace
+    /// an old node. A `flapping` member keeps going down. A lost member has `crashed`, or was declared `down`.
     Status,
     /// Lists children
     Children(Children),
     /// Lists the busiest children, the largest inboxes and the loads
+    ///
+    /// The busiest children are those that took the most requests in the last 10 to 20 s.
     Top {
         /// At most this many of each in each scope, up to 1000
         #[arg(long, default_value = "10", value_parser = clap::value_parser!(u16).range(1..=1000))]
         limit: u16,
     },
     /// Shows the calls, errors and durations of actors' handlers, and those that hang
+    ///
+    /// Each member keeps these counts in memory, starting from zero when its process starts. Up to 100 hung handlers are listed, which have
+    /// been running for 30 s or longer. The exit code is 1 if a handler hangs.
     Handlers,
     /// Lists the periodic jobs, with their schedules, last results and next ticks
     Jobs,
     /// Shows one child and what has happened to it, also after it has ended
+    ///
+    /// For an actor, the nodes try to read the saved state, whether the actor is running or not. If they can't, the line `load error` gives
+    /// the reason. The exit code is 0 for any child that is found, whatever its condition is.
     Describe { id: String },
     /// Explains why a child runs where it does, or nowhere
+    ///
+    /// For a failing child, the time counts from the first of its consecutive failures. The counts of failures and restarts cover only the
+    /// child's current node. The exit code is 1 unless the child is running, dormant or suspended.
     Explain { id: String },
     /// Shows which children a change of members would move
+    ///
+    /// The plan assumes that every child starts successfully on its new node, and it does not consider an outage of the store. It also does
+    /// not apply to a node that leaves during a deployment: such a node gives all its children to a new node that is in standby.
     Plan(Plan),
     /// Starts a child
+    ///
+    /// A node that has registered the kind converts the JSON through the kind's Rust type. Use --raw for a kind that is registered with
+    /// `kind_fn`.
     Start(Start),
     /// Removes a child for good, and keeps its saved state
     Terminate { id: String },
@@ -93,6 +130,9 @@ pub(crate) enum Command {
         with_keys: bool,
     },
     /// Restarts a child without changing its spec, or brings back a declared child that has ended
+    ///
+    /// It also ends the backoff of a failing child, and starts a dormant actor. If the child's last run waits for its save, the restart
+    /// ends that wait, and the unsaved state may be lost.
     Restart { id: String },
     /// Runs a periodic job now, or repeats one of its ticks that has failed
     Run {
@@ -111,16 +151,25 @@ pub(crate) enum Command {
         id: String,
     },
     /// Stops children, and keeps them from running until they are resumed
+    ///
+    /// If one child is unknown or its change is refused, the command continues with the next child, and finally exits with the highest exit
+    /// code.
     Suspend {
         #[arg(value_name = "ID", required = true)]
         ids: Vec<String>,
     },
     /// Lets suspended children run again, and grants quarantined ones a trial
+    ///
+    /// If one child is unknown or its change is refused, the command continues with the next child, and finally exits with the highest exit
+    /// code.
     Resume {
         #[arg(value_name = "ID", required = true)]
         ids: Vec<String>,
     },
     /// Moves children to a node, where they also return after a deploy
+    ///
+    /// If one child is unknown or its change is refused, the command continues with the next child, and finally exits with the highest exit
+    /// code.
     #[command(group = clap::ArgGroup::new("where").required(true))]
     Move {
         #[arg(value_name = "ID", required = true)]
@@ -133,8 +182,19 @@ pub(crate) enum Command {
         back: bool,
     },
     /// Sends a child a request and prints the reply
+    ///
+    /// For a request without fields, pass `{}`, or `null` if the request is a unit struct. The program encodes the JSON without knowing the
+    /// Rust type. So JSON can't express a request that has numbers as map keys, or a type with a binary form such as `IpAddr`. The child
+    /// refuses such a request.
+    ///
+    /// With --key, you can safely repeat a call after exit code 4. To repeat a call that your service has made, give the same fields,
+    /// including fields that have a default.
     Call(Call),
     /// Moves the children of all scopes off a node, which keeps running
+    ///
+    /// Temporary children keep running on the drained node, and so do children that no other member can run. A child that has loaded a
+    /// saved state moves only if the store accepts its save. A drain ignores the order that `leave_stage` sets. The exit code is 1 if a
+    /// child can't move.
     Drain {
         node: String,
         /// How long to wait for the children. The drain goes on after that
@@ -146,10 +206,17 @@ pub(crate) enum Command {
     /// Ends the hold of a shared rate on every node
     EndHold { rate: String },
     /// Shows crashes, deploys, moves, failures and commands
+    ///
+    /// When many similar events happen at once, five lines name their child, and one more line sums up the rest. `describe` still shows
+    /// each child's own event. Consecutive moves from the same node are folded into one line, except with --json. Each event has the time
+    /// of the node that recorded it.
     Events(Events),
     /// Prints the metrics of a node, in the text format of Prometheus
     Metrics { node: String },
     /// Reads or deletes the saved state of a child
+    ///
+    /// `get` prints the value as it is stored, without migrating it. If the state has a version above 0, the version is printed on standard
+    /// error.
     #[command(subcommand)]
     State(State),
     /// Sends, lists, retries or deletes durable messages and alarms
@@ -158,19 +225,36 @@ pub(crate) enum Command {
     /// Lists the tasks of actors that are in the store, the oldest first, or retries or cancels some
     Tasks(Tasks),
     /// Lists the rows in the tables of actors, by actor, table and key
+    ///
+    /// With --json, the output has the field `rows`, and `more` if the limit has cut the list off. Each row has `child` and `table`, and
+    /// its `key` and `json` as exact text. A row also has the parsed `value`, unless the value is nested more than 127 levels deep.
     Rows(Rows),
     /// Lists or deletes the idempotency keys of actors
     #[command(subcommand)]
     Keys(Keys),
     /// Prints the store's schema, or exports or imports its contents
+    ///
+    /// Only `store import` creates a file or tables. The other commands and the console never change the schema. A command that uses the
+    /// store exits with 3 if the database contains no store, and with 2 if the SQLite file does not exist.
     #[command(subcommand)]
     Store(Store),
     /// Serves a live web page of the cluster
+    ///
+    /// A script may send the token in the header `X-Haulout-Token`, or as `Authorization: Bearer`. The page uses the first form, so a proxy
+    /// is free to use `Authorization`.
+    ///
+    /// The charts add up all scopes of the members, and lose the data of a member that crashes. A scope that has lost its last member
+    /// counts as a problem until a member returns, or until you restart the console.
     Console(Console),
     /// Checks whether the nodes can reach each other
     ///
     /// If nodes are running, run `check` on each host to test the paths from that host. If no node is running yet, run `serve` on one host
     /// and `check` on the others to test both directions. Neither mode joins the cluster.
+    ///
+    /// The doctor checks up to 256 addresses. `address` checks that the node's own port is free, `seed` that the name resolves, and `tcp`
+    /// that the port accepts connections. `handshake` compares the cluster name, version, placement, key and node name. `udp` sends small
+    /// datagrams on a round trip, and `size` sends datagrams of 1,400 bytes. `clock` compares the clocks, which only affects timestamps in
+    /// listings. `return` says whether the reverse direction could be checked.
     ///
     /// The exit code is 1 if a check has failed, and 2 if nothing could be checked.
     Doctor {
@@ -178,6 +262,8 @@ pub(crate) enum Command {
         mode: DoctorMode,
     },
     /// Prints the script that completes this program's arguments in a shell
+    ///
+    /// For example: `haulout completions bash > ~/.local/share/bash-completion/completions/haulout`
     Completions { shell: clap_complete::Shell },
 }
 
@@ -425,8 +511,14 @@ pub(crate) struct Tasks {
 #[derive(Subcommand)]
 pub(crate) enum TaskChange {
     /// Ends a task's wait for its retry or its start time. --all and --type leave start times alone
+    ///
+    /// The exit code is 3 if no task was changed.
     Retry(TaskSelection),
     /// Ends a task. Its actor gets an error as the result
+    ///
+    /// If --all reports that it was interrupted, the remaining tasks may still run, so repeat the command. If the task's `attempt_failed`
+    /// handler hangs, this command or a restart of the actor makes the handler fail, once it has run for 3 s. The exit code is 3 if no task
+    /// was changed.
     Cancel(TaskSelection),
 }
 
@@ -498,6 +590,8 @@ pub(crate) struct SendMessage {
 #[derive(Subcommand)]
 pub(crate) enum Messages {
     /// Sends an actor a message from outside, as the SQL function does. It needs no running node
+    ///
+    /// Until a node has moved the message to its actor, `list` only counts the message, and the other commands do not see it.
     Send(SendMessage),
     /// Lists those that are pending, the earliest due time first
     List {
@@ -527,6 +621,8 @@ pub(crate) enum Messages {
         database: Database,
     },
     /// Deletes them for good. What their senders have saved stays, and so do their idempotency keys
+    ///
+    /// Without --overdue, the filters also match alarms that are not due yet.
     #[command(group = clap::ArgGroup::new("which").args(["ids", "child", "request"]).required(true).multiple(true))]
     Delete {
         /// Their ids, as `list` shows them
@@ -556,6 +652,10 @@ pub(crate) enum Store {
         name: String,
     },
     /// Prints all saved states, rows, children and messages of one moment, as JSON lines
+    ///
+    /// An export holds one database connection until it has finished, so a connection pooler needs room for that connection. An export
+    /// fails if its output is blocked for 5 minutes. It is refused if the database user may not read the tables for messages, unless you
+    /// pass --without-messages.
     Export {
         /// Leaves out durable messages, alarms, tasks, messages from outside and idempotency keys
         #[arg(long)]
@@ -564,6 +664,31 @@ pub(crate) enum Store {
         database: Database,
     },
     /// Adds what `export` has printed. Repeat the command if it is interrupted
+    ///
+    /// An import needs the same rights as a node. A refused import writes nothing. The exit code is 1 if something was left out.
+    ///
+    /// An actor's rows are imported together with its state, and replace all stored rows of that actor. If the file has no rows for the
+    /// actor, the stored rows stay. If an actor's state is left out, so are its idempotency keys and its messages. Stored messages that the
+    /// file lacks stay, even with --overwrite, and so does a different stored alarm with the same name.
+    ///
+    /// A repeated import continues after the last message that it has added. It records its progress as messages to `haulout:import`. If
+    /// nodes run before the import has finished, the result depends on where it was interrupted.
+    ///
+    /// Within an actor with more than 10,000 rows or 8 MiB of rows: the actor has a placeholder state that it can't load, so it never runs
+    /// with only a part of its rows. The repeated import replaces the placeholder, even without --overwrite.
+    ///
+    /// Among the states: some actors have no state yet, or still have their old state. If such an actor changes, the repeated import leaves
+    /// out the actor and its messages, even with --overwrite. One more import with --overwrite resets the actor to the state in the file.
+    ///
+    /// Among the messages from outside: the repeated import is refused, because up to 255 of the messages may already have been delivered.
+    /// `--messages add` continues anyway, and messages without an idempotency key may then arrive twice.
+    ///
+    /// Among the other messages or the children: the repeated import adds the rest. It replaces no state, even with --overwrite.
+    ///
+    /// In an edited state, a value that you have not changed keeps its exact bytes, even if it has moved in its list or its key was
+    /// renamed. A large integer that a tool has rounded gets its original value back. A changed number keeps its type, and a new key of a
+    /// map gets the type of the map's other keys, or is text in an empty map. Change the `version` only if you also change the value to
+    /// that version's form.
     Import {
         /// The file, or - for standard input
         file: PathBuf,

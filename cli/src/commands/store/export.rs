@@ -1,4 +1,5 @@
-//! `store export`. Users keep these files, so `import` must go on reading every version of them. `docs/operating.md` has the format.
+//! `store export`. Users keep these files, so `import` must go on reading every version of them.
+//! `docs/internals/formats.md` has the format.
 
 use base64ct::{Base64, Encoding};
 use haulout::actor::{StoredRow, StoredRows};
