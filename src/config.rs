@@ -92,6 +92,41 @@ use security::Redacted;
 /// let config = haulout::Config::from_env()?;
 /// # Ok::<(), haulout::ConfigError>(())
 /// ```
+///
+/// # Every field
+///
+/// The documentation of each field has its meaning and its range. [`Security`] has the fields of the table `security`, and [`Limits`] has
+/// those of the table `limits`. In a file, `"never"` stands for a timeout of `None`, and so does `null` in JSON and YAML.
+///
+/// | field | variable | default |
+/// |---|---|---|
+/// | `cluster` | `HAULOUT_CLUSTER` | `"haulout"` |
+/// | `name` | `HAULOUT_NAME` | the advertised `host:port` |
+/// | `bind` | `HAULOUT_BIND` | `"127.0.0.1:0"` |
+/// | `advertise` | `HAULOUT_ADVERTISE` | the bound address |
+/// | `seeds` | `HAULOUT_SEEDS` | `[]` |
+/// | `profile` | `HAULOUT_PROFILE` | `"lan"` |
+/// | `sync_interval` | `HAULOUT_SYNC_INTERVAL` | `"5s"` |
+/// | `settle_timeout` | `HAULOUT_SETTLE_TIMEOUT` | `"2s"` |
+/// | `confirm_timeout` | `HAULOUT_CONFIRM_TIMEOUT` | `"1s"` |
+/// | `start_timeout` | `HAULOUT_START_TIMEOUT` | `"30s"` |
+/// | `leave_timeout` | `HAULOUT_LEAVE_TIMEOUT` | `"10s"` |
+/// | `backoff_min` | `HAULOUT_BACKOFF_MIN` | `"500ms"` |
+/// | `backoff_max` | `HAULOUT_BACKOFF_MAX` | `"1m"` |
+/// | `check_source` | `HAULOUT_CHECK_SOURCE` | `false` |
+/// | `mode` | `HAULOUT_SECURITY_MODE` | `"plaintext"` |
+/// | `allow_beyond_loopback` | `HAULOUT_SECURITY_ALLOW_BEYOND_LOOPBACK` | `false` |
+/// | `keys` | `HAULOUT_SECURITY_KEYS` | `[]` |
+/// | `file` | `HAULOUT_SECURITY_FILE` | none |
+/// | `env` | `HAULOUT_SECURITY_ENV` | none |
+/// | `scopes_max` | `HAULOUT_LIMITS_SCOPES_MAX` | `64` |
+/// | `members_max` | `HAULOUT_LIMITS_MEMBERS_MAX` | `16_384` |
+/// | `children_max` | `HAULOUT_LIMITS_CHILDREN_MAX` | `4_000_000` |
+/// | `streams_max` | `HAULOUT_LIMITS_STREAMS_MAX` | `1_024` |
+/// | `stream_backlog_bytes_max` | `HAULOUT_LIMITS_STREAM_BACKLOG_BYTES_MAX` | `268_435_456` (256 MiB) |
+/// | `datagram_buffer_bytes` | `HAULOUT_LIMITS_DATAGRAM_BUFFER_BYTES` | `4_194_304` (4 MiB) |
+/// | `waiting_calls_max` | `HAULOUT_LIMITS_WAITING_CALLS_MAX` | `1_000_000` |
+/// | `starting_max` | `HAULOUT_LIMITS_STARTING_MAX` | `256` |
 #[derive(Clone, PartialEq, Eq, Serialize)]
 pub struct Config {
     /// The name of the cluster, 1 to 255 bytes. A node ignores and counts packets that carry another cluster name. Default: `haulout`.
@@ -114,6 +149,8 @@ pub struct Config {
     ///
     /// Host names are resolved again on each attempt to join. You can use the same list on every node, because a node ignores its own
     /// address. Default: empty, so this node waits for other nodes to contact it.
+    ///
+    /// A node ignores addresses whose IP version differs from that of `bind`.
     pub seeds: Vec<String>,
     /// The timings of failure detection, which decide how soon an unresponsive node is declared down. Default: [`Profile::Lan`].
     pub profile: Profile,
@@ -129,6 +166,8 @@ pub struct Config {
     /// A node has *settled* in a scope when it has finished synchronising with that scope. Until then, the node runs no children there, and
     /// commands wait. With `None` (`"never"` in a file), the node waits forever for a member that has settled. So the first node of a
     /// cluster must have a timeout.
+    ///
+    /// The node waits 10 s longer if a seed answered and then went silent.
     #[serde(serialize_with = "durations::or_never")]
     pub settle_timeout: Option<Duration>,
     /// How long an unresponsive member may delay the start of a child. 10 ms to the profile's [`ask_ttl`](Profile::ask_ttl). Default: 1 s.
@@ -153,6 +192,9 @@ pub struct Config {
     pub leave_timeout: Duration,
     /// The first restart delay of a child that fails too often. The delay doubles with each further failure, up to `backoff_max`. 1 ms to
     /// 1 h. Default: 500 ms.
+    ///
+    /// The delay applies once a child has exceeded `ChildSpec::max_restarts`. A child whose `init` fails gets the delay from its first
+    /// failure. Delays have a jitter of 25 %, so that children that failed together don't restart together.
     #[serde(serialize_with = "durations::text")]
     pub backoff_min: Duration,
     /// The longest restart delay of a child that fails too often, before jitter is applied. `backoff_min` to 24 h. Default: 1 min.

@@ -5,22 +5,26 @@ use serde::Serialize;
 /// Size limits for a node's tables and queues. The node counts everything that it refuses because of a limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Limits {
-    /// The maximum number of scopes that one node may join. Default: 64.
+    /// The maximum number of scopes that one node may join. 1 to 1,024. Default: 64.
     pub scopes_max: usize,
-    /// The maximum number of live members that a node tracks, excluding itself. Default: 16,384.
+    /// The maximum number of live members that a node tracks, excluding itself. 1 to 1,048,576. Default: 16,384.
     ///
     /// At the limit, the node admits no further members, and logs that. Capacity that live members do not need is used to remember members
     /// that are down, each for one day.
     pub members_max: usize,
-    /// The maximum number of children per scope. Default: 4 million.
+    /// The maximum number of children per scope. Use the same value on every node. 1 to 268,435,456. Default: 4 million.
     pub children_max: usize,
-    /// The maximum number of open TCP connections per node. Default: 1,024.
+    /// The maximum number of open TCP connections per node. 1 to 65,536. Default: 1,024.
     ///
     /// Some of the connections are kept open for failure detection. A node typically has about six such connections. They may use a quarter
     /// of the limit, and never more than 64. Clients are counted separately: the node also accepts half this number of clients.
+    ///
+    /// Each connection counts against the process's limit of open files. So do about 15 files for the port, timers and threads, up to 512
+    /// connections that have not authenticated yet, and 8 connections to PostgreSQL.
     #[doc(alias = "connections_max")]
     pub streams_max: usize,
-    /// The maximum number of bytes queued on one connection. Default: 256 MiB, which is enough for the records of a million children.
+    /// The maximum number of bytes queued on one connection. 1 byte to 16 GiB. Default: 256 MiB, which is enough for the records of a
+    /// million children.
     ///
     /// If the queue exceeds this limit, the node closes the connection. Anti-entropy later delivers the records that were not sent.
     pub stream_backlog_bytes_max: usize,
@@ -31,9 +35,9 @@ pub struct Limits {
     ///
     /// Default: 4 MiB, or a few thousand packets. That many accumulate when a node stalls for a second in a cluster of a thousand nodes.
     pub datagram_buffer_bytes: usize,
-    /// The maximum number of commands, such as starts, that may wait for the node to settle. Default: 1 million.
+    /// The maximum number of commands, such as starts, that may wait for the node to settle. 1 to 268,435,456. Default: 1 million.
     pub waiting_calls_max: usize,
-    /// The maximum number of children that this node starts concurrently. Default: 256.
+    /// The maximum number of children that this node starts concurrently. 1 to 1,048,576. Default: 256.
     ///
     /// The limit counts children whose `init` is running, and children that another node is stopping so that they can move here. Further
     /// children are queued, and the scopes take turns. The default does not delay children with a fast `init`, and keeps children with a

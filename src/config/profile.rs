@@ -5,6 +5,17 @@ use std::time::Duration;
 use serde::Serialize;
 
 /// The timings of failure detection. Choose a profile by the network distance between the nodes.
+///
+/// | | `local` | `lan` | `wan` |
+/// |---|---:|---:|---:|
+/// | interval between probes of a random member | 300 ms | 1 s | 5 s |
+/// | delay before indirect probes | 150 ms | 500 ms | 3 s |
+/// | heartbeat interval, to one of three watchers in turn | 150 ms | 500 ms | 2.5 s |
+/// | probe interval after a missed heartbeat | 30 ms | 100 ms | 600 ms |
+/// | minimum suspicion time, with three confirmations | 1.25 s | 1.3 s | 8 s |
+/// | maximum suspicion time, up to 10 members | 1.5 s | 4 s | 25 s |
+/// | lifetime of a start permission | 1.2 s | 1.25 s | 7 s |
+/// | gossip interval | 100 ms | 200 ms | 500 ms |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {

@@ -31,12 +31,16 @@ pub enum Security {
     /// The first key encrypts every packet, and any key decrypts. Keys are loaded from `keys`, `file` and `env`, in that order, up to 16 in
     /// total. Every node must have the same keys, except during a rotation.
     ///
+    /// Every datagram and frame is encrypted and authenticated with XChaCha20-Poly1305, which adds 36 bytes per packet.
+    ///
     /// Generate a key with [`Key::generate`](crate::Key) or `head -c 32 /dev/urandom | base64`.
     Keyring {
         /// Keys that are given directly. Default: none.
         keys: Vec<Key>,
         /// A file with one key per line, read when the node starts. Empty lines and comments that begin with `#` are ignored. Default:
         /// none.
+        ///
+        /// The file may be UTF-8, or UTF-16 with a byte order mark, and may have up to 1 MiB. A world-readable file causes a warning.
         file: Option<PathBuf>,
         /// The name of an environment variable that contains keys, separated by commas or whitespace. It is read when the node starts.
         /// Default: none.

@@ -1,8 +1,9 @@
-//! Checks `docs/configuration.md` against the code.
+//! Checks `docs/configuration.md` and the rustdoc of `Config` against the code.
 
 use haulout::{Config, Security};
 
 const MANUAL: &str = include_str!("../../../docs/configuration.md");
+const SOURCE: &str = include_str!("../../../src/config.rs");
 
 /// Goal: the example configuration in the manual is valid. Method: parse the TOML block that names a cluster.
 #[test]
@@ -26,29 +27,27 @@ fn fields(value: &serde_json::Value, path: &[&str], found: &mut Vec<(Vec<String>
     }
 }
 
-/// Goal: the manual lists every field with its variable and default. Method: each field of a serialized configuration, in either security
+/// Goal: the rustdoc lists every field with its variable and default. Method: each field of a serialized configuration, in either security
 /// mode, must have a matching row, and no row may be left over.
 #[test]
-fn the_manual_has_every_field_with_its_variable_and_default() {
+fn the_rustdoc_has_every_field_with_its_variable_and_default() {
     let keyring = Security::Keyring { keys: Vec::new(), file: None, env: None };
     let mut found = Vec::new();
     for security in [Security::default(), keyring] {
         fields(&serde_json::to_value(Config { security, ..Config::default() }).unwrap(), &[], &mut found);
     }
-    let table =
-        MANUAL.split("| field | variable | default | meaning |").nth(1).and_then(|rest| rest.split("\n\n").next());
-    let rows: Vec<Vec<&str>> = table.unwrap().lines().map(|line| line.split('|').map(str::trim).collect()).collect();
+    let (_, table) = SOURCE.split_once("/// | field | variable | default |\n").unwrap();
+    let lines = table.lines().take_while(|line| line.starts_with("/// |"));
+    let rows: Vec<Vec<&str>> = lines.map(|line| line.split('|').map(str::trim).collect()).collect();
     for (path, default) in &found {
         let field = format!("`{}`", path[path.len() - 1]);
         let variable = format!("`HAULOUT_{}`", path.join("_").to_uppercase());
         let row = rows.iter().find(|row| row.len() > 4 && row[1..3] == [field.as_str(), variable.as_str()]);
-        let row =
-            row.unwrap_or_else(|| panic!("docs/configuration.md has no row | {field} | {variable} | `{default}` |"));
+        let row = row.unwrap_or_else(|| panic!("src/config.rs has no row | {field} | {variable} | `{default}` |"));
         // Numbers are formatted for readability, and derived defaults are described in words.
         let written = row[3].split('`').nth(1).unwrap_or_default().replace('_', "");
         let expected = default.to_string();
         assert!(default.is_null() || written == expected, "{field}: `{default}`, not {}", row[3]);
-        assert!(row[4].len() > 10, "{field} has no description");
     }
     assert_eq!(rows.iter().filter(|row| row.len() > 4 && row[2].contains("HAULOUT_")).count(), found.len());
 }
