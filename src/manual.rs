@@ -27,7 +27,6 @@ pages! {
     actors "actors" tested,
     arguments "arguments",
     calls "calls" tested,
-    chat_tutorial "chat-tutorial" tested,
     choosing "choosing" tested,
     clients "clients" tested,
     comparison "comparison" tested,
@@ -56,7 +55,6 @@ pages! {
     several_databases "several-databases" tested,
     singletons "singletons" tested,
     sql "sql" tested,
-    status "status" tested,
     store "store" tested,
     store_databases "store-databases" tested,
     streams "streams" tested,
@@ -68,7 +66,6 @@ pages! {
     troubleshooting "troubleshooting" tested,
     tutorial "tutorial" tested,
     upgrading "upgrading" tested,
-    webhooks "webhooks" tested,
 }
 
 #[cfg(all(doctest, feature = "runtime"))]

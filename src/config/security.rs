@@ -19,6 +19,27 @@ const SECRET_BYTES_MIN: usize = 16;
 /// Nodes with a keyring and nodes in plaintext mode refuse each other's packets, and count them.
 ///
 /// In a file, `mode` may be omitted if `keys`, `file` or `env` is set.
+///
+/// # Deriving the key from an existing secret
+/// If your replicas already share a secret, you can derive the key from that secret instead of distributing a new key. The secret must be
+/// random, and not a password. This function uses the crates `hkdf` and `sha2`:
+///
+/// ```rust,ignore
+/// fn security(secret: &str) -> Security {
+///     assert!(secret.len() >= 32, "the secret is too short");
+///     let (key, _) = hkdf::Hkdf::<sha2::Sha256>::extract(Some(b"haulout key"), secret.as_bytes());
+///     Security::Keyring { keys: vec![Key::new(key.into())], file: None, env: None }
+/// }
+/// ```
+///
+/// The following shell command derives the same key, for example for the program `haulout`:
+///
+/// ```sh
+/// [ ${#APP_SECRET} -ge 32 ] && export HAULOUT_SECURITY_KEYS="$(printf %s "$APP_SECRET" |
+///   openssl dgst -sha256 -hmac 'haulout key' -binary | base64)"
+/// ```
+///
+/// Anyone who has the secret controls the cluster. Changing the secret changes the key, so it requires a key rotation.
 #[derive(Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "mode", rename_all = "snake_case")]
 #[non_exhaustive]

@@ -63,7 +63,7 @@ impl MessageId {
         self.deferred_second().is_some_and(|own| own > second) && self.position() & Self::ONLY_SCHEDULED != 0
     }
 
-    /// Whether a child has sent this message to itself, so that it goes when that is erased (O11). Before 0.1.6 none was marked.
+    /// Whether a child has sent this message to itself, so that it goes when that is erased (O11). An id from before 0.1.6 has no mark.
     pub(crate) fn is_own(self) -> bool {
         // A message from outside has the bit above, and a hash in the others.
         self.position() >> 30 == Self::OWN >> 30

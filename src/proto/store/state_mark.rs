@@ -1,7 +1,7 @@
 //! The mark of a state that haulout 0.2 or later has saved for an actor.
 //!
-//! Up to 0.1.9, a field that a service had removed stayed in the states of its idle actors, and was dropped with their next save. Later
-//! releases protect unknown fields, and must not take such a leftover for the field of a newer version. The mark tells the two apart.
+//! A state without the mark may still hold a field that the service has removed since. A save protects unknown fields, and must not take
+//! such a leftover for the field of a newer version. The mark tells the two apart.
 //!
 //! The mark is a longer header than the outermost map or list needs. That is valid MessagePack, so every release reads a marked state.
 
@@ -38,7 +38,7 @@ impl<'a> Outermost<'a> {
     fn marked_header(&self) -> Option<Vec<u8>> {
         let long = |marker: u8, count: usize| Some([&[marker][..], &u32::try_from(count).ok()?.to_be_bytes()].concat());
         match self.token {
-            // 0.1.9 wrote `MAP_32` for small maps too, when it saved a random default.
+            // A state that 0.1.9 has saved with a random default has `MAP_32` even if its map is small.
             Token::Map(count @ 1..16) => Some(vec![MAP_16, 0, count as u8]),
             Token::Map(count @ 16..) => long(MAP_32, count),
             Token::Array(count @ 1..) => long(ARRAY_32, count),

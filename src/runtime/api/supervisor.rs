@@ -278,6 +278,17 @@ impl Supervisor {
     /// haulout marks the child as on demand with the label `haulout:options` in its node selector. That label counts towards the selector's
     /// limit of 8 labels.
     ///
+    /// # Children that can't run
+    /// - A child that keeps failing, or whose saved state no node can read, is removed after five backoffs, which take about 15 s.
+    /// - A child whose kind no node registers is listed as unplaced, and is removed after 10 minutes. Its saved state and its durable
+    ///   messages stay in the store.
+    /// - If no node can decode a child's arguments, the next call with other arguments replaces the child.
+    ///
+    /// # One id for two kinds
+    /// Give each kind its own ids, and don't rely on the refusal. If no node registers both kinds, haulout assumes that the kind was
+    /// renamed. Two kinds that `kind_fn` registers with the same function count as one kind. Any kind can load a state that is stored
+    /// without its kind. `start_child`, updates and calls through [`child`](Self::child) are not checked.
+    ///
     /// # Errors
     /// This method does not fail, but calls through the handle can. A call that fails with one of these errors leaves no child behind:
     ///

@@ -422,6 +422,8 @@ impl Received {
 
     /// Returns the request as raw bytes, or `None` if it was already read, is durable or has a [key](crate::CallChild::key). A typed request
     /// is MessagePack with field names.
+    ///
+    /// Plain MessagePack can't represent every typed value. For example, `Some(None)` becomes `None`.
     pub fn into_raw(mut self) -> Option<(Bytes, ReplyTo<()>)> {
         let taken = self.taken.take_if(|taken| !wrappers::is_wrapped(&taken.request))?;
         let reply = self.answer(&taken);

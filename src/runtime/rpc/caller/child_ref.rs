@@ -270,6 +270,27 @@ impl<R> CallChild<R> {
     /// haulout sends the call again by itself whenever that can help, until its time is up. It costs a read before the handler, which
     /// queued calls share, and a commit even if that changes nothing.
     ///
+    /// # Repeats and conflicts
+    /// | difference from the first request | result |
+    /// |---|---|
+    /// | The type has gained or lost a field, or one of the senders has left a field out. | a repeat |
+    /// | A map, a `HashSet` or a `BTreeSet` has another order. | a repeat |
+    /// | A tuple, a list or a byte string has another order. | a conflict |
+    /// | A field that is in both requests has another value. | a conflict |
+    /// | An enum has another variant, or the request has another `NAME`. | a conflict |
+    /// | `skip_serializing_if` has left out a default that is not empty, and the other request has an empty value there. | a conflict |
+    ///
+    /// A field that `skip_serializing_if` leaves out is compared as if it were `None`, so it conflicts with `Some(1)`, for example. If a
+    /// node can't decode the repeated request, the node refuses the call, and the error tells you to try again later with the same key.
+    ///
+    /// haulout stores the name and a hash of each field with the key, and not the values. The comparison therefore has these limits:
+    ///
+    /// - If a field is removed inside an `untagged` enum, as by a rollback, the request looks like another variant, and is a conflict.
+    /// - If a `#[serde(flatten)] Option` is `Some` in the first request and `None` in the second, the second request counts as a repeat.
+    /// - If either request has a number as `f32`, that field is compared only with the precision of an `f32`.
+    /// - The hashes of the fields are not stored if they do not fit into 64 KiB together with the reply. A request whose type has changed
+    ///   is then a conflict, and a difference in order may go unnoticed.
+    ///
     /// # Errors
     /// [`Undelivered::Refused`] if the key was [used for another request](CallError::is_key_conflict), if the reply exceeds 64 KiB, or if
     /// the child is not an actor. Once an attempt has been [in doubt](CallError::InDoubt), only a reply
