@@ -12,7 +12,7 @@
 
 | to | use |
 |---|---|
-| build a first service | the tutorial for [plain children](manual::consumers_tutorial), or that for [actors](manual::tutorial) |
+| build a first service | [the short path](manual::production), the tutorial for [plain children](manual::consumers_tutorial), or that for [actors](manual::tutorial) |
 | start and stop a node | [`Config`], [`Node`], [`NodeBuilder`], [`ScopeBuilder::serve`], [`shutdown_signal`] |
 | join a scope, and start and terminate children | [`ScopeBuilder`], [`Supervisor`], [`ChildSpec`] |
 | run a job on one replica, or one for each row of a table | [`ScopeBuilder::singleton`], [`ScopeBuilder::child_per_row`], and [their guide](manual::singletons) |
@@ -114,7 +114,7 @@ The other types and their errors are grouped by subject: [`nodes`], [`children`]
 //!
 //! # Further reading
 //!
-//! - [`manual`]: tutorials, guides, a [checklist for production](manual::production), and a [glossary](manual::glossary).
+//! - [`manual`]: tutorials, guides, a [short path to production](manual::production), and a [glossary](manual::glossary).
 //! - [`manual::testing`]: how to run your children through crashes and deploys in virtual time.
 //! - [`operations`]: metrics and log messages, and how to respond to them.
 //! - [`admin`]: the answers of the [program `haulout`](manual::operating), for your own programs.

@@ -1,5 +1,4 @@
-//! The manual. Begin with [`consumers_tutorial`] for plain children, or with [`tutorial`] and [`actors`]. Both paths lead to
-//! [`production`].
+//! The manual. Begin with [`production`], which takes a small service from its first line to a deployment.
 //!
 //! These modules exist only in the documentation. They show the pages in `docs/` of the repository, which also has the examples and
 //! manifests that they name.
