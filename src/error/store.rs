@@ -33,6 +33,9 @@ pub enum StoreError {
     NoDatabase(Arc<str>),
     /// The user may not create or use haulout's tables and functions. If connecting fails for that reason, the text has the SQL to run, and
     /// the database is unchanged.
+    ///
+    /// If you revoke a right while a node runs, the requests that need the right fail until you grant it again. After a restart of the
+    /// server or a failover, the node checks all rights again. If the right is still missing then, all requests of that node fail.
     #[error("permission denied ({0}): grant it, or let an administrator run the SQL of Store::schema_sql")]
     Permission(Arc<str>),
     /// The database has no space left.
@@ -83,6 +86,7 @@ pub enum StoreError {
     )]
     NoStandby,
     /// A table of the store lacks this index. A restore creates the indexes last, so rows may be missing too. Nothing was read or changed.
+    /// If the index was dropped, create it again. `haulout store schema` prints its definition.
     #[error(
         "the store is incomplete, because the index {0} is missing: wait for the restore to end, or create it as Store::schema_sql does"
     )]

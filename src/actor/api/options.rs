@@ -16,6 +16,9 @@ use crate::{BoxError, ChildSpec, Shutdown, SpecError};
 
 /// The settings of a kind of actor on one node, for [`ScopeBuilder::actor_with`](crate::ScopeBuilder::actor_with).
 ///
+/// An actor gets the options of a plain child, such as `shutdown` and those for placement, when it starts. It keeps them until it is
+/// stopped as idle. Configure the same options on all nodes.
+///
 /// # Example
 /// ```no_run
 /// # use haulout::actor::{Actor, ActorContext, Handle};
@@ -71,6 +74,11 @@ impl ActorOptions {
     /// since the actor stopped, it stays for a sixteenth of this time, but at least 30 s, at most 4 minutes, and never longer than the
     /// timeout. It stays for 5 s if the scope has more than half of `limits.children_max` children, and for 10 minutes if no member has
     /// registered its kind.
+    ///
+    /// # Memory
+    /// Allow about 3 kB for each idle actor, plus twice the size of its state. That is the total for a cluster of three nodes, and each
+    /// further node adds 250 bytes. An actor needs more memory while it has tasks, subscribers or commits. A dormant actor takes only
+    /// 250 bytes on each node. After a stop of all nodes, it takes 750 bytes on the first node that starts.
     pub fn idle_timeout(self, idle_timeout: Duration) -> Self {
         ActorOptions { idle_timeout, ..self }
     }

@@ -42,6 +42,8 @@ impl StoreBuilder {
     /// runtime in which the store was opened, so it may use that runtime's timers, sockets and tasks. Open connections keep working
     /// meanwhile. Cache a token that is slow to get, because a lease may depend on the login.
     ///
+    /// The user name can't change while the store is open.
+    ///
     /// If `fetch` fails, panics or takes longer than `connect_timeout`, the login fails with [`StoreError::Password`], and the next
     /// login calls it again. The text of its error is logged, so it must not contain a secret.
     ///

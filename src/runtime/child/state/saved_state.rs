@@ -115,6 +115,8 @@ impl ChildContext {
     /// Time spent waiting behind other requests or on a slow transfer does not count towards that limit. If only this node can't reach the
     /// store, the run's first load fails sooner, and the child moves to another node.
     ///
+    /// If the child also hands over state when it moves (`hand_over`), trust the loaded state rather than the handed-over state.
+    ///
     /// # Errors
     /// Returns a [`LoadError`], and leaves the saved state unchanged. In particular, a state that can't be deserialized is kept, and this
     /// run can't overwrite it. The type may change between versions of the service in the same ways as

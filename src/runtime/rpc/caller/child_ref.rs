@@ -291,6 +291,8 @@ impl<R> CallChild<R> {
     /// - The hashes of the fields are not stored if they do not fit into 64 KiB together with the reply. A request whose type has changed
     ///   is then a conflict, and a difference in order may go unnoticed.
     ///
+    /// haulout marks its own retries in the call's metadata. If you attach metadata, leave 40 of its 1,024 bytes free for that mark.
+    ///
     /// # Errors
     /// [`Undelivered::Refused`] if the key was [used for another request](CallError::is_key_conflict), if the reply exceeds 64 KiB, or if
     /// the child is not an actor. Once an attempt has been [in doubt](CallError::InDoubt), only a reply
