@@ -105,6 +105,11 @@ pub use tasks::{Finish, Retry, Task, TaskContext, TaskError, TaskOptions};
 /// A state that haulout 0.1.9 or earlier has saved last may still have nested fields that your service removed long ago. Such a field
 /// blocks nothing. A change of the value around it drops the field, with a warning. All such fields are also dropped when the state gains a
 /// field name or a map key that it did not have.
+///
+/// # Replacing a plain child
+/// You can replace a plain child by an actor in a rolling update, under two conditions. The child's ids must have the form `KIND/key`, and
+/// its saved state must deserialize as the actor's struct. Durable messages and alarms then start the actor, including the messages and
+/// alarms that were stored for the plain child.
 pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The name under which nodes register this type, and the first part of each id. It must not change, or the saved states and messages
     /// stay behind under their old ids.

@@ -477,6 +477,9 @@ impl ScopeBuilder {
     /// - A child that another child calls may start beyond the limit. Each step in a chain of calls may add an eighth of the limit, rounded
     ///   up, for at most seven steps.
     ///
+    /// If a child makes such a call from a tokio task that it has spawned, get the handle from `ctx.on_demand`. haulout then knows that the
+    /// caller is a child.
+    ///
     /// # Errors
     /// [`join`](Self::join) returns [`JoinScopeError::UnknownKind`] if the kind is not registered.
     ///

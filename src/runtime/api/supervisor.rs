@@ -134,6 +134,10 @@ impl Supervisor {
     /// that point. If this node does not know the id, it asks the other members first. In a scope with a store, the future also waits until
     /// the termination is committed.
     ///
+    /// If the child runs on this node, you can wait for the end of its run by polling [`which_children`](Self::which_children) with
+    /// `Which::Local` until the child is no longer listed. Only the run's own node lists a terminated child, so on any other node such a
+    /// loop ends without waiting.
+    ///
     /// The manual shows how to [wait until the run has ended](crate::manual::supervision#waiting-until-the-run-has-ended).
     ///
     /// To terminate many children, await the futures concurrently, so that their messages are batched.
@@ -271,6 +275,10 @@ impl Supervisor {
     /// If several nodes make the first call at the same time, only one run starts. From then on, the child is supervised like any other
     /// child. It ends when it [is idle](crate::Inbox::idle_timeout), [has to make room](crate::ScopeBuilder::on_demand_max) for another
     /// child, keeps failing, completes or is terminated. If a call arrives while the child is ending, haulout starts the child again.
+    ///
+    /// Don't build the same thing from `start_child` and `call`. The child can end between the two steps, and `start_child` fails as soon
+    /// as the arguments differ. If you add `or_update` to avoid that failure, two versions of a service keep replacing each other's
+    /// children.
     ///
     /// The first call costs a start, for which every member is asked, and a read from the store if the scope has one. Later calls cost the
     /// same as calls through [`child`](Self::child).

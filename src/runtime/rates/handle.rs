@@ -39,6 +39,18 @@ use crate::runtime::child::init::{self, InitWait};
 /// Only the version that appeared in the cluster last counts as the newest. So if your web servers and your workers have separate versions,
 /// deploy them one after the other.
 ///
+/// # Metrics
+/// Each metric has the label `rate`, and describes one node.
+///
+/// | metric | meaning |
+/// |---|---|
+/// | `haulout_rate_waiting` | The number of waiters. |
+/// | `haulout_rate_wait_max_seconds` | How long the oldest waiter has waited. |
+/// | `haulout_rate_permits_total` | The number of permits that were taken. |
+/// | `haulout_rate_wait_seconds_total` | The sum of the waits for those permits. |
+/// | `haulout_rate_hold_seconds` | The remaining time of a hold. |
+/// | `haulout_rate_blocked_seconds` | How long that hold has blocked waiters. |
+///
 /// # Example
 /// ```
 /// # use haulout::{BoxError, ChildContext};
