@@ -389,6 +389,7 @@ impl ScopeStatus {
 
     fn member_problems(&self) -> Vec<Problem> {
         let shortage = |report: &NodeReport| report.observations.as_ref()?.shortage.clone();
+        // If the node that collects the reports has no file descriptors left, the missing answers are not the fault of the other members.
         let cannot_ask = self.reports().any(|(member, report)| member.name == self.node && shortage(report).is_some());
         let own = self.members.iter().filter_map(|member| match (&member.report, &member.info.name) {
             (Report::Answered(report), name) if shortage(report).is_some() => shortage(report).map(|error| {

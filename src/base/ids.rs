@@ -1,4 +1,8 @@
 //! Identifiers on the wire: instances, identities, scopes, dots and epochs.
+//!
+//! An *instance* is one execution of a node's process. Its *identity* is what failure detection knows it by: its address, the instance, and
+//! a counter that the node raises to refute a report of its death. A *dot* identifies one write to a replicated map, and so one version of
+//! a child. An *epoch* identifies one run of such a version.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -9,6 +13,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use twox_hash::XxHash3_64;
 
 /// One instance of a node: a random number chosen at every process start.
+///
+/// If a restarted node kept its id, its first write would reuse an old dot. The other nodes would take that write for removed, and a start
+/// would be lost.
 ///
 /// The order of instances says nothing about their age. A fast restart on the same address is a new instance. The number is never 0, so
 /// `Option<InstanceId>` takes no extra memory.

@@ -83,7 +83,8 @@ impl<A: Actor> ActorContext<A> {
 
     /// Delivers a request to this actor at `due`, or at once if that has passed, and starts the actor for it. It replaces an alarm with
     /// the same name, of 1 to 255 bytes. An actor can have any number of alarms. The handler fails if the name begins with `haulout:task:`,
-    /// `haulout:task-input:` or `haulout:task-progress:`, under which tasks are stored.
+    /// `haulout:task-input:` or `haulout:task-progress:`, under which tasks are stored. A time outside the years 1970 to 9999 is clamped to
+    /// that range.
     #[doc(alias = "reminder", alias = "timer", alias = "schedule", alias = "cron")]
     pub fn alarm<R: Request, I>(&self, name: &str, due: SystemTime, request: R)
     where

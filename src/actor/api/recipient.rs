@@ -33,7 +33,8 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
         self.ctx.run.send(Message::to(self.to.child(), request));
     }
 
-    /// Like [`send`](Self::send), but the message is not delivered before `due`. It can't be cancelled.
+    /// Like [`send`](Self::send), but the message is not delivered before `due`. It can't be cancelled. A time outside the years 1970 to
+    /// 9999 is clamped to that range.
     pub fn send_at<R: Request, I>(&self, due: SystemTime, request: R)
     where
         B::Requests: Lists<B, R, I>,

@@ -12,6 +12,9 @@
 //!   after an hour, and stays for 10 more minutes like any expired key (O3). haulout's own retry has the age of its call in its metadata,
 //!   which takes up to 40 bytes. If its key is unknown and it began before the mark, the retry is refused, and the caller keeps its doubt
 //!   (O7). Otherwise the retry of a sign-up would bring the erased customer back.
+//!
+//! There is one exception. If the actor was erased from outside its handlers, and had not recorded the key of any call, the first attempt
+//! can't have taken effect. The retry is then handled.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};

@@ -7,7 +7,9 @@
 //! A read copies them before it is sent, because a layer may be confirmed and dropped while the read is under way. The store's answer may
 //! then include that layer or not, and applying it again gives the same rows.
 //!
-//! - **W2** A read copies the uncommitted writes of its own and all earlier handlers when it is sent, and merges them with the answer.
+//! - **W2** A read copies the uncommitted writes of its own and all earlier handlers when it is sent, and merges them with the answer. If
+//!   it looked at the writes only when the answer arrives, a batch could be confirmed after the database's snapshot, and the rows of that
+//!   batch would vanish.
 //! - **W3** A read of a range asks for more rows while uncommitted deletes hide rows. Otherwise a short page would be taken for the last.
 
 use std::collections::VecDeque;

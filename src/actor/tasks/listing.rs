@@ -3,6 +3,8 @@
 //! Reads that are wanted at the same time share a statement, as when many actors start after a crash. A read that fails is repeated until
 //! it works, so trouble of the store costs no task an attempt.
 //!
+//! A run lists its rows after its load, when no other run can change them any more. Its handlers do not wait for the listing.
+//!
 //! A shared statement reads up to 32 rows for each of 128 actors. An actor with more rows reads them in pages of 8,000, and skips the
 //! inputs. Each page waits for its own permit, so a backlog delays another actor by one page.
 

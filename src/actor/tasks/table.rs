@@ -16,7 +16,8 @@
 //! - **K1** A task begins after the commit that has created it, so that no card is charged for an order that does not exist. Its result
 //!   goes to an ordinary handler, whose commit removes the task, so that the result is applied once.
 //! - **K9** Only the table commits rows, in the actor's queue of commits and also while a handler awaits. It ignores the checkpoints,
-//!   results and progress of a task that it no longer holds.
+//!   results and progress of a task that it no longer holds. Otherwise a late checkpoint could overwrite that of its successor, open a
+//!   second commit (A5), or store a half-finished state.
 
 mod distant;
 mod holds;

@@ -22,7 +22,8 @@
 //!
 //! An attempt holds its slot of `running_max` while it is committed as open. Attempts are not opened ahead of their turn, as K13 does for
 //! rates, because the end of a running attempt can't be foreseen. Opened attempts could wait for minutes behind a slow one, hold up a move
-//! meanwhile, and be counted after a crash although they never began.
+//! meanwhile, and be counted after a crash although they never began. The price is that tasks which are shorter than a commit cost about
+//! twice as much under a small limit. Opening attempts ahead would save a third of that cost.
 
 use std::future::{pending, poll_fn};
 use std::pin::pin;

@@ -2,6 +2,8 @@
 //!
 //! A watch connection carries nothing after its handshake and costs nothing while both ends are alive. When it closes, the other end
 //! starts a [crash check](super::crashes).
+//!
+//! The watched node opens these connections, because it chooses its watchers: the first members in a rendezvous order of their own.
 
 use std::time::Duration;
 

@@ -2,6 +2,10 @@
 //!
 //! The others may have declared it down and taken its children over. Until it learns that, its children keep running: a snapshot that
 //! stops every machine for a moment must cost nothing.
+//!
+//! The node's observations of other members are stale after a pause too. Each kind of observation has its own rule for that, because each
+//! is measured differently. `Rule::DeafAccusesNobody` often masks the absence of one of those rules, but not after a third member has
+//! responded, and not in a cluster of two.
 
 use std::time::Duration;
 

@@ -4,6 +4,8 @@
 //! that snapshot last, when it has received everything that differs. In between, the two take turns descending their hash tries, of seen
 //! dots and of records, and the serving node lists the spans that differ, one chunk per request.
 //!
+//! A pull updates only the node that pulls. That direction is the one that helps when gossip overflows on many nodes at once.
+//!
 //! This file decides when to pull, and from which member. Nothing here changes a record: the spans go back to the `Scope`.
 
 use std::collections::VecDeque;

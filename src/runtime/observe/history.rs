@@ -2,6 +2,10 @@
 //!
 //! There are two views. The *timeline* is what the log shows: a few entries of each burst, and a summary of the rest. The *stories* have
 //! every entry about a child, for `describe`. Both are bounded, and keep routine entries apart so that those can't displace the others.
+//!
+//! *Routine* entries are first starts, completions and idle stops. A node that leaves passes only its other entries on to a member. If the
+//! leave times out, the entries of its last second may be lost. A crash loses all entries of its node, so the counts in folded lines about
+//! earlier moves can shrink.
 
 mod bursts;
 mod notes;

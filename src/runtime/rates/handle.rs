@@ -25,7 +25,7 @@ use crate::runtime::child::init::{self, InitWait};
 ///   cluster has the same delay, because an earlier cluster may just have used a permit.
 /// - While the tokio runtime of a node is blocked, permits on the other nodes may pause for about 4 s.
 /// - If all nodes start while the scope's store is down, nodes with seeds give permits after a few seconds, and nodes without seeds wait
-///   for the store.
+///   for the store. If none of a node's seeds answers, that node uses the whole rate, and knows of no hold.
 ///
 /// # Rolling updates
 /// [`ready_for_rollout`](crate::Supervisor::ready_for_rollout) waits while moved children wait in `init` for their first permit. The

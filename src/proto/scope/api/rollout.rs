@@ -20,6 +20,10 @@
 //! If the first new node runs on a host that is faulty itself, its children fail just as they would in a broken release. The check can't
 //! tell the two apart until the next new node has run a child.
 //!
+//! The last old node of a halted update may be replaced, and its version then counts as the newest. Nodes that have failed the check keep
+//! failing it. Any further node of the broken version fails it for 20 minutes, which is how long `evidence::downs` remembers the old node.
+//! A node of the broken version that starts while no old node runs the children is not checked.
+//!
 //! This only reads the table, and decides nothing in the protocol. So it may use the wall-clock times of claims: a wrong clock makes a
 //! node wait a little less or longer.
 

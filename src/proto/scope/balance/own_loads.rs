@@ -8,6 +8,9 @@
 //! after a crash of its node. For `YOUNG_FOR` after a crash, new runs can't make a node count as too busy, and a node that has just started
 //! accepts no children.
 //!
+//! If the balancer moves a child for the backlog of its first run, the child has to catch up again. That can double the peak load of the
+//! new node in the meantime.
+//!
 //! Two faults still make a node look idle. If children report the work that they finish, a slow node keeps what it has received, and may
 //! receive a fifth of its share again each time that the old loads expire. And if children hang only after their moves have shown, the node
 //! can attract nearly all children.
@@ -32,7 +35,8 @@ const OTHERS_KEPT_FOR: Duration = Duration::from_secs(900);
 /// The part of its old load that a child has to report once.
 const SHOWN_AT: f64 = 0.75;
 /// A move has failed if the child stays below this part of its old load, as one that hangs does. A higher load may be that of a cache that
-/// fills slowly, which a move back would empty again.
+/// fills slowly, which a move back would empty again. A cache that fills by less than this part before the move is judged is taken for a
+/// hang.
 const FAILED_BELOW: f64 = 0.01;
 /// The most old loads that are kept. Other children count with what they report.
 const ARRIVALS_MAX: usize = 4 * NAMED_MAX;

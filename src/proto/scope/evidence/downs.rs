@@ -11,7 +11,8 @@ use crate::proto::{InstanceId, Time};
 
 /// How many downs are remembered, the latest ones.
 const DOWNS_MAX: usize = 256;
-/// How long they are remembered. That covers enough downs of one name for the longest time as a reserve.
+/// How long they are remembered. That covers enough downs of one name for the longest time as a reserve. It is also how long `api::rollout`
+/// recognises a version that has returned, and so keeps an update halted.
 const REMEMBERED_FOR: Duration = Duration::from_secs(20 * 60);
 /// Downs that are this close may have one cause. The members on the other side of a partition are declared down one by one.
 const TOGETHER_WITHIN: Duration = Duration::from_secs(10);

@@ -4,6 +4,9 @@
 //!
 //! A kind's on-demand children may be dormant if every member with that kind publishes that the kind is an actor, unless the children stay
 //! on their node or wait for it. The start of a dormant actor needs permission like any other start.
+//!
+//! So while any member registers the kind as a plain child, as in the deploy that turns it into an actor, none of its children is dormant.
+//! Like plain children, they are started again whether or not anything needs them.
 
 use super::Owners;
 use crate::proto::crdt::{ChildKey, Desired, Record};

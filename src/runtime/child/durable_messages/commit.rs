@@ -156,14 +156,15 @@ impl Commit {
         self.push_with(|| Message::to(to, request))
     }
 
-    /// Like [`send`](Self::send), but the message is not delivered before `due`. It can't be cancelled.
+    /// Like [`send`](Self::send), but the message is not delivered before `due`. It can't be cancelled. A time outside the years 1970 to
+    /// 9999 is clamped to that range.
     #[doc(alias = "schedule", alias = "delay")]
     pub fn send_at<R: Request>(self, to: &ChildRef, due: SystemTime, request: R) -> Self {
         self.push_with(|| Ok(Message::to(to, request)?.at(due)))
     }
 
     /// Sends this child a message at `due`, or at once if that has passed. It replaces an alarm with the same name, of 1 to 255 bytes. If
-    /// the child is on demand, the alarm starts it.
+    /// the child is on demand, the alarm starts it. A time outside the years 1970 to 9999 is clamped to that range.
     #[doc(alias = "reminder", alias = "timer", alias = "cron")]
     pub fn alarm<R: Request>(self, name: &str, due: SystemTime, request: R) -> Self {
         self.push_with(|| Message::alarm(name, due, request))

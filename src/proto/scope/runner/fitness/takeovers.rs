@@ -2,6 +2,10 @@
 //!
 //! A host that can't start a kind interrupts every running child that it takes over. So a node takes only a few before one of them has
 //! started, and none while it is blamed, apart from its tests.
+//!
+//! A child that runs elsewhere stays there without any claim from this node, because a runner stops only when the owner asks. A blamed node
+//! therefore remains the owner of its share, and all nodes agree on that. If the runner leaves or dies, the owner starts or declines the
+//! child.
 
 use super::record::{Attribution, Cause};
 use super::{Course, Fitness, FitnessState};

@@ -4,6 +4,9 @@
 //! fill that member's queue faster than it can answer. Its permissions would expire on the way, the receipts for its states would wait
 //! behind the asks, and the states would be lost at the deadline of the leave.
 //!
+//! The first asks are not limited. So a member still falls behind if it needs `ask_ttl` or longer to answer one ask for each of its
+//! children.
+//!
 //! Members that stay are asked at the usual pace. A queue can't be told from a slow link, and if that link loses packets, fewer asks delay
 //! the starts and make the member seem silent.
 

@@ -3,6 +3,7 @@
 //! been down for nothing.
 //!
 //! Both run the user's code, so the result arrives later as an event. The rest is a normal start. A preparation may be dropped at any time.
+//! Decoding has no timeout. If it fails, this node declines the child, which keeps running where it is.
 
 use std::collections::VecDeque;
 

@@ -3,6 +3,12 @@
 //! A message may become due while its receiver runs nowhere, or its wake call may be lost. So the store keeps a wake time for each child
 //! that has messages, and nodes poll. A poll claims the children whose time has come by postponing that time, so that another poll finds
 //! them again if they do not fetch. The same statement reports the scope's backlog, and whether messages from outside wait to be moved.
+//!
+//! The wake row is written with each message and deleted with the last. Keeping it for a second instead, and leaving it alone meanwhile,
+//! gains nothing in the part `plain-sql` of the store's benchmark.
+//!
+//! `durable_messages` has a fill factor of 70. With 45, a counted fetch could update all rows of a page in place, which makes a dense
+//! backlog cheaper. But the table would be 1.55 times as large, also for the users whose alarms and tasks only wait there.
 
 use std::sync::Arc;
 
