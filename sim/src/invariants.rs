@@ -5,9 +5,9 @@
 //! state of a node, except for its state hash, whether it is waiting for something, its counters and the sizes of its tables.
 //!
 //! `table.rs` lists every invariant with its statement and its check. Most promises have known limits during faults, so a check has
-//! *excuses*: situations in which wrong behaviour is allowed. Each must be a case in `docs/internals/limits.md`. A check calls
-//! `cases.judges(is_excused)` for every occasion on which the promise could be broken. That counts the case, and returns whether to judge
-//! it.
+//! *excuses*: situations in which wrong behaviour is allowed. Each must be a limit in `docs/guarantees.md`, or a detail of such a limit in
+//! `sim/README.md`. A check calls `cases.judges(is_excused)` for every occasion on which the promise could be broken. That counts the case,
+//! and returns whether to judge it.
 //!
 //! A *run* is one execution of a child, an *instance* is one process of a node, and a *version* is what one start or update of a child has
 //! created. `epoch.birth` is the logical clock of that version.

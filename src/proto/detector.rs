@@ -17,7 +17,8 @@
 //! - A firewall briefly refuses connections while it reloads. So a watch connection that closes triggers a crash check, and a connection
 //!   that is refused later does not.
 //! - A node that receives nothing eventually declares the others down, and announces that immediately. If it delayed the announcement until
-//!   it was reachable again, healthy members would declare each other down.
+//!   it was reachable again, healthy members would declare each other down. The price is that a node which can still send makes the other
+//!   members rejoin: 14 times a minute in a single measurement with five nodes.
 
 pub(crate) mod crashes;
 pub(crate) mod death_reports;

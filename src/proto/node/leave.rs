@@ -5,6 +5,9 @@
 //!
 //! While its runs have work to finish, the node *lingers*: it stops only the children that another member asks for, and owns the on-demand
 //! ones that no other member may own. It lingers from the start of the drain or not at all, so new runs can't keep the leave from ending.
+//!
+//! In a single measurement, a node stopped about 15,000 idle actors a second if it could not park them. The advice for users in
+//! `docs/deployments.md` assumes 10,000.
 
 mod progress;
 mod reasons;

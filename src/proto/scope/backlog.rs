@@ -3,6 +3,9 @@
 //! Such a change can affect every child, and a node that works on a million at once answers no probe meanwhile. So one step places or
 //! reconciles only some thousand children. The rest is the scope's *backlog*, which a timer works off between the other inputs. A child
 //! that a message or a call is about goes ahead of it.
+//!
+//! A few steps still walk the whole table at once: finding the children of a member that has crashed, doubling an index, a leave that has
+//! several stages or that times out, and the return of a member that was just declared down.
 
 use std::time::Duration;
 

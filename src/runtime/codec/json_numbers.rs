@@ -2,6 +2,9 @@
 //!
 //! Only states are converted when they are written. Stored keys and children identify a request or a child by the form that
 //! the writer's build gave it, so requests and arguments keep that form.
+//!
+//! The conversion has one gap. If a type has a `Value`, and also a field that accepts nothing but the private form of a number, a build
+//! without the feature leaves the numbers in the `Value` in that form.
 
 #[cfg(all(test, feature = "json"))]
 mod tests;

@@ -31,7 +31,8 @@ const KEPT_MIN: Duration = Duration::from_secs(5);
 const INHERITED_DIVISOR: u32 = 16;
 const INHERITED_MIN: Duration = Duration::from_secs(30);
 const INHERITED_MAX: Duration = Duration::from_secs(240);
-/// How long no member must have had a kind before its records go. A deploy that stops all old nodes first takes less.
+/// How long no member must have had a kind before its records go. A deploy that stops all old nodes first takes less. Each node
+/// counts this time by itself, so a node that joins begins anew.
 const KIND_GONE_AFTER: Duration = Duration::from_secs(600);
 /// The records of a kind that no member has are without an owner, so any member may remove them. Each member waits this much longer than
 /// the one before it.

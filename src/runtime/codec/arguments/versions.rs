@@ -84,6 +84,10 @@ fn tree_of(child: &ChildSpec) -> Option<Tree<'_>> {
 ///
 /// A child that the scope no longer holds as it was listed, for example because it was terminated, is rebuilt after the example of a
 /// sibling of its kind. With `rebuilds_equal`, so are the children that this version wrote: the other one may not have got to them.
+///
+/// Rebuilding fails if the child and its sibling differ in a field that only the other version has, or in the shape of the changed part. It
+/// also fails if the arguments have an ordered map, or another value that needs special encoding. The list is then refused with
+/// `SameRevision`.
 pub(crate) fn as_written_before(children: &[Compared<'_>], rebuilds_equal: bool) -> Option<Vec<ChildSpec>> {
     let mut examples: OrdMap<(&Kind, bool), &Compared<'_>> = OrdMap::new();
     for child in children.iter().filter(|child| child.relation == Relation::OtherVersion) {
