@@ -119,6 +119,8 @@ impl ChildRef {
     /// unless [`within`](CallChild::within) sets another timeout. Delivery is at most once, unless the request is
     /// [idempotent](Request::IDEMPOTENT): if the child may have received the request and there is no reply, the error says so.
     ///
+    /// A call does not shorten the backoff of a child that keeps failing.
+    ///
     /// # Errors
     /// [`CallError::Undelivered`] if the request had no effect, and [`CallError::InDoubt`] if that is unknown.
     ///
