@@ -67,7 +67,7 @@ impl Drop for Process {
 }
 
 #[test]
-fn three_replicas_count_once_through_a_kill_and_a_deploy() {
+fn three_replicas_count_once_through_a_deploy_and_a_kill() {
     let folder = std::env::temp_dir().join(format!("haulout-meter-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
     let [first, second, third] = ["1"; 3].map(|version| Process::start(&folder, version));
@@ -75,12 +75,14 @@ fn three_replicas_count_once_through_a_kill_and_a_deploy() {
     let add = |process: &Process, key: &str| process.send(&format!("PUT /usage/alice/{key}"), r#"{"units": 5}"#);
     assert_eq!([add(&first, "a"), add(&second, "a"), add(&third, "b")], ["200 5", "200 5", "200 10"]);
 
-    drop(first);
-    assert_eq!(add(&second, "a"), "200 5");
+    // The deploy comes before the kill. Right after the loss of an old replica, even the first new one has to prove its version.
     let new = Process::start(&folder, "2");
     assert_eq!(new.send("GET /ready", ""), "200 ");
     second.stop();
     assert_eq!(new.send("GET /usage/alice", ""), "200 10");
+
+    drop(first);
+    assert_eq!([add(&new, "a"), add(&third, "c")], ["200 5", "200 15"]);
 
     // The job may have been on the killed process, and then goes on when its lease has expired.
     let is_charged = |_: &u32| {
