@@ -1,25 +1,28 @@
 #!/usr/bin/env bash
-# Measures everything in docs/performance.md, and prints its tables under the names of their sections. Progress goes to standard error.
-#   benches/results.sh             all sections, about 90 minutes on 2 cores
-#   benches/results.sh NAME...     these sections
-# Run it as root on a machine that does nothing else. `waiting`, `size`, `slow-members` and `networks` count events or use virtual time, so
-# other load does not change them.
+# Runs the benchmarks, and prints their tables under the names of their sections. Progress goes to standard error.
+#   benches/results.sh             the sections of docs/performance.md, about 90 minutes on 2 cores
+#   benches/results.sh NAME...     these sections, which may also be those of OTHER_SECTIONS
+# Run it as root on a machine that does nothing else. `waiting`, `size`, `slow-members`, `detection` and `networks` count events or use
+# virtual time, so other load does not change them.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # As in .ci/run, so that the builds are shared.
 export CARGO_TARGET_DIR=$PWD/target
 
-SECTIONS=(children flood calls on-demand balancing store actors idle-actors tasks tables queues waiting singletons size slow-members networks build)
+SECTIONS=(children calls on-demand store actors idle-actors tasks tables queues waiting singletons size slow-members detection networks build)
+OTHER_SECTIONS=(flood balancing first-calls store-details queue-loads)
 # All benchmarks get the same features, so that the library is built once.
 FEATURES=(--features 'postgres,testing')
+# The build of `.ci/run simulator` and `.ci/run kit`.
+OPTIMISED=(--profile simulation -p haulout -p haulout-sim --features haulout/testing)
 
 main() {
   local name
   local -a names=("$@")
   if (($# == 0)); then names=("${SECTIONS[@]}"); fi
   for name in "${names[@]}"; do
-    if [[ " ${SECTIONS[*]} " != *" $name "* ]]; then
-      echo "there is no section '$name'. There are: ${SECTIONS[*]}" >&2
+    if [[ " ${SECTIONS[*]} ${OTHER_SECTIONS[*]} " != *" $name "* ]]; then
+      echo "there is no section '$name'. There are: ${SECTIONS[*]} ${OTHER_SECTIONS[*]}" >&2
       exit 2
     fi
   done
@@ -45,9 +48,11 @@ section_calls() {
 }
 
 section_on_demand() {
-  bench calls --only first,first-cost,handle,churn
-  echo
-  # Leaves out the processor time, which includes the simulator's own.
+  bench calls --only first,first-cost,churn
+}
+
+# Leaves out the processor time, which includes the simulator's own.
+section_first_calls() {
   simulate first-calls --in-flight 2048 --calls 40000 | columns 1 2 3 4 5
 }
 
@@ -57,11 +62,15 @@ section_balancing() {
 
 # The failover of an exclusive child is in the section `singletons`.
 section_store() {
-  store --only save,saves,start,apply,first-call,counter,move,row-handover
+  store --only save,saves,start,apply,first-call,move,row-handover
+}
+
+section_store_details() {
+  store --only counter,backlog,beside,start-time,backlog-start,arrival,open-sender,scheduled
 }
 
 section_actors() {
-  store --only actor,callers,delivery,transfers,plain-sql,reads,alarm,backlog
+  store --only actor,callers,delivery,transfers,plain-sql,reads,alarm
 }
 
 section_idle_actors() {
@@ -69,15 +78,19 @@ section_idle_actors() {
 }
 
 section_tasks() {
-  store --only task,tasks,beside,recovery,start-time,task-backlog,backlog-start
+  store --only task,tasks,recovery,task-backlog
 }
 
 section_tables() {
-  store --only rows,keys,send,arrival,open-sender
+  store --only rows,keys,send
 }
 
 section_queues() {
-  benches/queues/run.sh
+  benches/queues/run.sh --only drain,send,idle --rounds 1
+}
+
+section_queue_loads() {
+  benches/queues/run.sh --only neighbours,steady
 }
 
 # Each part that measures memory gets a new process, in which no freed memory can hide the growth.
@@ -85,7 +98,6 @@ section_waiting() {
   store --only idle
   store --only pending | tail -n +3
   store --only sleeping | tail -n +3
-  store --only scheduled | tail -n +3
 }
 
 section_singletons() {
@@ -100,8 +112,20 @@ section_size() {
 
 section_slow_members() {
   heading "\`skip_slow_members\`" 'first calls over 100 ms'
-  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --quiet --release "${FEATURES[@]}" --test kit -- --ignored --nocapture \
+  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --quiet "${OPTIMISED[@]}" --test kit -- --ignored --nocapture \
     pauses_of_a_hundred_nodes | sed -nE 's/.*skip_slow_members: (.*), first calls over 100 ms: (.*)/| \1 | \2 |/p'
+}
+
+# For each profile, the failover after a process has died, and then after a node has gone silent.
+section_detection() {
+  local profile
+  for profile in local lan wan; do
+    printf '### %s\n\n' "$profile"
+    simulate sweep --sync-interval 5s --nodes 2,3,10 --loss 0 --seeds 9 --timings "$profile"
+    echo
+    simulate detection --nodes 2,3,10 --loss 0 --trouble none --node-hours 1 --timings "$profile" | grep '^|'
+    echo
+  done
 }
 
 section_networks() {
@@ -122,10 +146,9 @@ store() {
   .ci/postgres cargo bench --quiet "${FEATURES[@]}" --bench store -- "$@"
 }
 
-# Shares the build of `.ci/run simulator`. `cargo run` would choose other features of the dependencies, and build the library again.
+# `cargo run` would choose other features of the dependencies, and build the library again.
 simulate() {
-  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --quiet --profile simulation -p haulout -p haulout-sim --features haulout/testing \
-    --test rules --no-run
+  RUSTC_WRAPPER=$PWD/.ci/plain-tests cargo test --quiet "${OPTIMISED[@]}" --test rules --no-run
   "$CARGO_TARGET_DIR/simulation/haulout-sim" "$@"
 }
 
