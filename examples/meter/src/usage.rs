@@ -45,8 +45,11 @@ impl HandleRead<Total> for Usage {
 pub async fn charge_subscribers(tick: SystemTime, ctx: ChildContext) -> Result<(), BoxError> {
     let key = format!("fee-{}", tick.duration_since(UNIX_EPOCH)?.as_secs());
     let subscribers = ["carol", "dave"]; // Usually this is a query.
+    let mut result = Ok(());
     for customer in subscribers {
-        ctx.actor::<Usage>(customer).call(Add { units: 1 }).key(&key).await?;
+        if let Err(error) = ctx.actor::<Usage>(customer).call(Add { units: 1 }).key(&key).await {
+            result = Err(error.into()); // The other subscribers are still charged.
+        }
     }
-    Ok(())
+    result
 }

@@ -26,6 +26,7 @@ async fn total(meter: Meter, Path(customer): Path<String>) -> Reply {
 }
 
 async fn add(meter: Meter, Path((customer, key)): Path<(String, String)>, Json(add): Json<Add>) -> Reply {
+    let key = format!("http-{key}"); // A caller must not be able to use up a key of the job.
     reply(meter.actor::<Usage>(customer).call(add).key(key).await)
 }
 

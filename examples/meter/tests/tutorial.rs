@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 #[test]
 fn the_page_shows_every_file_whole() {
@@ -90,6 +91,13 @@ fn three_replicas_count_once_through_a_deploy_and_a_kill() {
         third.send("GET /usage/dave", "") != "200 0"
     };
     assert!((0..600).find(is_charged).is_some(), "the periodic job has not run within a minute");
+
+    // The keys of callers and of the job are apart, or one of these requests would conflict with a fee.
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+    for second in now - 70..=now {
+        let response = third.send(&format!("PUT /usage/dave/fee-{second}"), r#"{"units": 5}"#);
+        assert!(response.starts_with("200"), "{response}");
+    }
     drop((new, third));
     std::fs::remove_dir_all(folder).unwrap();
 }
