@@ -39,9 +39,10 @@ pub struct Limits {
     pub waiting_calls_max: usize,
     /// The maximum number of children that this node starts concurrently. 1 to 1,048,576. Default: 256.
     ///
-    /// The limit counts children whose `init` is running, and children that another node is stopping so that they can move here. Further
-    /// children are queued, and the scopes take turns. The default does not delay children with a fast `init`, and keeps children with a
-    /// slow `init` from overloading a shared dependency. To limit the starts per second, use `ScopeBuilder::shared_rate` instead.
+    /// The limit counts children whose `init` is running, and children that another node is stopping so that they can move here. A child
+    /// counts for at most 5 s. Further children are queued, and the scopes take turns. The default does not delay children with a fast
+    /// `init`, and keeps children with a slow `init` from overloading a shared dependency. To limit the starts per second, use
+    /// `ScopeBuilder::shared_rate` instead.
     ///
     /// Children that are retried after a backoff may use at most three quarters of the limit, or a quarter while other starts are queued.
     ///

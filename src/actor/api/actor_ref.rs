@@ -121,7 +121,8 @@ impl<A: Actor> ActorRef<A> {
     ///
     /// The scope must have [opted in](crate::ScopeBuilder::outside_messages). haulout tries until the [time](SendToActor::within) is up,
     /// which never doubles the message. Give it a [key](SendToActor::key) if you may send it again yourself. Messages that are sent one
-    /// after the other arrive in that order, unless one fails. It costs a statement, shared with the other sends of the node.
+    /// after the other [usually arrive in that order](crate::manual::guarantees#messages-and-alarms). It costs a statement, shared with the
+    /// other sends of the node.
     ///
     /// A handler uses [`ActorContext::actor`](crate::actor::ActorContext::actor) instead, which commits the message with its state.
     ///

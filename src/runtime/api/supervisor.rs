@@ -392,7 +392,8 @@ impl Supervisor {
     ///
     /// - The first new node is ready at once, so that one old node is stopped and the new node gets its children. If an old node was
     ///   stopped before the first new node started, the first new node waits like the later nodes.
-    /// - Later new nodes wait until each kind has run on the new version for 15 s. They wait for at most 2 minutes.
+    /// - Later new nodes wait until each kind has run on the new version for 15 s, or for 1 s if its children are on demand or not
+    ///   `Permanent`. They wait for at most 2 minutes.
     /// - Those nodes also wait while moved children wait in `init` for their first permit of a [shared rate](crate::manual::rates#deploys).
     ///   The limit of 2 minutes is paused for as long as the number of waiting children falls, and for up to 8 minutes if that number does
     ///   not fall.
