@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the benchmarks, and prints their tables under the names of their sections. Progress goes to standard error.
-#   benches/results.sh             the sections of docs/performance.md, about 90 minutes on 2 cores
+#   benches/results.sh             the sections of docs/performance.md, about 70 minutes on 2 cores
 #   benches/results.sh NAME...     these sections, which may also be those of OTHER_SECTIONS
 # Run it as root on a machine that does nothing else. `waiting`, `size`, `slow-members`, `detection` and `networks` count events or use
 # virtual time, so other load does not change them.
@@ -116,14 +116,14 @@ section_slow_members() {
     pauses_of_a_hundred_nodes | sed -nE 's/.*skip_slow_members: (.*), first calls over 100 ms: (.*)/| \1 | \2 |/p'
 }
 
-# For each profile, the failover after a process has died, and then after a node has gone silent.
+# For each profile, the failover after a process was killed, and then after a node has gone silent.
 section_detection() {
   local profile
   for profile in local lan wan; do
     printf '### %s\n\n' "$profile"
-    simulate sweep --sync-interval 5s --nodes 2,3,10 --loss 0 --seeds 9 --timings "$profile"
+    simulate sweep --sync-interval 5s --nodes 2,3,10 --loss 0 --seeds 9 --timings "$profile" | grep '^|' | columns 1 5
     echo
-    simulate detection --nodes 2,3,10 --loss 0 --trouble none --node-hours 1 --timings "$profile" | grep '^|'
+    simulate detection --nodes 2,3,10 --loss 0 --trouble none --node-hours 1 --timings "$profile" | grep '^|' | columns 1 6 7
     echo
   done
 }

@@ -1,11 +1,8 @@
 //! `detection`: how soon a silent node is detected, and how often a healthy one is declared down.
 //!
-//! These commands produce the table of detection times in `docs/failure-detection.md`, for the profile `lan`:
-//!
-//! - A process dies: `haulout-sim sweep --sync-interval 5s --nodes 2,3,10,50 --loss 0 --seeds 9 --timings lan`
-//! - A node goes silent: `haulout-sim detection --nodes 2,3,10 --loss 0,0.1 --trouble none --node-hours 1 --timings lan`
-//! - The last node takes over: `haulout-sim run --scenario FILE` with the scenario below, for five seeds. The time is the longest value of
-//!   `orphans` in the output.
+//! `benches/results.sh detection networks` runs this command for `docs/performance.md`. The command does not cover the last node of a
+//! cluster, which takes over when all others go silent at once. To measure that, run the scenario below with
+//! `haulout-sim run --scenario FILE`. The time is the longest value of `orphans` in the output.
 //!
 //! ```toml
 //! seed = 1
