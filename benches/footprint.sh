@@ -15,8 +15,8 @@ if [[ -n ${FOOTPRINT_TIMES:-} ]]; then
     exit
 fi
 
-# The stripped size of the README's program, with Rust 1.95.
-PROGRAM_BYTES=9907296
+# The stripped size of the README's program, with Rust 1.100.
+PROGRAM_BYTES=11018888
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 mkdir -p "${CARGO_TARGET_DIR:=$root/target}/footprint"
