@@ -28,6 +28,12 @@ impl Driver {
         loop {
             // Read again in each pass: outputs may have taken long, and deadlines count from when a message is sent.
             let now = self.clock.now();
+            // A datagram may acknowledge the command. If this thread were descheduled between that datagram and the stop, the command
+            // would return, and the old run would still take the caller's next request.
+            if self.node.read().has_commanded_stop() {
+                self.perform_outputs(now);
+            }
+
             let mut idle = true;
             while let Some(transmit) = self.node.write().poll_transmit(now) {
                 idle = false;
