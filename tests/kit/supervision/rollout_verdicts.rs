@@ -63,6 +63,8 @@ enum Sort {
 #[derive(Default)]
 struct World {
     has_worked: BTreeSet<String>,
+    /// The children that have had their one success in a release with `works_once`.
+    has_worked_once: BTreeSet<String>,
     is_down: bool,
 }
 
@@ -71,12 +73,15 @@ struct Release {
     world: Arc<Mutex<World>>,
     version: &'static str,
     is_broken: bool,
+    /// Whether each child of the broken release works the first time.
+    works_once: bool,
 }
 
 impl Release {
     fn work(&self, ctx: &ChildContext) -> Result<(), BoxError> {
         let mut world = self.world.lock().unwrap();
-        if self.is_broken || world.is_down {
+        let is_spared = self.works_once && world.has_worked_once.insert(ctx.id().to_string());
+        if self.is_broken && !is_spared || world.is_down {
             return Err("connection refused".into());
         }
         world.has_worked.insert(ctx.id().to_string());
@@ -191,6 +196,20 @@ fn releases_that_keep_their_arguments() {
     for sort in [Sort::Plain, Sort::Singletons, Sort::Rows, Sort::Jobs] {
         assert_judged_rightly::<Url>(sort);
     }
+}
+
+/// Goal: the first success of a job does not prove its release, because the job has to work for as long as any other child.
+#[test]
+fn a_release_whose_jobs_work_only_once_is_halted() {
+    test(async |cluster| {
+        let old = Release { version: "1", ..Release::default() };
+        let new = Release { version: "2", is_broken: true, works_once: true, ..old.clone() };
+        cluster.start(3, old.service::<Url>(Sort::Jobs)).await?;
+        // The jobs move shortly before a tick, so that their second tick is due within the 15 s that the check watches.
+        cluster.advance(secs(46)).await;
+        assert_eq!(roll_out(&cluster, || new.service::<Url>(Sort::Jobs)).await?, 2);
+        Ok(())
+    });
 }
 
 #[test]

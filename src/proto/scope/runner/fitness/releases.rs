@@ -11,7 +11,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, names_unreadable_state, retry_reason};
 use crate::proto::scope::table::{Phase, Stall};
 use crate::proto::{Rule, Time};
-use crate::spec::{Kind, Spec};
+use crate::spec::Kind;
 
 impl Fitness<'_> {
     /// Returns the decline of an on-demand child whose run has failed to read its saved state, if an older version can run the child.
@@ -38,21 +38,22 @@ impl Fitness<'_> {
         }
     }
 
-    /// Notes that a run ends or is told to stop, which proves its kind if it has been up for long enough. A run that reports its progress
-    /// proves its kind only by that.
+    /// Notes that a run ends or is told to stop, which may prove its kind. A run that reports its progress proves its kind only by that.
     pub(in super::super) fn note_end_of_run(&mut self, now: Time, key: &ChildKey) {
         let Some(run) = self.table.run(key).filter(|run| run.phase() == Phase::Running) else {
             return;
         };
-        let reports_progress = || self.state.kinds.get(&run.spec().kind).is_some_and(|record| record.reports_progress);
-        if now.since(run.started()) >= WORKS_AFTER && !reports_progress() {
-            let spec = run.spec().clone();
-            self.note_worked(&spec);
+        let reports_progress = self.state.kinds.get(&run.spec().kind).is_some_and(|record| record.reports_progress);
+        if !reports_progress {
+            self.note_worked(now, key);
         }
     }
 
-    /// Notes that a child has worked here. One that is on demand proves little, because it may have had no saved state to read.
-    pub(super) fn note_worked(&mut self, spec: &Spec) {
+    /// Notes that a child works here, which proves its kind if the run has been up for long enough. One early success does not, because
+    /// the next tick may fail. A child that is on demand proves little, because it may have had no saved state to read.
+    pub(super) fn note_worked(&mut self, now: Time, key: &ChildKey) {
+        let Some(run) = self.table.run(key).filter(|run| now.since(run.started()) >= WORKS_AFTER) else { return };
+        let spec = run.spec();
         let fitness = &mut *self.state;
         if !spec.is_on_demand()
             && !fitness.proven.contains(&spec.kind)

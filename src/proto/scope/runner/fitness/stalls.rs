@@ -33,9 +33,8 @@ impl Fitness<'_> {
             Progress::Scheduled { has_retries } => self.state.of(&run.spec().kind).lacks_retries = !has_retries,
             Progress::Made => {
                 run.end_failures();
-                let spec = run.spec().clone();
                 self.claims().set_stall(cx, key, None);
-                self.note_worked(&spec);
+                self.note_worked(cx.now(), key);
             }
             Progress::Unproven => self.claims().set_stall(cx, key, Some(Stall::Unproven)),
             Progress::Failed(error) => {
