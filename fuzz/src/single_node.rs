@@ -41,6 +41,7 @@ pub fn stream(bytes: &[u8]) {
     for step in [Step::Seeds(1), Step::Connected(0), Step::Accepted] {
         harness.take(step);
     }
+    assert_eq!(harness.streams(), 2, "there is a connection in each direction");
     let is_of_streams = |step: &Step| {
         use Step::{Accepted, Closed, Connected, Frame, NoiseFrame, Refused, Wait};
         matches!(step, Accepted | Connected(_) | Refused(_) | Closed(_) | NoiseFrame { .. } | Frame { .. } | Wait(_))
@@ -174,7 +175,9 @@ impl SingleNode {
             members_min: 1,
         };
         harness.call(Command::JoinScope(setup));
-        // The seeds resolve to no address, so the node does not wait for any.
+        // A node waits until a seed has resolved. This seed refuses the connection and then disappears, so the node starts alone.
+        harness.take(Step::Seeds(1));
+        harness.take(Step::Refused(0));
         harness.take(Step::Seeds(0));
         harness.take(Step::Wait(3_000));
         harness.take(Step::Child { run: 0, report: Report::Started });
