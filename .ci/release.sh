@@ -83,9 +83,11 @@ END
 
 step_installed() {
   need_operator_tools
+  need ip iproute2 || echo "ip is missing and could not be installed"
   cargo install --debug --locked --force --path cli --root target/installed
   cargo test --workspace --test operator --no-run
-  HAULOUT_PROGRAM=$PWD/target/installed/bin/haulout timeout 600 cargo test --workspace --test operator -- --ignored guide:: console::
+  local -x HAULOUT_PROGRAM=$PWD/target/installed/bin/haulout
+  may_skip part .ci/postgres timeout 600 cargo test --workspace --test operator -- --ignored --show-output guide:: console::
 }
 
 step_telemetry() {
