@@ -72,7 +72,8 @@ pub use tasks::{Finish, Retry, Task, TaskContext, TaskError, TaskOptions};
 /// [`ActorOptions::resource`].
 ///
 /// A save [keeps the stored fields](crate::manual::actor_state#fields-that-a-version-does-not-know) that the type does not know, so that
-/// they survive a rollback. To drop a field, give it `#[serde(default, skip_serializing)]`.
+/// they survive a rollback. To drop a field, give it `#[serde(default, skip_serializing)]`, or call
+/// [`ActorContext::drop_unknown_fields`].
 ///
 /// A default that differs each time, such as a random code, is saved before the first handler runs, even one that only reads.
 /// [`ActorRef::if_exists`] avoids that. A default that changes slowly, such as the date, needs [`ActorContext::force_save`].
@@ -86,8 +87,12 @@ pub use tasks::{Finish, Retry, Task, TaskContext, TaskError, TaskOptions};
 ///
 /// - At the top level, or in a nested value that the handler leaves unchanged, the field is kept.
 /// - In an item of a list or map that the handler removes, or in an `Option` that it sets to `None`, the field is removed with that value.
-/// - In a nested value that the handler changes, or moves elsewhere in the state, the field undoes the handler, unless the field is null or
-///   an empty string, list or map.
+/// - In a nested value that the handler changes, or moves elsewhere in the state, the field is dropped if an older
+///   [version](crate::ScopeBuilder::version) of the service has written it, or if it is null or an empty string, list or map. Otherwise the
+///   field undoes the handler.
+///
+/// A field that the type writes is never unknown, even with `skip_deserializing`. But an entry that your own `Deserialize` filters out of a
+/// map looks like the unknown field of a struct, so filter in a handler instead.
 ///
 /// haulout sees only the state before and after a handler. So it takes a removal for a change in these cases:
 ///
@@ -99,12 +104,11 @@ pub use tasks::{Finish, Retry, Task, TaskContext, TaskError, TaskOptions};
 ///
 /// - The new field is derived from other fields.
 /// - The state itself is an enum. With `#[serde(tag)]`, the fields of a variant are at the top level, and stay when the variant changes.
-///   Without a tag they are nested, so they block every change.
+///   Without a tag they are nested, so after a rollback they block every change.
 /// - You add a variant to an enum with `#[serde(other)]`. The older version would save its fallback in place of that variant.
 ///
-/// A state that haulout 0.1.9 or earlier has saved last may still have nested fields that your service removed long ago. Such a field
-/// blocks nothing. A change of the value around it drops the field, with a warning. All such fields are also dropped when the state gains a
-/// field name or a map key that it did not have.
+/// A state that haulout 0.1.9 or earlier has saved last loses all its nested unknown fields when it gains a field name or a map key that
+/// it did not have.
 ///
 /// # Replacing a plain child
 /// You can replace a plain child by an actor in a rolling update, under two conditions. The child's ids must have the form `KIND/key`, and

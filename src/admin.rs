@@ -19,6 +19,7 @@ mod problems;
 mod rates;
 mod status;
 mod tasks;
+mod unknown_fields;
 
 pub use activity::{Activity, BusyChildren, ChildLoad, HeavyChild, MemberLoad, Minute};
 pub use children::{ChildFilter, ChildOrder, ChildSummary, Condition, Failures, FoundChildren};
@@ -33,11 +34,11 @@ pub use problems::{Problem, ProblemKind};
 pub use rates::RateStatus;
 #[doc(hidden)]
 pub use status::rounded;
+pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 #[cfg(feature = "runtime")]
 pub(crate) use status::{
-    BlockingField, HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost, SingletonProblem,
+    HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost, SingletonProblem, UnknownField,
 };
-pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
 pub use tasks::{TaskInfo, TaskState, TaskWait};
 
 #[cfg(feature = "runtime")]

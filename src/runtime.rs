@@ -64,7 +64,7 @@ pub(crate) mod for_actors {
     pub(crate) use super::child::work_counts::Urgency;
     #[cfg(feature = "json")]
     pub(crate) use super::codec::jsonb;
-    pub(crate) use super::codec::values::read as read_request;
+    pub(crate) use super::codec::values::{read as read_request, write_with_skipped};
     pub(crate) use super::codec::{bodies, depth, json, outline, shapes, unknown_fields};
     pub(crate) use super::observe::tasks::QueueWait;
     pub(crate) use super::rates::Pace;
@@ -73,7 +73,7 @@ pub(crate) mod for_actors {
         ChangeProgress, ChangeTasks, GetChangeProgress, StartActor, TaskChange, WaitForTask,
     };
     pub(crate) use super::rpc::request::write as write_reply;
-    pub(crate) use super::store::task_rows;
+    pub(crate) use super::store::{OwnRelease, task_rows};
     #[cfg(feature = "json")]
     pub(crate) use super::store::{
         check_schema_name, messages_and_keys::JSON_BYTES_MAX, messages_and_keys::checked_key,
@@ -87,6 +87,7 @@ pub(crate) mod for_actors {
     pub(crate) use crate::proto::rpc::Metadata;
     pub(crate) use crate::proto::store::messages::{from_system_time, micros, to_system_time};
     pub(crate) use crate::proto::store::outside_messages::AcceptedKind;
+    pub(crate) use crate::proto::store::releases::Release;
     pub(crate) use crate::proto::store::{request_keys, row_keys, rows};
     pub(crate) use crate::proto::{Time, TokenVerdict};
 }

@@ -103,6 +103,7 @@ pub fn status(status: &ScopeStatus) -> Value {
         "scope": status.scope,
         "answered_by": status.node,
         "problems": status.problems().iter().map(problem).collect::<Value>(),
+        "notices": status.notices().iter().map(problem).collect::<Value>(),
         "members": status.members.iter().map(member).collect::<Value>(),
         "lost_members": status.lost_members().iter().map(lost_member).collect::<Value>(),
         "children": counts(&status.children),

@@ -35,10 +35,12 @@ pub(crate) async fn of_all(scopes: Vec<Arc<Scope>>) -> Value {
 
     let items = merged(surveys.iter().map(|survey| (&*survey.status.scope, survey.status.problems())));
     let with_effects = items.iter().flat_map(|item| [item].into_iter().chain(&item.effects));
+    let notices = merged(surveys.iter().map(|survey| (&*survey.status.scope, survey.status.notices())));
     // The losses come first, because one loss can double many children.
     incidents.sort_by_key(|(_, entry)| (entry.event != HistoryEvent::RanTwice, entry.at));
     json!({
         "problems": Vec::from_iter(with_effects.map(problem)),
+        "notices": Vec::from_iter(notices.iter().map(problem)),
         "lost_scopes": lost_scopes,
         "incidents": Vec::from_iter(incidents.iter().rev().take(INCIDENTS_MAX).map(incident)),
         "more_incidents": incidents.len().saturating_sub(INCIDENTS_MAX),

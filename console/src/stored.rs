@@ -69,8 +69,7 @@ fn state(saved: &SavedState) -> Value {
 }
 
 fn table(rows: &[StoredRow]) -> Value {
-    let row =
-        |row: &StoredRow| json!({"key": row.key(), "text": truncated(row.value().into(), MESSAGE_TEXT_BYTES_MAX)});
+    let row = |row: &StoredRow| json!({"key": row.key(), "text": truncated(row.value().trim_end().into(), MESSAGE_TEXT_BYTES_MAX)});
     let first: Value = rows.iter().take(ROWS_MAX).map(row).collect();
     json!({"name": rows[0].table(), "first": first, "more": rows.len() > ROWS_MAX})
 }

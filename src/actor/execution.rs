@@ -12,6 +12,7 @@ pub(super) mod confirmation;
 pub(super) mod effects;
 pub(super) mod erased;
 mod if_exists;
+mod kept_fields;
 mod keyed;
 pub(super) mod kind;
 mod migration;

@@ -26,6 +26,7 @@ use thiserror::Error;
 use crate::StoreError;
 use crate::for_actors::json;
 use crate::for_actors::rows::{KEY_BYTES_MAX, Range};
+use crate::for_actors::unknown_fields::{self, Format};
 pub use keys::TableKey;
 use keys::{Prefixed, encode};
 pub use range_read::Rows;
@@ -295,7 +296,8 @@ impl<'a, K: TableKey, V: Serialize + DeserializeOwned> TableRef<'a, K, V> {
 }
 
 fn read_value<V: DeserializeOwned>(table: &'static str, key: &[u8], value: &[u8]) -> Result<V, TableError> {
-    json::read(value).map_err(|reason| unreadable(table, key, type_name::<V>(), reason))
+    unknown_fields::read(Format::Json, value, json::read)
+        .map_err(|reason| unreadable(table, key, type_name::<V>(), reason))
 }
 
 fn unreadable(table: &'static str, key: &[u8], type_name: &'static str, reason: String) -> TableError {

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::status::{BlockingField, HaltedRollout, ListFailure, RefusedHost, SingletonProblem};
+use super::status::{HaltedRollout, ListFailure, RefusedHost, SingletonProblem};
 use super::{
     ChildLoad, ChildSummary, Condition, LostMember, NodeReport, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict,
 };
@@ -85,7 +85,7 @@ pub enum ProblemKind {
 }
 
 impl Problem {
-    fn new(kind: ProblemKind, text: String) -> Self {
+    pub(super) fn new(kind: ProblemKind, text: String) -> Self {
         Problem { text, child: None, kind, since: None, is_effect: false }
     }
 }
@@ -491,22 +491,6 @@ impl ScopeStatus {
             });
         }
         problems
-    }
-
-    /// Names every field, because the remedy needs them all. Each member reports only a few.
-    fn field_problems(&self) -> Vec<Problem> {
-        let mut fields = Vec::from_iter(self.observations().flat_map(|seen| &seen.blocking_fields));
-        sort_by(&mut fields, |a, b| (&a.kind, &a.table, &a.name, a.since).cmp(&(&b.kind, &b.table, &b.name, b.since)));
-        fields.dedup_by_key(|field| (&field.kind, &field.table, &field.name));
-        let problem = |BlockingField { kind, table, name, child, since }: &BlockingField| {
-            let owner = table.as_ref().map_or("the saved state".into(), |table| format!("a row of the table {table}"));
-            let text = format!(
-                "handlers of the kind {kind} are undone, because {owner} has the unknown field {name:?}, for example in {child}: \
-                 deploy a version that has the field, or one that drops it"
-            );
-            Problem { child: Some(child.clone()), since: Some(*since), ..Problem::new(ProblemKind::Child, text) }
-        };
-        fields.into_iter().map(problem).collect()
     }
 
     fn handler_problems(&self) -> Vec<Problem> {

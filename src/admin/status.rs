@@ -134,17 +134,20 @@ pub(crate) struct Observations {
     pub(crate) rollout_waiters: u32,
     pub(crate) list_failures: Vec<ListFailure>,
     pub(crate) singleton_problems: Vec<SingletonProblem>,
-    pub(crate) blocking_fields: Vec<BlockingField>,
+    /// The fields for which it has lately undone a handler.
+    pub(crate) blocking_fields: Vec<UnknownField>,
+    /// The fields with data that its actors keep, and that no newer release has written.
+    pub(crate) unexplained_fields: Vec<UnknownField>,
 }
 
-/// A saved field that a member does not know, and for which that member has lately undone a handler.
+/// A saved field that a member does not know.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct BlockingField {
+pub(crate) struct UnknownField {
     pub(crate) kind: Arc<str>,
     /// The table whose rows have the field. `None` for a field of the state.
     pub(crate) table: Option<Arc<str>>,
     pub(crate) name: Arc<str>,
-    /// The actor of the last such handler.
+    /// The last actor that has had the field.
     pub(crate) child: ChildId,
     pub(crate) since: SystemTime,
 }

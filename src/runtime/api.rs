@@ -6,6 +6,7 @@ pub(crate) mod supervisor;
 pub(crate) mod actors;
 pub(crate) mod apply;
 mod child_supervisor;
+mod first_start;
 pub(crate) mod node;
 pub(crate) mod or_update;
 mod rollout;

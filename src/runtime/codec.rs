@@ -13,6 +13,7 @@ pub(crate) mod jsonb;
 pub(crate) mod outline;
 pub(crate) mod shapes;
 mod stack;
+pub(crate) mod stored_state;
 #[cfg(all(test, feature = "json"))]
 mod tests;
 pub(crate) mod unknown_fields;

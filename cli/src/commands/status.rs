@@ -38,6 +38,11 @@ pub(super) async fn status(context: &Context) -> Result {
     } else {
         out.text(if problems.is_empty() { "Nothing needs attention." } else { "Needs attention:" })?;
         attention::print(out, 2, &problems, scopes.len() > 1)?;
+        let notices = merged(scopes.iter().map(|status| (&*status.scope, status.notices())));
+        if !notices.is_empty() {
+            out.text("Notices:")?;
+            attention::print(out, 2, &notices, scopes.len() > 1)?;
+        }
         for (status, losses) in scopes.iter().zip(&losses) {
             print_scope(out, status)?;
             let others = losses.iter().filter(|entry| !is_still_lost(entry, status));

@@ -11,7 +11,6 @@ pub(super) mod tasks;
 
 use base64ct::{Base64, Encoding};
 use haulout::messages::PendingMessages;
-use haulout::proto::store::state_header;
 use haulout::{DeleteStateError, SavedStates, Store, StoreError};
 use haulout_console::json::{Lenient, id_json, id_text};
 use serde_json::json;
@@ -21,7 +20,7 @@ use crate::clients::only;
 use crate::context::Context;
 use crate::database::{builder, connect, existing, url};
 use crate::failure::{Exit, Failure, Result};
-use crate::values::stored::show_if_deep;
+use crate::values::stored::{StoredState, show_if_deep};
 
 /// Returns the scope that `--scope` names, or else all that the cluster has in the store.
 async fn scopes(context: &Context, store: &Store, cluster: &str) -> Result<Vec<String>> {
@@ -90,10 +89,7 @@ pub(super) async fn state(context: &Context, command: State) -> Result {
 
             let value = match state.decode() {
                 Ok(Lenient(value)) => Ok(value),
-                Err(why) => {
-                    let (_version, bytes) = state_header::split(state.bytes());
-                    show_if_deep(bytes).ok_or(why)
-                }
+                Err(why) => show_if_deep(StoredState::split(state.bytes()).value).ok_or(why),
             };
             match value {
                 _ if raw && out.is_json => {

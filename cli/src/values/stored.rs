@@ -2,6 +2,7 @@
 //!
 //! Unlike [`Lenient`], it shows every well-formed value, so that the rest of a state can be edited beside a NaN or a tuple as a key.
 
+use haulout::proto::store::{state_header, state_mark};
 use haulout::proto::wire::json_forms::{NUMBER_HEAD, RAW_VALUE_HEAD, take_text};
 use haulout::proto::wire::values::{EXTENDED, Mark, Token, take_token, take_value};
 use haulout_console::json::{self, Lenient};
@@ -13,6 +14,22 @@ const DEPTH_MAX: usize = 126;
 const STORED_DEPTH_MAX: usize = 2_048;
 /// A key that is a map is shown as text, so its quotes double with each key around it.
 const KEY_DEPTH_MAX: usize = 4;
+
+/// The parts of a saved state.
+pub(crate) struct StoredState<'a> {
+    pub(crate) version: u32,
+    pub(crate) value: &'a [u8],
+    /// Says which releases of the service have written its fields.
+    pub(crate) stamp: Option<&'a [u8]>,
+}
+
+impl<'a> StoredState<'a> {
+    pub(crate) fn split(state: &'a [u8]) -> Self {
+        let (version, rest) = state_header::split(state);
+        let (value, stamp) = state_mark::split_stamp(rest);
+        StoredState { version, value, stamp }
+    }
+}
 
 /// The outermost level of an encoded value. Each part is a whole value.
 pub(super) enum Shape<'a> {

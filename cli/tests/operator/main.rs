@@ -30,3 +30,4 @@ mod schemas;
 mod service;
 mod tasks;
 mod troubles;
+mod unknown_fields;

@@ -19,6 +19,7 @@ function attention({ answer: found, error }, scopes) {
   const more = found.more_incidents > 0 && el("p.soft", `The timeline has ${number(found.more_incidents)} more.`);
   return [
     problemCount(found) ? el("section.attention", el("h2", "Needs attention"), items) : !error && el("section.calm", calm),
+    found.notices.length > 0 && el("section.notices", el("h2", "Notices"), el("ul", found.notices.map(problem))),
     found.incidents.length > 0 && el("section.incidents", el("h2", "In the last 15 minutes"), el("ul", found.incidents.map(incident)), more),
   ];
 }

@@ -240,6 +240,36 @@ impl<A: Actor> ActorContext<A> {
         self.run.effects().forces_save = true;
     }
 
+    /// Drops the [stored fields](crate::manual::actor_state#fields-that-a-version-does-not-know) that the actor's types do not know, if this
+    /// handler succeeds. Call it in a handler that erases personal data without deleting its actor.
+    ///
+    /// The state loses all such fields, and so does each row that the handler puts, before or after this call. Other rows keep theirs until
+    /// they are put or deleted. The fields of a newer version go too, so after a rollback they are lost for good.
+    ///
+    /// An unchanged state is saved only if it has something to drop. The call does not create an actor.
+    ///
+    /// # Example
+    /// ```
+    /// # use haulout::actor::{Actor, ActorContext, Handle};
+    /// # use haulout::BoxError;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Customer { name: String, is_erased: bool }
+    /// # #[derive(serde::Serialize, serde::Deserialize)] struct Erase {}
+    /// # haulout::impl_request!(Erase as "erase" => ());
+    /// # impl Actor for Customer { const KIND: &'static str = "customer"; type Requests = (Erase,); }
+    /// impl Handle<Erase> for Customer {
+    ///     async fn handle(&mut self, _: Erase, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+    ///         *self = Customer { is_erased: true, ..Customer::default() };
+    ///         ctx.drop_unknown_fields();
+    ///         Ok(())
+    ///     }
+    /// }
+    /// ```
+    #[doc(alias = "tombstone", alias = "prune")]
+    pub fn drop_unknown_fields(&self) {
+        self.run.effects().drops_unknown_fields = true;
+        self.run.tables.drop_unknown_fields();
+    }
+
     /// Sends an item to all streams of the request `R` that are [kept open](crate::actor::Subscriber::keep_open), after the commit. A
     /// subscriber that is 4,096 items behind and does not catch up for a second is dropped, and gets an error after its queued items.
     #[doc(alias = "broadcast")]

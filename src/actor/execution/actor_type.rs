@@ -3,6 +3,7 @@
 //! The code that runs actors is not generic, so that users do not compile it again for each of theirs. It reaches an actor's type through
 //! this table of constants and function pointers, which is built at compile time.
 
+use std::any::{Any, type_name};
 use std::sync::Arc;
 
 use super::erased::{self, AnyContext, AnyState};
@@ -11,7 +12,7 @@ use super::run_context::RunContext;
 use crate::actor::api::requests::{Handler, Route};
 use crate::actor::tasks::TaskCode;
 use crate::actor::{Actor, Requests, ResourceType};
-use crate::for_actors::StateType;
+use crate::for_actors::{StateType, read_request, write_with_skipped};
 use crate::messages::EncodedState;
 use crate::{BoxError, ChildSpec, LoadError, SpecError};
 
@@ -25,8 +26,11 @@ pub(in crate::actor) struct ActorType {
     pub(in crate::actor) spec: fn(&[u8]) -> Result<ChildSpec, SpecError>,
     pub(in crate::actor) state_type: fn() -> &'static StateType,
     pub(in crate::actor) default: fn() -> Box<dyn AnyState>,
-    /// Deserializes a state as the current type, whatever its version.
-    pub(in crate::actor) decode: fn(&EncodedState) -> Result<Box<dyn AnyState>, LoadError>,
+    pub(in crate::actor) type_name: fn() -> &'static str,
+    /// Deserializes an encoded value as the current type.
+    pub(in crate::actor) decode: fn(&[u8]) -> Result<Box<dyn AnyState>, String>,
+    /// Calls [`write_with_skipped`].
+    pub(in crate::actor) with_skipped: fn(&dyn Any) -> Option<Vec<u8>>,
     pub(in crate::actor) migrate: fn(&EncodedState) -> Result<Box<dyn AnyState>, BoxError>,
     /// Calls [`read`](Self::read), for operators.
     pub(in crate::actor) check_saved: fn(&EncodedState) -> Result<(), String>,
@@ -51,7 +55,9 @@ impl ActorType {
                 spec: |id| spec(id, A::KIND, A::EXCLUSIVE),
                 state_type: StateType::of::<A>,
                 default: || Box::new(A::default()),
-                decode: |state| Ok(Box::new(state.decode::<A>()?)),
+                type_name: type_name::<A>,
+                decode: |value| Ok(Box::new(read_request::<A>(value)?)),
+                with_skipped: |state| write_with_skipped(state.downcast_ref::<A>()?),
                 migrate: |old| Ok(Box::new(A::migrate(old)?)),
                 check_saved: |saved| ActorType::of::<A>().read(saved).map(drop).map_err(|error| error.to_string()),
                 context: erased::context::<A>,
@@ -61,16 +67,17 @@ impl ActorType {
 
     /// Deserializes a state, and fails with the reason if the next run could not load it (H8).
     pub(in crate::actor) fn check(&self, state: &EncodedState) -> Result<(), String> {
-        let read = guarded(|| match (self.decode)(state) {
-            Err(LoadError::Deserialize { reason, .. }) => Err(reason),
-            result => result.map(drop).map_err(|error| error.to_string()),
-        });
-        match read {
+        match guarded(|| (self.decode)(&state.value()).map(drop)) {
             Ok(Ok(())) => Ok(()),
             Ok(Err(why)) | Err(why) => {
                 Err(format!("the request was undone, because its state could not be loaded again: {why}"))
             }
         }
+    }
+
+    /// Returns the error for a state that does not deserialize as the current type.
+    pub(in crate::actor) fn unreadable(&self, reason: String) -> LoadError {
+        LoadError::Deserialize { type_name: (self.type_name)(), reason }
     }
 
     /// Returns the route of the request or task with this name.

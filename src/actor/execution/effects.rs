@@ -99,6 +99,8 @@ pub(in crate::actor) struct Effects {
     pub(in crate::actor) deletes: bool,
     /// Whether the state is saved even if it is unchanged.
     pub(in crate::actor) forces_save: bool,
+    /// Whether the state is saved without its unknown fields.
+    pub(in crate::actor) drops_unknown_fields: bool,
     /// The durable messages and alarms to acknowledge.
     pub(in crate::actor) done: Vec<Delivery>,
     pub(super) after_commit: Vec<AfterCommit>,

@@ -3,22 +3,17 @@
 //! Runs come and go, but the limits, timers and batched reads of their tasks are for the whole kind. So is what the node has learnt about
 //! the kind's code, such as a problem that has been logged already: with many actors, a warning for each would flood the log.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tracing::warn;
 
 use super::actor_type::ActorType;
+use super::kept_fields::KeptFields;
+use crate::ChildId;
 use crate::actor::tasks::{Listings, TaskType};
-use crate::for_actors::unknown_fields::{Merged, Names};
-use crate::for_actors::{Tickets, Timetable};
-use crate::{ChildContext, ChildId};
-
-/// The most fields that are reported for a kind, and that an error names. They may be the keys of a map.
-const FIELDS_MAX: usize = 64;
-const NAMED_MAX: usize = 8;
+use crate::for_actors::{OwnRelease, Tickets, Timetable};
 
 /// The type of one kind of actor, the shared parts of its tasks, and flags for what its runs have met so far.
 pub(in crate::actor) struct KindState {
@@ -28,8 +23,7 @@ pub(in crate::actor) struct KindState {
     pub(in crate::actor) listings: Arc<Listings>,
     pub(in crate::actor) timetable: Arc<Timetable>,
     pub(in crate::actor) tickets: Arc<Tickets>,
-    /// The fields whose loss has been logged.
-    dropped_fields: Mutex<BTreeSet<String>>,
+    pub(in crate::actor) kept_fields: KeptFields,
     has_had_unreadable: AtomicBool,
     has_had_unknown_task: AtomicBool,
     has_stored_default: AtomicBool,
@@ -41,6 +35,7 @@ impl KindState {
         actor: &'static ActorType,
         task_types: Vec<Arc<TaskType>>,
         timetable: Arc<Timetable>,
+        release: Arc<OwnRelease>,
     ) -> Self {
         KindState {
             actor,
@@ -49,7 +44,7 @@ impl KindState {
             listings: Arc::new(Listings::new()),
             timetable,
             tickets: Arc::default(),
-            dropped_fields: Mutex::default(),
+            kept_fields: KeptFields::new(actor.kind, release),
             has_had_unreadable: AtomicBool::new(false),
             has_had_unknown_task: AtomicBool::new(false),
             has_stored_default: AtomicBool::new(false),
@@ -64,48 +59,6 @@ impl KindState {
                 target: "haulout::scope", kind = self.actor.kind,
                 "the default of an actor differs each time, so every request to an unknown key stores a state; make the default constant, \
                  or look actors up with if_exists"
-            );
-        }
-    }
-
-    /// Reports the unknown fields that a new state, or a new row of this table, drops or would lose. The error is for its handler.
-    pub(in crate::actor) fn report_merge(
-        &self,
-        child: &ChildContext,
-        table: Option<&'static str>,
-        merged: Result<Merged, Names>,
-    ) -> Result<Merged, String> {
-        let blocking = match merged {
-            Ok(merged) => {
-                for field in merged.dropped.iter() {
-                    self.report_dropped(field);
-                }
-                return Ok(merged);
-            }
-            Err(blocking) => blocking,
-        };
-        for field in blocking.iter().take(FIELDS_MAX) {
-            child.note_blocking_field(self.actor.kind, table, field);
-        }
-        let names = Vec::from_iter(blocking.iter().take(NAMED_MAX).map(|field| format!("{field:?}"))).join(", ");
-        let (what, other_remedy) = match table {
-            Some(_) => ("it", "delete the row before the put"),
-            None => ("the request was undone, because it", "raise the actor's VERSION"),
-        };
-        Err(format!(
-            "{what} changes a value whose saved form has a field that this version does not know ({names}): deploy a version that has \
-             the field; to drop the field instead, declare it with #[serde(default, skip_serializing)], or {other_remedy}"
-        ))
-    }
-
-    /// Logs that a save drops a field that 0.1.9 or earlier has saved, the first time that this happens to the field.
-    fn report_dropped(&self, field: &str) {
-        let mut known = self.dropped_fields.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.len() < FIELDS_MAX && known.insert(field.to_owned()) {
-            drop(known);
-            warn!(
-                target: "haulout::scope", kind = self.actor.kind, ?field,
-                "an actor is saved without a field that its loaded state had; if a newer version needs that field, stop this rollback"
             );
         }
     }

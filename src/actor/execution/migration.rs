@@ -9,15 +9,29 @@ use super::actor_type::ActorType;
 use super::erased::AnyState;
 use super::panics::guarded;
 use crate::LoadError;
+use crate::for_actors::store_only;
+use crate::for_actors::unknown_fields::{Format, Saved};
 use crate::messages::EncodedState;
+
+/// A saved state that has been deserialized.
+pub(super) struct Loaded {
+    pub(super) value: Box<dyn AnyState>,
+    /// What the current type has read, or `None` if the value comes from a migration.
+    pub(super) saved: Option<Saved>,
+}
 
 impl ActorType {
     /// Deserializes a saved state of any version.
-    pub(super) fn read(&self, saved: &EncodedState) -> Result<Box<dyn AnyState>, LoadError> {
-        match saved.version().cmp(&self.version) {
-            Ordering::Equal => (self.decode)(saved),
-            Ordering::Greater => Err(LoadError::NewerVersion { found: saved.version(), supported: self.version }),
-            Ordering::Less => self.read_older(saved),
+    pub(super) fn read(&self, stored: &EncodedState) -> Result<Loaded, LoadError> {
+        store_only!();
+        match stored.version().cmp(&self.version) {
+            Ordering::Equal => {
+                let mut saved = Saved::new(Format::MessagePack, &stored.value());
+                let value = saved.read(self.decode).map_err(|reason| self.unreadable(reason))?;
+                Ok(Loaded { value, saved: Some(saved) })
+            }
+            Ordering::Greater => Err(LoadError::NewerVersion { found: stored.version(), supported: self.version }),
+            Ordering::Less => Ok(Loaded { value: self.read_older(stored)?, saved: None }),
         }
     }
 

@@ -58,7 +58,7 @@ impl ScopeBuilder {
         for pace in task_types.iter().filter_map(|task_type| task_type.pace.clone()) {
             scope = scope.pace(pace);
         }
-        let kind = Arc::new(KindState::new(actor, task_types, timetable));
+        let kind = Arc::new(KindState::new(actor, task_types, timetable, scope.release()));
         if let Ok(name) = Kind::new(actor.kind) {
             let types =
                 kind.task_types.iter().map(|task_type| (task_type.name, task_type.options.grace_period)).collect();

@@ -7,15 +7,15 @@
 //! its commit (H8). And it might load another value than this run has shown to callers, if a default or a migration uses the clock or a
 //! random number. So a load reads twice, and a state that is *unstable* in that way is saved before the first handler (H9).
 //!
-//! The saved state may have fields that the type does not know, for example after a rollback. Each save keeps them, or is refused (H11).
+//! The saved state may have fields that the type does not know, after a rollback or a removal. Saves keep them as far as possible (H11).
 //!
 //! - **H6** A handler needs no commit if it leaves the bytes as they were, and sends, cancels and acknowledges nothing. Its reply still
 //!   waits for earlier commits. A commit with unchanged bytes keeps the saved state. After a load or a rollback, the state is serialized
 //!   again for that comparison, so that reads write nothing even with a `HashMap` in the state.
 //! - **H9** A default, a default field or a migration that differs between two readings is committed before the first handler.
 //! - **H11** A load finds the saved fields that the type ignores, by reading the state again with each such field twice. A save keeps those
-//!   at the top level and those in unchanged values. Otherwise it undoes the handler, unless the state lacks the mark of
-//!   `src/proto/store/state_mark.rs`. The value of a row that a handler has read is treated alike, and its mark is a space at the end.
+//!   at the top level and those in unchanged values. A change of another value drops its fields if an older release of the service has
+//!   written them, and otherwise undoes the handler. The value of a row that a handler has read is treated alike.
 
 use std::sync::Arc;
 
@@ -24,11 +24,12 @@ use bytes::Bytes;
 use super::effects::Effects;
 use super::erased::AnyState;
 use super::kind::KindState;
+use super::migration::Loaded;
 use super::panics::guarded;
 use crate::for_actors::store_only;
-use crate::for_actors::unknown_fields::{Format, Merged, Saved, UnknownFields};
+use crate::for_actors::unknown_fields::{Format, Merged, Saved, UnknownFields, Written};
 use crate::messages::EncodedState;
-use crate::{BoxError, ChildContext};
+use crate::{BoxError, ChildContext, LoadError};
 
 /// A state of up to this size is read back after each handler, which takes microseconds (H8).
 const CHECKED_AT_ONCE_BYTES_MAX: usize = 4 << 10;
@@ -49,6 +50,8 @@ pub(super) struct Snapshot {
     encoded: EncodedState,
     /// Whether the store has a state, or is about to. An actor that is only read takes no row.
     is_stored: bool,
+    /// Whether the saved state may have data that `encoded` lacks, such as unknown fields or the fields of an older `VERSION`.
+    has_more: bool,
     /// The saved fields that the actor's type does not know.
     unknown: Option<Box<UnknownFields>>,
 }
@@ -65,22 +68,33 @@ pub(super) struct State {
 
 impl State {
     pub(super) async fn load(child: &ChildContext, kind: Arc<KindState>) -> Result<Self, BoxError> {
-        let mut saved = None;
         let actor = kind.actor;
-        let read = |state: &EncodedState| {
-            saved = Some(state.clone());
-            actor.read(state)
-        };
-        let value = child.load_as((actor.state_type)(), read).await?;
-        let value = value.unwrap_or_else(actor.default);
+        let read = |stored: &EncodedState| Ok((actor.read(stored)?, stored.clone()));
+        let loaded = child.load_as((actor.state_type)(), read).await?;
+        // After the load, which has the node's own handling of a store that fails.
+        kind.kept_fields.await_release().await?;
 
-        let last = Snapshot { encoded: value.encode(child)?, is_stored: saved.is_some(), unknown: None };
-        let mut state = State { value, child: child.clone(), kind, last, unstable: None };
+        let Some((Loaded { value, saved }, stored)) = loaded else {
+            let mut state = State::new((actor.default)(), child, kind, false)?;
+            state.compare_defaults()?;
+            return Ok(state);
+        };
+        let mut state = State::new(value, child, kind, true)?;
         match saved {
             Some(saved) => state.compare_with(&saved)?,
-            None => state.compare_defaults()?,
+            None => state.compare_migrations(&stored)?,
         }
         Ok(state)
+    }
+
+    fn new(
+        value: Box<dyn AnyState>,
+        child: &ChildContext,
+        kind: Arc<KindState>,
+        is_stored: bool,
+    ) -> Result<Self, BoxError> {
+        let last = Snapshot { encoded: value.encode(child)?, is_stored, has_more: false, unknown: None };
+        Ok(State { value, child: child.clone(), kind, last, unstable: None })
     }
 
     /// Finds out whether the `Default` that the actor now has would differ in the next run (H9).
@@ -93,52 +107,79 @@ impl State {
         Ok(())
     }
 
+    /// Finds out whether a migration has added something that would differ in the next run (H9).
+    fn compare_migrations(&mut self, stored: &EncodedState) -> Result<(), BoxError> {
+        store_only!();
+        self.last.has_more = true;
+        let second = self.kind.actor.read(stored)?.value.encode(&self.child)?;
+        if self.last.encoded.is_like(&second) { Ok(()) } else { self.note_unstable() }
+    }
+
     /// Finds out what reading the saved state has ignored, and whether it has added something that would differ in the next run (H9).
-    fn compare_with(&mut self, stored: &EncodedState) -> Result<(), BoxError> {
+    fn compare_with(&mut self, saved: &Saved) -> Result<(), BoxError> {
         store_only!();
         let first = self.last.encoded.clone();
-        if stored.version() != self.kind.actor.version {
-            let second = self.kind.actor.read(stored)?.encode(&self.child)?;
-            return if first.is_like(&second) { Ok(()) } else { self.note_unstable() };
-        }
-
-        let saved = Saved::new(Format::MessagePack, stored.value());
+        let stored = EncodedState(saved.bytes.clone());
         // The usual case: reading has neither added nor ignored anything, so no second reading is needed.
-        if EncodedState(saved.bytes.clone()).is_like(&first) {
+        if stored.is_like(&first) {
             return Ok(());
         }
-        let unknown = UnknownFields::find(Format::MessagePack, &saved, &first.value(), &|bytes| self.reread(bytes));
+
+        let with_skipped = || guarded(|| (self.kind.actor.with_skipped)(&*self.value)).ok()?;
+        let written = Written { value: &first.value(), with_skipped: &with_skipped };
+        let unknown = UnknownFields::find(saved, written, &|bytes| self.reread(bytes));
+        if unknown.is_some() {
+            self.kind.kept_fields.report_kept(&self.child, None, unknown.as_ref());
+        }
         self.last.unknown = unknown.map(Box::new);
-        let second = self.kind.actor.read(stored)?.encode(&self.child)?;
-        if first.is_read_like(&second, Some(stored)) { Ok(()) } else { self.note_unstable() }
+        self.last.has_more = true;
+        let second = self.decode(&stored)?.encode(&self.child)?;
+        if first.is_read_like(&second, Some(&stored)) { Ok(()) } else { self.note_unstable() }
     }
 
     /// Has the state saved before the next handler.
     fn note_unstable(&mut self) -> Result<(), BoxError> {
-        let (to_save, unknown) = self.to_save(&self.last.encoded)?;
+        let (to_save, unknown) = self.to_save(&self.last.encoded, self.last.unknown.as_deref())?;
         self.unstable = Some(Box::new(to_save));
         self.last.unknown = unknown;
         Ok(())
     }
 
-    /// Deserializes a value as the actor's type, and serializes it again.
-    fn reread(&self, value: &[u8]) -> Option<Bytes> {
-        let state = EncodedState(Bytes::copy_from_slice(value));
-        let reread = guarded(|| (self.kind.actor.decode)(&state).ok()?.encode(&self.child).ok());
-        Some(reread.ok()??.value())
+    fn decode(&self, state: &EncodedState) -> Result<Box<dyn AnyState>, LoadError> {
+        let actor = self.kind.actor;
+        (actor.decode)(&state.value()).map_err(|reason| actor.unreadable(reason))
     }
 
-    /// Returns the form in which a new state is saved, with its version and the unknown fields. Also returns those fields for the next
-    /// save.
-    fn to_save(&self, new: &EncodedState) -> Result<(EncodedState, Option<Box<UnknownFields>>), String> {
+    /// Deserializes a value as the actor's type, and serializes it again.
+    fn reread(&self, value: &[u8]) -> Result<Bytes, String> {
+        let reread = || (self.kind.actor.decode)(value)?.encode(&self.child).map_err(|error| error.to_string());
+        Ok(guarded(reread)??.value())
+    }
+
+    /// Returns the form in which a new state is saved, with its version and these unknown fields. Also returns the fields that it keeps.
+    fn to_save(
+        &self,
+        new: &EncodedState,
+        unknown: Option<&UnknownFields>,
+    ) -> Result<(EncodedState, Option<Box<UnknownFields>>), String> {
         store_only!();
-        let merged = match &self.last.unknown {
-            Some(unknown) => unknown.carry_over(&new.value(), &|bytes| self.reread(bytes)),
-            None => Ok(Merged::without_unknown(Format::MessagePack, new.value())),
+        let kept_fields = &self.kind.kept_fields;
+        let release = kept_fields.release();
+        let merged = match unknown {
+            Some(unknown) => unknown.carry_over(&new.value(), release, &|bytes| self.reread(bytes)),
+            None => Ok(Merged::without_unknown(Format::MessagePack, new.value(), release)),
         };
-        let Merged { bytes, unknown, .. } = self.kind.report_merge(&self.child, None, merged)?;
-        let versioned = EncodedState(bytes).with_version(self.kind.actor.version).map_err(|error| error.to_string())?;
-        Ok((versioned, unknown.map(Box::new)))
+        let merged = merged.map_err(|blocking| kept_fields.report_blocking(&self.child, None, &blocking))?;
+        kept_fields.report_dropped(None, &merged.dropped);
+        let versioned = EncodedState(merged.bytes).with_version(self.kind.actor.version);
+        Ok((versioned.map_err(|error| error.to_string())?, merged.unknown.map(Box::new)))
+    }
+
+    /// Tells the status which unknown fields remain, if the state has had any before.
+    fn report_kept(&self, before: &Snapshot) {
+        if before.unknown.is_some() {
+            self.kind.kept_fields.report_kept(&self.child, None, self.last.unknown.as_deref());
+        }
     }
 
     /// Returns the state as the last handler has left it.
@@ -169,11 +210,13 @@ impl State {
         let encoded = self.encode()?;
         // Alarms and tasks are deleted together with the saved state, so an actor that has any needs one, even an unchanged default.
         let needs_row = effects.need_state() && !self.last.is_stored;
-        if encoded == self.last.encoded && !needs_row && !effects.forces_save {
+        let drops_fields = effects.drops_unknown_fields && self.last.has_more;
+        if encoded == self.last.encoded && !needs_row && !drops_fields && !effects.forces_save {
             return Ok(Write::Keep);
         }
 
-        let (versioned, unknown) = self.to_save(&encoded)?;
+        let to_keep = if drops_fields { None } else { self.last.unknown.as_deref() };
+        let (versioned, unknown) = self.to_save(&encoded, to_keep)?;
         // Reading a large state back is slow, so that is left until the commit, and done once for all handlers that share it.
         let is_checked = is_final || encoded.size() <= CHECKED_AT_ONCE_BYTES_MAX || self.kind.has_had_unreadable();
         if is_checked && let Err(why) = self.kind.actor.check(&encoded) {
@@ -181,7 +224,9 @@ impl State {
             return Err(why);
         }
 
-        let before = std::mem::replace(&mut self.last, Snapshot { encoded, is_stored: true, unknown });
+        let after = Snapshot { encoded, is_stored: true, has_more: unknown.is_some(), unknown };
+        let before = std::mem::replace(&mut self.last, after);
+        self.report_kept(&before);
         Ok(if is_checked { Write::Save(versioned) } else { Write::Unchecked(versioned, Box::new(before)) })
     }
 
@@ -192,12 +237,13 @@ impl State {
     /// Resets the state to its default, as the next run would find it.
     fn delete(&mut self) -> Result<Write, String> {
         self.value = (self.kind.actor.default)();
-        let after = Snapshot { encoded: self.encode()?, is_stored: false, unknown: None };
+        let after = Snapshot { encoded: self.encode()?, is_stored: false, has_more: false, unknown: None };
         let before = std::mem::replace(&mut self.last, after);
         if let Err(error) = self.compare_defaults() {
             self.last = before;
             return Err(error.to_string());
         }
+        self.report_kept(&before);
         Ok(Write::Delete)
     }
 
@@ -208,7 +254,7 @@ impl State {
             self.unstable = None;
             self.kind.note_unreadable();
         }
-        self.value = (self.kind.actor.decode)(&self.last.encoded)?;
+        self.value = self.decode(&self.last.encoded)?;
         // A decoded `HashMap` has another order, which the next handler's comparison would take for a change (H6).
         self.last.encoded = self.value.encode(&self.child)?;
         Ok(())

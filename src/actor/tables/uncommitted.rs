@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::read_rows::{self, ReadRows, Reread};
+use super::read_rows::{self, MergedPut, ReadRows, Reread};
 use super::{DeletedRows, TableError};
 use crate::actor::execution::kind::KindState;
 use crate::for_actors::request_keys::{KeyDeletion, RecordedCall, RequestKey};
@@ -25,6 +25,7 @@ use crate::for_actors::rows::{
     COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, Found, KEY_BYTES_MAX, PAGE_ROWS_MAX, Query, Range, RowChanges,
     TableChanges, VALUE_BYTES_MAX, successor,
 };
+use crate::for_actors::unknown_fields::{Format, Merged, Names};
 use crate::for_actors::{from_system_time, store_only};
 use crate::{ChildContext, LoadError, StoreError};
 
@@ -60,6 +61,10 @@ impl Draft {
             self.changes.tables.insert(table.into(), TableChanges::default());
         }
         self.changes.tables.get_mut(table)
+    }
+
+    fn refuse_row(&mut self, table: &str, why: &str) {
+        self.error.get_or_insert_with(|| format!("a row of the table {table} is refused: {why}"));
     }
 
     fn room_for_deletes(&self) -> usize {
@@ -112,8 +117,17 @@ impl Tables {
     /// Remembers a row that the handler has read.
     pub(super) fn note_read(&self, table: &'static str, key: &Bytes, value: &Bytes, reread: Reread) {
         store_only!();
-        let is_full = self.lock().read_rows.is_full();
-        if !is_full || read_rows::unknown_fields(value, reread).is_some() {
+        let inner = self.lock();
+        let is_full = inner.read_rows.is_full();
+        let is_first = !inner.read_rows.has_table(table);
+        drop(inner);
+        let kept_fields = &self.kind.kept_fields;
+        let is_examined = is_full || is_first && kept_fields.takes_sample(&self.child, table);
+        let unknown = if is_examined { read_rows::unknown_fields(value, reread) } else { None };
+        if unknown.is_some() {
+            kept_fields.report_kept(&self.child, Some(table), unknown.as_ref());
+        }
+        if !is_full || unknown.is_some() {
             self.lock().read_rows.insert(table, key.clone(), value.clone());
         }
     }
@@ -130,23 +144,49 @@ impl Tables {
         if key.len() > KEY_BYTES_MAX {
             return Err(format!("its key has {} bytes, and the limit is {KEY_BYTES_MAX}", key.len()));
         }
-        let stored = self.lock().read_rows.remove(table, key);
-        let merged = read_rows::merge(stored.as_ref(), new, reread);
-        let merged = self.kind.report_merge(&self.child, Some(table), merged)?;
-        let length = merged.bytes.trim_ascii_end().len();
-        if length > VALUE_BYTES_MAX {
-            return Err(format!("its value has {length} bytes, and the limit is {VALUE_BYTES_MAX}"));
-        }
-        // A value of exactly the limit has no room for the space that marks it.
-        let value = merged.bytes.slice(..merged.bytes.len().min(VALUE_BYTES_MAX));
-        // The handler may put the row again.
-        if merged.unknown.is_some() {
-            self.lock().read_rows.insert(table, key.clone(), value.clone());
-        }
+        let mut inner = self.lock();
+        let drops_unknown = inner.read_rows.drops_unknown;
+        let stored = inner.read_rows.remove(table, key).filter(|_| !drops_unknown);
+        drop(inner);
+        let kept_fields = &self.kind.kept_fields;
+        let release = kept_fields.release();
+        let plain = limited(Merged::without_unknown(Format::Json, new.clone(), release).bytes)?;
+        let Some(stored) = stored else { return Ok(plain) };
+        let Some(unknown) = read_rows::unknown_fields(&stored, reread) else { return Ok(plain) };
+
+        let mut put = MergedPut { plain: plain.clone(), blocking: Names::new() };
+        let (value, for_next_put) = match unknown.carry_over(&new, release, &reread) {
+            Ok(merged) => {
+                kept_fields.report_dropped(Some(table), &merged.dropped);
+                kept_fields.report_kept(&self.child, Some(table), merged.unknown.as_ref());
+                let value = limited(merged.bytes)?;
+                (value.clone(), value)
+            }
+            // The handler fails only at its end, because it may still drop its unknown fields.
+            Err(blocking) => {
+                put.blocking = blocking;
+                (plain, stored)
+            }
+        };
+        let mut inner = self.lock();
+        inner.read_rows.insert(table, key.clone(), for_next_put);
+        inner.read_rows.merged_puts.insert((table, key.clone()), put);
         Ok(value)
     }
 
-    pub(super) fn delete(&self, table: &str, key: Bytes) {
+    /// Leaves the unknown fields out of the rows that the handler has put, and out of those that it puts later.
+    pub(in crate::actor) fn drop_unknown_fields(&self) {
+        store_only!();
+        let mut inner = self.lock();
+        inner.read_rows.drops_unknown = true;
+        for ((table, key), put) in std::mem::take(&mut inner.read_rows.merged_puts) {
+            if let Some(changes) = inner.draft.as_mut().and_then(|draft| draft.changes.tables.get_mut(table)) {
+                changes.rows.insert(key, Some(put.plain));
+            }
+        }
+    }
+
+    pub(super) fn delete(&self, table: &'static str, key: Bytes) {
         self.lock().read_rows.remove(table, &key);
         self.write(table, Ok((key, None)));
     }
@@ -163,9 +203,7 @@ impl Tables {
                     changes.rows.insert(key, value);
                 }
             }
-            Err(why) => {
-                draft.error.get_or_insert_with(|| format!("a row of the table {table} is refused: {why}"));
-            }
+            Err(why) => draft.refuse_row(table, &why),
         }
     }
 
@@ -195,7 +233,12 @@ impl Tables {
     /// rows.
     pub(in crate::actor) fn take_draft(&self, deletes: bool) -> Option<Box<Draft>> {
         let mut inner = self.lock();
-        inner.read_rows = ReadRows::default();
+        for ((table, _), put) in std::mem::take(&mut inner.read_rows).merged_puts {
+            if !put.blocking.is_empty() {
+                let why = self.kind.kept_fields.report_blocking(&self.child, Some(table), &put.blocking);
+                inner.draft.get_or_insert_default().refuse_row(table, &why);
+            }
+        }
         let may_drop = (deletes || inner.owes_drop) && self.kind.has_tables();
         match inner.draft.take() {
             None if may_drop => Some(Box::default()),
@@ -424,6 +467,15 @@ impl Tables {
         }
         Ok(DeletedRows { count, has_more: count < rows.len() || bytes > RANGE_BYTES_MAX })
     }
+}
+
+/// Checks the size of a value to store. The white space at its end does not count, and goes if the value has no room for it.
+fn limited(value: Bytes) -> Result<Bytes, String> {
+    let length = value.trim_ascii_end().len();
+    if length > VALUE_BYTES_MAX {
+        return Err(format!("its value has {length} bytes, and the limit is {VALUE_BYTES_MAX}"));
+    }
+    Ok(if value.len() > VALUE_BYTES_MAX { value.slice(..length) } else { value })
 }
 
 /// Merges the stored rows of a range, in its order, with the uncommitted ones.

@@ -1,18 +1,20 @@
-//! The mark of a state that haulout 0.2 or later has saved for an actor.
-//!
-//! A state without the mark may still hold a field that the service has removed since. A save protects unknown fields, and must not take
-//! such a leftover for the field of a newer version. The mark tells the two apart.
+//! The mark and the stamp of an actor's state, which tell a field that the service has removed from the field of a newer version.
 //!
 //! The mark is a longer header than the outermost map or list needs. That is valid MessagePack, so every release reads a marked state.
+//! haulout 0.2.0 protects the unknown fields of a state only if the state has the mark.
+//!
+//! The stamp says which releases of the service have written the fields. It follows the value, where no deserializer gets to.
 
 use bytes::Bytes;
 
 use crate::proto::wire::json_forms::{NUMBER_HEAD, RAW_VALUE_HEAD};
-use crate::proto::wire::values::{EXTENDED, Token, put_header, take_token};
+use crate::proto::wire::values::{EXTENDED, Token, put_header, take_token, take_value};
 
 const MAP_16: u8 = 0xde;
 const MAP_32: u8 = 0xdf;
 const ARRAY_32: u8 = 0xdd;
+/// Begins a stamp. It is neither a value nor the mark of an extended value, so code that walks over values stops there.
+const STAMP_PREFIX: [u8; 3] = [0xc1, 0x00, b'r'];
 
 /// An encoded value, split around its first token.
 struct Outermost<'a> {
@@ -68,6 +70,20 @@ pub fn remove(value: &[u8]) -> Option<Bytes> {
     Some(outermost.with_header(&header))
 }
 
+/// Returns an encoded value that is followed by this stamp.
+pub fn add_stamp(value: &[u8], stamp: &[u8]) -> Bytes {
+    [value, &STAMP_PREFIX, stamp].concat().into()
+}
+
+/// Reverses [`add_stamp`]. It walks over the whole value, because the value itself may end like a stamp.
+pub fn split_stamp(state: &[u8]) -> (&[u8], Option<&[u8]>) {
+    let mut rest = state.strip_prefix(&EXTENDED).unwrap_or(state);
+    match take_value(&mut rest).and_then(|_| rest.strip_prefix(&STAMP_PREFIX)) {
+        Some(stamp) => (&state[..state.len() - rest.len()], Some(stamp)),
+        None => (state, None),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Map, Value, json};
@@ -84,6 +100,16 @@ mod tests {
             assert_eq!(add(Bytes::from_static(value)), value);
             assert_eq!(remove(value), None);
         }
+    }
+
+    /// Goal: the stored form is fixed, and a user's bytes can't imitate it.
+    #[test]
+    fn the_stamp_follows_the_value() {
+        let stamped = b"\x91\x07\xc1\x00r\x05";
+        assert_eq!(add_stamp(b"\x91\x07", &[5]), stamped[..]);
+        assert_eq!(split_stamp(stamped), (&b"\x91\x07"[..], Some(&[5][..])));
+        let imitation = b"\x91\xc4\x04\xc1\x00r\x05";
+        assert_eq!(split_stamp(imitation), (&imitation[..], None));
     }
 
     #[test]

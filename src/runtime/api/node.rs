@@ -329,6 +329,10 @@ impl Node {
         }
     }
 
+    pub(super) fn cluster(&self) -> &str {
+        &self.inner.cluster
+    }
+
     pub(super) fn leave_timeout(&self) -> LeaveTimeout {
         self.inner.leave_timeout
     }

@@ -12,7 +12,7 @@ use tokio::sync::{broadcast, watch};
 use super::node::Node;
 use super::singletons::DeclaredJobs;
 use super::supervisor::Supervisor;
-use super::task_scan;
+use super::{first_start, task_scan};
 use crate::base::ordered::OrdMap;
 use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::crdt::records::{RECORD_BYTES_MAX, record_bytes};
@@ -27,7 +27,7 @@ use crate::runtime::driver::ScopeParts;
 use crate::runtime::observe::event_queue::EVENTS_KEPT;
 use crate::runtime::rates::{Pace, RateLimit};
 use crate::runtime::rpc::unexpected;
-use crate::runtime::store::Store;
+use crate::runtime::store::{OwnRelease, Store};
 use crate::runtime::system::simulation;
 use crate::spec::{ChildId, ChildSpec, Kind, Spec};
 
@@ -59,6 +59,8 @@ pub struct ScopeBuilder {
     outside_check_interval: Duration,
     key_retention: Duration,
     jobs: DeclaredJobs,
+    /// `None` unless the node has actors in this scope.
+    release: Option<Arc<OwnRelease>>,
     error: Option<JoinScopeError>,
 }
 
@@ -100,6 +102,7 @@ impl ScopeBuilder {
             outside_check_interval: CHECK_INTERVAL_DEFAULT,
             key_retention: RETENTION_DEFAULT,
             jobs: DeclaredJobs::default(),
+            release: None,
             error: None,
         }
     }
@@ -222,6 +225,11 @@ impl ScopeBuilder {
     pub(crate) fn task_kind(mut self, kind: TaskKind) -> Self {
         self.task_kinds.push(kind);
         self
+    }
+
+    /// Returns the release that the scope's kinds of actor share. [`join`](Self::join) looks it up.
+    pub(crate) fn release(&mut self) -> Arc<OwnRelease> {
+        self.release.get_or_insert_default().clone()
     }
 
     fn register_typed<C: Child>(self, runner: Runner) -> Self {
@@ -547,6 +555,10 @@ impl ScopeBuilder {
     /// Use any string that changes with each deployment, such as the package version or the image tag. The version appears in the member
     /// list, and [`Supervisor::ready_for_rollout`] needs it.
     ///
+    /// With a version, haulout can also tell a field that you have removed from an actor's state from the
+    /// [field of a newer version](crate::manual::actor_state#fields-that-a-version-does-not-know). The store remembers the order in which
+    /// the last 500 versions first started. So roll back with the string that the earlier deployment has had.
+    ///
     /// If a new node has a kind in common with nodes of another version, the new node [waits](crate::MemberInfo::waits_for_place) up to
     /// 30 s for one of those nodes to leave. The new node then takes over the children of the node that leaves. If no node leaves in that
     /// time, the new node takes its share of all children.
@@ -746,6 +758,11 @@ impl ScopeBuilder {
         let ScopeBuilder { node, mut setup, runners, types, store, has_messages, message_starts, .. } = self;
         setup.types = types.into_values().collect();
         let name = setup.name.clone();
+        if let Some(release) = &self.release
+            && let Some(store) = &store
+        {
+            release.bind(store, node.cluster(), &name, &setup.version);
+        }
         let (events, first_events) = broadcast::channel(EVENTS_KEPT);
         let (members, members_seen) = watch::channel(Vec::new());
         let members = Arc::new(members);
@@ -796,6 +813,9 @@ impl ScopeBuilder {
             is_first
         });
         self.jobs.watch(node.dispatcher(), scope, has_messages, members_seen.clone());
+        if let Some(release) = self.release {
+            first_start::record(&node, release, members_seen.clone());
+        }
         task_scan::begin(&node, scope, self.task_kinds, members_seen.clone());
         Ok(Supervisor::new(node, scope, name, Some(first_events), source, members_seen))
     }

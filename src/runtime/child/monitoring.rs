@@ -5,3 +5,4 @@ pub(crate) mod handler_monitor;
 mod load;
 mod load_sampler;
 pub(crate) mod task_monitor;
+mod unknown_fields;

@@ -126,11 +126,11 @@ pub(crate) fn write_exact<T: Serialize + DeserializeOwned>(value: &T) -> Result<
     }
 }
 
-/// Decodes a value as a `T`, and encodes it again. Returns `None` if either fails.
-pub(crate) fn reread<T: Serialize + DeserializeOwned>(json: &[u8]) -> Option<Bytes> {
-    let value: T = read(json).ok()?;
-    let written = values::with_room_for(&value, |_| write(&value)).ok()?;
-    written.ok().map(Bytes::from)
+/// Decodes a value as a `T`, and encodes it again.
+pub(crate) fn reread<T: Serialize + DeserializeOwned>(json: &[u8]) -> Result<Bytes, String> {
+    let value: T = read(json)?;
+    let written = values::with_room_for(&value, |_| write(&value))?;
+    written.map(Bytes::from)
 }
 
 /// Whether text is JSON that both databases take.

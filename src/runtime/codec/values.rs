@@ -28,6 +28,7 @@ use serde::de::DeserializeOwned;
 
 use self::reader::Report;
 use self::writer::{Decide, Place, Risk};
+pub(crate) use self::writer::{SKIPPED, write_with_skipped};
 use super::budget::{Budget, Purpose};
 use super::guard::guard;
 use super::{depth, json_numbers, stack};

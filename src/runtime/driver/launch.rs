@@ -50,6 +50,7 @@ const WORKERS_FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the handles of a node share.
 pub(crate) struct NodeParts {
+    pub(crate) cluster: Box<str>,
     pub(crate) name: Arc<str>,
     pub(crate) addr: SocketAddr,
     pub(crate) instance: InstanceId,
@@ -242,6 +243,7 @@ fn assemble(
 ) -> Result<(Driver, (NodeParts, KeepAlive)), StartNodeError> {
     let Launch { config, options, port, clock, birth, user, workers, left, .. } = launch;
     let NodeParams { addr, instance, rules, .. } = birth;
+    let cluster = config.cluster.as_str().into();
     let buffer_bytes = port.datagram_buffer_bytes().unwrap_or(config.limits.datagram_buffer_bytes);
     let (socket, listener) = port.attach()?;
     let timer = clock.timer().map_err(|source| StartNodeError::System { what: "a timer", source })?;
@@ -312,6 +314,7 @@ fn assemble(
     let rates = driver.rates.clone();
     let census = driver.census.clone();
     let parts = NodeParts {
+        cluster,
         name,
         addr,
         instance,

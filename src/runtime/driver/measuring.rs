@@ -198,8 +198,13 @@ impl Driver {
 
         let unready = lock(&self.dispatcher.unready_rollouts).get(&scope).cloned();
         let reading = Reading { node: self.name.clone(), now: self.clock.now(), wall: now };
+        let unknown_fields = lock(&self.dispatcher.handlers.unknown_fields);
+        let blocking_fields = unknown_fields.blocking.current(&reading, scope);
+        let unexplained_fields = unknown_fields.unexplained.current(&reading, scope);
+        drop(unknown_fields);
         let observations = Observations {
-            blocking_fields: lock(&self.dispatcher.handlers.blocking_fields).current(&reading, scope),
+            blocking_fields,
+            unexplained_fields,
             lost: lost.collect(),
             refused: refused.collect(),
             behind_count: behind.len(),

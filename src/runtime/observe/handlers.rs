@@ -2,16 +2,16 @@
 //!
 //! Children write all of it, and the protocol loop and operators read it. No lock here is held while user code runs.
 
-pub(crate) mod blocking_fields;
 pub(crate) mod counters;
 pub(crate) mod running;
+pub(crate) mod unknown_fields;
 
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
-use self::blocking_fields::BlockingFields;
 use self::counters::{Failure, KindCounters, Totals};
 use self::running::Running;
+use self::unknown_fields::UnknownFields;
 use crate::admin::{HandlerError, HandlerStats};
 use crate::base::ordered::OrdMap;
 use crate::proto::{ScopeId, Time};
@@ -35,7 +35,7 @@ pub(crate) struct HandlerLog {
     /// The last failure of each child, in a newer and an older generation. It outlives the run, because actors stop when they are idle.
     failures: Mutex<[OrdMap<(ScopeId, ChildId), Failure>; 2]>,
     pub(crate) running: Running,
-    pub(crate) blocking_fields: Mutex<BlockingFields>,
+    pub(crate) unknown_fields: Mutex<UnknownFields>,
 }
 
 /// A node's name, and one moment on both of its clocks.

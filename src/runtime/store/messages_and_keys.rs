@@ -14,6 +14,7 @@ use crate::error::{MessageError, SendError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{MESSAGE_BYTES_MAX, TIME_MAX, from_system_time, to_system_time};
 use crate::proto::store::outside_messages::{Admission, JSON_PREFIX, OutsideRow, Sent};
+use crate::proto::store::releases::RELEASES_ID;
 use crate::proto::store::request_keys::{Digest, KeyRow, REPLY_BYTES_MAX, RecordedCall, RequestKey};
 use crate::proto::store::{Answer, Operation};
 use crate::runtime::codec::{bodies, depth, json};
@@ -134,19 +135,27 @@ impl PendingMessages {
     /// # Errors
     /// See [`PendingMessages`].
     pub async fn keys(&self, after: Option<&StoredKey>) -> Result<Vec<StoredKey>, StoreError> {
-        self.list_keys(after.map(|StoredKey(row)| (row.to.clone(), row.key.clone()))).await
+        self.list_keys(after.map(|StoredKey(row)| (row.to.clone(), row.key.clone())), false).await
     }
 
     /// Returns the page of [keys](Self::keys) that begins with those of this actor, or with the next actor's if it has none.
     ///
+    /// The id `haulout:versions` gives one entry for each [version](crate::ScopeBuilder::version) of the service that the store remembers.
+    /// No other listing has those entries. Copy them too if you copy the states of actors to another store.
+    ///
     /// # Errors
     /// See [`PendingMessages`].
     pub async fn keys_from(&self, actor: &ChildId) -> Result<Vec<StoredKey>, StoreError> {
-        self.list_keys(Some((ChildKey::new(actor.clone()), RequestKey(Bytes::new())))).await
+        let shows_releases = actor.as_bytes() == RELEASES_ID.as_bytes();
+        self.list_keys(Some((ChildKey::new(actor.clone()), RequestKey(Bytes::new()))), shows_releases).await
     }
 
     /// Leaves out the marks of erasures. They matter only to calls that are under way, and would keep an erased id in an export.
-    async fn list_keys(&self, mut after: Option<(ChildKey, RequestKey)>) -> Result<Vec<StoredKey>, StoreError> {
+    async fn list_keys(
+        &self,
+        mut after: Option<(ChildKey, RequestKey)>,
+        shows_releases: bool,
+    ) -> Result<Vec<StoredKey>, StoreError> {
         loop {
             let mut rows = match unless_missing(self.run(Operation::ListKeys(after)).await)? {
                 Some(Answer::Keys(rows)) => rows,
@@ -155,6 +164,8 @@ impl PendingMessages {
             };
             after = rows.last().map(|last| (last.to.clone(), last.key.clone()));
             rows.retain(|row| row.key != RequestKey::erasure_mark());
+            // The list of versions is stored as keys, but no request has had those.
+            rows.retain(|row| shows_releases || row.to.id().as_bytes() != RELEASES_ID.as_bytes());
             if after.is_none() || !rows.is_empty() {
                 return Ok(rows.into_iter().map(StoredKey).collect());
             }

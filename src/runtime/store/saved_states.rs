@@ -17,7 +17,7 @@ use crate::proto::store::{
     Answer, Basis, Load, Loaded, Operation, SAVED_BYTES_MAX, Save, Saved, notice_key, state_header,
 };
 use crate::proto::{InstanceId, RunId};
-use crate::runtime::codec::values;
+use crate::runtime::codec::stored_state;
 use crate::runtime::system::random::random;
 use crate::spec::ChildId;
 
@@ -352,8 +352,7 @@ impl SavedState {
     /// # Ok(()) }
     /// ```
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, LoadError> {
-        let (_, value) = state_header::split(&self.bytes);
-        values::read(value).map_err(|reason| LoadError::Deserialize { type_name: std::any::type_name::<T>(), reason })
+        stored_state::decode(&self.bytes)
     }
 }
 

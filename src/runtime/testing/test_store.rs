@@ -1,6 +1,5 @@
 //! The test's handle to the store: its faults and its contents.
 
-use std::any::type_name;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +12,7 @@ use super::world::journal::Journal;
 use super::world::schedule::millis;
 use crate::actor::{Table, TableKey};
 use crate::error::LoadError;
-use crate::proto::store::state_header;
-use crate::runtime::codec::values;
+use crate::runtime::codec::stored_state;
 use crate::runtime::store::Store;
 use crate::runtime::sync::lock;
 use crate::spec::ChildId;
@@ -103,9 +101,7 @@ impl TestStore {
     pub fn saved<T: DeserializeOwned>(&self, id: impl AsRef<[u8]>) -> Result<Option<T>, LoadError> {
         let states = self.database.states(child_id(id.as_ref()));
         assert!(states.len() <= 1, "several scopes have a state with this id: use store.handle().saved_states(..)");
-        let Some(state) = states.first() else { return Ok(None) };
-        let (_version, bytes) = state_header::split(state);
-        values::read(bytes).map(Some).map_err(|reason| LoadError::Deserialize { type_name: type_name::<T>(), reason })
+        states.first().map(|state| stored_state::decode(state)).transpose()
     }
 
     /// Returns the committed rows of an actor's table, in the order of their keys. `id` is `KIND/key`. It takes no virtual time, and works

@@ -1,4 +1,9 @@
-//! After a rollback, an actor keeps the fields that only the newer version knows, in its state and in its rows.
+//! After a rollback or the removal of a field, an actor keeps the fields that its release does not know, in its state and in its rows.
+
+mod releases;
+mod ten_releases;
+
+use std::collections::BTreeMap;
 
 use haulout::actor::{Actor, ActorContext, ActorOptions, ActorRef, Handle, Table};
 use haulout::messages::EncodedState;
@@ -66,6 +71,9 @@ enum Op {
     RaiseInRow(String, Vec<String>),
     /// Reads the row, deletes it, and puts it again.
     RenewRow,
+    DropUnknown,
+    /// Does these in one handler.
+    All(Vec<Op>),
 }
 
 haulout::impl_request!(Op as "op" => ());
@@ -89,6 +97,16 @@ fn raised<R: Release>(value: &R, pointer: &str) -> Result<R, BoxError> {
 
 impl<R: Release> Handle<Op> for Cart<R> {
     async fn handle(&mut self, op: Op, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+        let ops = if let Op::All(ops) = op { ops } else { vec![op] };
+        for op in ops {
+            self.apply(op, ctx).await?;
+        }
+        Ok(())
+    }
+}
+
+impl<R: Release> Cart<R> {
+    async fn apply(&mut self, op: Op, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
         let rows = ctx.table(Table::<u8, R>::new(ROWS.name()));
         match op {
             Op::Set(value) => self.0 = serde_json::from_value(value)?,
@@ -98,6 +116,8 @@ impl<R: Release> Handle<Op> for Cart<R> {
                 return Err("no".into());
             }
             Op::Delete => ctx.delete(),
+            Op::DropUnknown => ctx.drop_unknown_fields(),
+            Op::All(_) => return Err("lists of operations can't be nested".into()),
             Op::PutRow(value) => rows.put(&0, &serde_json::from_value(value)?),
             Op::RaiseInRow(read, pointers) => {
                 let row = match &*read {
@@ -122,8 +142,12 @@ impl<R: Release> Handle<Op> for Cart<R> {
 }
 
 async fn service<A: Actor>(host: Host) -> Result<Supervisor, BoxError> {
+    versioned::<A>(host, "").await
+}
+
+async fn versioned<A: Actor>(host: Host, version: &str) -> Result<Supervisor, BoxError> {
     let options = ActorOptions::default().idle_timeout(secs(1));
-    Ok(host.scope("s").await?.outside_messages().actor_with::<A>(options).join().await?)
+    Ok(host.scope("s").await?.version(version).outside_messages().actor_with::<A>(options).join().await?)
 }
 
 const VISITS: &str = "/visits";
@@ -178,7 +202,7 @@ fn a_change_that_would_lose_a_field_is_undone_and_reported_and_its_message_waits
         let (client, cart) = roll_back_to::<Old>(&cluster).await?;
         let error = cart.call(raise(QUANTITY)).await.unwrap_err();
         assert!(error.is_safe_to_retry() && error.handler_error().is_none());
-        for part in ["\"tax\"", "skip_serializing", "VERSION"] {
+        for part in ["\"tax\"", "ScopeBuilder::version", "skip_serializing", "VERSION"] {
             assert!(error.to_string().contains(part), "{error}");
         }
         let [problem] = &problems(&client).await?[..] else { panic!("there is not one problem") };

@@ -4,6 +4,7 @@
 use base64ct::{Base64, Encoding};
 use haulout::actor::{StoredRow, StoredRows};
 use haulout::messages::{OutsideMessage, PendingMessage, PendingMessages, StoredKey};
+use haulout::proto::store::releases::releases_key;
 use haulout::{ChildId, SavedState, SavedStates, Store, StoreError};
 use haulout_console::json;
 use serde_json::{Value, json};
@@ -55,6 +56,7 @@ pub(super) async fn export(
         count += print_rows(out, scope, &store.rows(cluster, scope)).await?;
         if with_messages {
             count += print_messages(out, scope, Cursor::all(store.messages(cluster, scope))).await?;
+            count += print_versions(out, scope, &store.messages(cluster, scope)).await?;
             count += print_keys_and_outside(out, scope, &store.messages(cluster, scope)).await?;
         }
         for child in store.export_children(cluster, scope).await? {
@@ -148,6 +150,17 @@ async fn print_rows(out: &Output, scope: &str, rows: &StoredRows) -> Result<usiz
         line
     };
     print_pages(out, async |after| rows.page(None, after).await, line).await
+}
+
+/// Prints the order of the service's versions, which is stored as keys. Without it, a rollback after the import would look like a deploy.
+async fn print_versions(out: &Output, scope: &str, messages: &PendingMessages) -> Result<usize> {
+    let list = releases_key();
+    let mut keys = messages.keys_from(list.id()).await?;
+    keys.retain(|key| key.to() == list.id());
+    for key in &keys {
+        out.json(&line("key", scope, key.to(), &key.to_bytes()))?;
+    }
+    Ok(keys.len())
 }
 
 async fn print_keys_and_outside(out: &Output, scope: &str, messages: &PendingMessages) -> Result<usize> {

@@ -31,7 +31,12 @@ pub(in crate::commands) async fn run(context: &Context, options: Rows) -> Result
     } else {
         let mut lines = vec![row!["ACTOR", "TABLE", "KEY", "VALUE"]];
         for stored in &rows {
-            lines.push(row![id_text(stored.actor()), stored.table(), stored.key(), abridged(stored.value())]);
+            lines.push(row![
+                id_text(stored.actor()),
+                stored.table(),
+                stored.key(),
+                abridged(stored.value().trim_end())
+            ]);
         }
         out.table_with_ids(0, &[0], &lines)?;
         if has_more {
@@ -65,7 +70,7 @@ async fn read(
 /// As in an export, `key` and `json` are exact text. `value` is missing if the parser refuses it, and has its largest numbers rounded.
 fn as_json(row: &StoredRow) -> Value {
     let mut fields =
-        json!({"child": id_json(row.actor()), "table": row.table(), "key": row.key(), "json": row.value()});
+        json!({"child": id_json(row.actor()), "table": row.table(), "key": row.key(), "json": row.value().trim_end()});
     if let Some(value) = row.decode() {
         fields["value"] = value;
     }

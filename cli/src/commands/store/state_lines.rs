@@ -6,7 +6,7 @@ use haulout::proto::store::{state_header, state_mark};
 use serde_json::Value;
 
 use crate::values::edits::encode;
-use crate::values::stored::{is_untouched, show};
+use crate::values::stored::{StoredState, is_untouched, show};
 use crate::values::to_message_pack;
 
 /// The type of the line for a state with a version. It differs from that of a plain state, so the version is kept if the line is edited.
@@ -16,14 +16,14 @@ const STATE_BYTES_MAX: usize = 16 << 20;
 
 /// Adds everything but the scope, the id and the bytes.
 pub(super) fn complete(line: &mut Value, state: &SavedState) {
-    let (version, bytes) = state_header::split(state.bytes());
+    let StoredState { version, value: bytes, stamp } = StoredState::split(state.bytes());
     if version > 0 {
         line["type"] = VERSIONED.into();
         line["version"] = version.into();
     }
     let Some(value) = show(bytes) else { return };
     // An edit removes `base64`, so what JSON loses needs a field of its own.
-    if to_message_pack(&value) != bytes || is_rounded_by_tools(&value) {
+    if stamp.is_some() || to_message_pack(&value) != bytes || is_rounded_by_tools(&value) {
         line["original"] = line["base64"].clone();
     }
     line["value"] = value;
@@ -62,24 +62,27 @@ impl ImportedState {
             }
             (None, None, _) => return Err("has a state without base64 or a value"),
             (None, Some(value), Some(original)) => {
-                let (original_version, original) = state_header::split(&original);
-                Self::encoded(value, version.unwrap_or(original_version), original)
+                let original = StoredState::split(&original);
+                Self::encoded(value, version.unwrap_or(original.version), &original)
             }
             (None, Some(_), None) if version.is_none() && line["type"] == VERSIONED => return Err("has no version"),
             (None, Some(value), None) => ImportedState {
                 bare: Some((value.clone(), version)),
-                ..Self::encoded(value, version.unwrap_or(0), &[])
+                ..Self::encoded(value, version.unwrap_or(0), &StoredState::split(&[]))
             },
         };
         if state.bytes.len() > STATE_BYTES_MAX { Err("has a state of more than 16 MiB") } else { Ok(state) }
     }
 
-    fn encoded(value: &Value, version: u32, original: &[u8]) -> Self {
-        let encoded = encode(value, original);
+    fn encoded(value: &Value, version: u32, original: &StoredState<'_>) -> Self {
+        let encoded = encode(value, original.value);
         let mut bytes = encoded.bytes.into();
-        // Without its mark, the state's nested fields would lose their protection in a rollback.
-        if state_mark::remove(original).is_some() {
+        // Without its mark and its stamp, the state's nested fields would lose their protection in a rollback.
+        if state_mark::remove(original.value).is_some() {
             bytes = state_mark::add(bytes);
+        }
+        if let Some(stamp) = original.stamp {
+            bytes = state_mark::add_stamp(&bytes, stamp);
         }
         let bytes = state_header::join(version, bytes).into();
         ImportedState { bytes, doubt: encoded.doubt, bare: None }
@@ -89,12 +92,14 @@ impl ImportedState {
     ///
     /// The error says why it must be left out.
     pub(super) fn replacing(self, stored: &SavedState) -> Result<Self, &'static str> {
-        let (stored_version, original) = state_header::split(stored.bytes());
+        let original = StoredState::split(stored.bytes());
         match &self.bare {
             // A migration would run on a value that may have had it.
-            Some((_, None)) if stored_version > 0 => Err("the stored state has a version: add \"version\" to the line"),
-            Some((value, version)) if version.unwrap_or(0) == stored_version => {
-                Ok(Self::encoded(value, stored_version, original))
+            Some((_, None)) if original.version > 0 => {
+                Err("the stored state has a version: add \"version\" to the line")
+            }
+            Some((value, version)) if version.unwrap_or(0) == original.version => {
+                Ok(Self::encoded(value, original.version, &original))
             }
             _ => Ok(self),
         }
@@ -103,7 +108,7 @@ impl ImportedState {
 
 /// Refuses an edit that would be ignored, because `base64` is what is imported.
 fn check_unedited(bytes: &[u8], value: Option<&Value>, version: Option<u32>) -> Result<(), &'static str> {
-    let (stored_version, bytes) = state_header::split(bytes);
+    let StoredState { version: stored_version, value: bytes, .. } = StoredState::split(bytes);
     if version.is_some_and(|version| version != stored_version) {
         Err("has a version that differs from its base64: remove base64 to import the value with that version")
     } else if let Some(value) = value

@@ -195,7 +195,7 @@ impl TaskTable {
             return Some(copy);
         }
         let decode = self.kind.actor.decode;
-        match catch(|| decode(&handler.state_before)) {
+        match catch(|| decode(&handler.state_before.value())) {
             Ok(Ok(copy)) => Some(copy),
             Ok(Err(_)) | Err(_) => None,
         }

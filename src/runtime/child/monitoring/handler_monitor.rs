@@ -13,14 +13,11 @@ use tracing::warn;
 
 use crate::error::{BoxError, OWN_REFUSAL};
 use crate::logging::{Escaped, target};
-use crate::proto::ScopeId;
 use crate::proto::Time;
 use crate::runtime::child::context::ChildContext;
-use crate::runtime::observe::handlers::blocking_fields::FieldOfKind;
 use crate::runtime::observe::handlers::counters::{Cause, Failure};
 use crate::runtime::observe::handlers::running::{CURRENT, Slot};
 use crate::runtime::rpc::Sleep;
-use crate::runtime::sync::lock;
 use crate::runtime::sync::panic_text;
 use crate::runtime::system::simulation::{Trace, trace};
 use crate::spec::ChildId;
@@ -69,14 +66,6 @@ struct Handling<'a> {
     /// Created only if the handler has to wait.
     timer: Option<Sleep>,
     has_ended: bool,
-}
-
-impl ChildContext {
-    /// Notes for the status that an unknown field of this actor's state, or of a row in this table, has blocked a change.
-    pub(crate) fn note_blocking_field(&self, kind: &'static str, table: Option<&'static str>, name: &str) {
-        let field = FieldOfKind { scope: ScopeId::of(self.scope()), kind, table, name: name.into() };
-        lock(&self.dispatcher().handlers.blocking_fields).note(self.services().clock.now(), field, self.id());
-    }
 }
 
 impl HandlerMonitor {

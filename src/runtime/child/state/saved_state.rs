@@ -1,6 +1,5 @@
 //! What a run does with the store: loading and saving its state, and its fencing token.
 
-use std::any::type_name;
 use std::fmt;
 use std::future::Future;
 
@@ -17,7 +16,7 @@ use crate::proto::store::messages::Changes;
 use crate::proto::store::{SAVED_BYTES_MAX, state_header};
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::stop_signal::StopLevel;
-use crate::runtime::codec::{shapes, values};
+use crate::runtime::codec::{shapes, stored_state};
 
 /// A serialized state, from [`ChildContext::encode`]. Cheap to clone. Two are equal if their bytes are.
 #[derive(Clone, PartialEq, Eq)]
@@ -29,8 +28,7 @@ impl EncodedState {
     /// # Errors
     /// [`LoadError::Deserialize`] if the state is not an `S`.
     pub fn decode<S: DeserializeOwned>(&self) -> Result<S, LoadError> {
-        let (_, value) = state_header::split(&self.0);
-        values::read(value).map_err(|reason| LoadError::Deserialize { type_name: type_name::<S>(), reason })
+        stored_state::decode(&self.0)
     }
 
     /// Returns the version of the state's type. It is 0 unless [`with_version`](Self::with_version) has set another.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::base::hash::fmix64;
 use crate::runtime::codec::outline::{KeyedRequest, hash_request};
-use crate::runtime::codec::unknown_fields::{Format, Saved, UnknownFields};
+use crate::runtime::codec::unknown_fields::{Format, Saved, UnknownFields, Written};
 use crate::runtime::codec::{dynamic, values};
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -87,9 +87,10 @@ fn an_object_without_digits_that_an_earlier_release_has_stored_is_read() {
 #[test]
 fn a_converted_number_is_not_an_unknown_field() {
     let read = values::write(&Tagged::Paid { cents: 7 }).unwrap();
-    let saved = Saved::new(Format::MessagePack, paid("7").into());
-    let reread = |_: &[u8]| Some(read.clone().into());
-    assert!(UnknownFields::find(Format::MessagePack, &saved, &read.clone().into(), &reread).is_none());
+    let saved = Saved::new(Format::MessagePack, &paid("7").into());
+    let reread = |_: &[u8]| Ok(read.clone().into());
+    let written = Written { value: &read.clone().into(), with_skipped: &|| None };
+    assert!(UnknownFields::find(&saved, written, &reread).is_none());
 }
 
 #[test]

@@ -19,6 +19,17 @@ pub(super) struct Versions<'a> {
     pub(super) known: &'a [u8],
 }
 
+/// An unknown field at one place of a value.
+pub(super) struct Unknown<'a> {
+    pub(super) entry: Entry<'a>,
+    /// The known form of its struct.
+    owner: &'a [u8],
+    /// A hash of the keys that lead to the field.
+    pub(super) path: u64,
+    /// 0 for a top-level field.
+    pub(super) depth: usize,
+}
+
 /// What [`Versions`] consist of.
 enum Split<'a> {
     Map { known: Vec<(&'a [u8], Versions<'a>)>, unknown: Vec<Entry<'a>> },
@@ -31,7 +42,7 @@ impl<'a> Versions<'a> {
         self.full.len() != self.known.len()
     }
 
-    fn body(self) -> Self {
+    pub(super) fn body(self) -> Self {
         Versions { full: body(self.full), known: body(self.known) }
     }
 
@@ -50,38 +61,38 @@ impl<'a> Versions<'a> {
         }
     }
 
-    /// Visits the unknown fields, each with the known form and the depth of its struct.
-    fn visit_unknown(self, format: Format, depth: usize, visit: &mut dyn FnMut(&'a [u8], usize, &Entry<'a>)) {
+    pub(super) fn visit_unknown(self, format: Format, visit: &mut dyn FnMut(Unknown<'a>)) {
+        self.visit_unknown_at(format, 0, 0, visit);
+    }
+
+    fn visit_unknown_at(self, format: Format, path: u64, depth: usize, visit: &mut dyn FnMut(Unknown<'a>)) {
         if !self.has_unknown() {
             return;
         }
-        let parts = match self.split(format, depth) {
+        match self.split(format, depth) {
             Split::Map { known, unknown } => {
-                for entry in &unknown {
-                    visit(self.known, depth, entry);
+                for entry in unknown {
+                    let path = hash(path, entry.key);
+                    visit(Unknown { entry, owner: self.known, path, depth });
                 }
-                known.into_iter().map(|(_, value)| value).collect()
+                for (key, value) in known {
+                    value.visit_unknown_at(format, hash(path, key), depth + 1, visit);
+                }
             }
-            Split::List(items) => items,
-            Split::Leaf => Vec::new(),
-        };
-        for part in parts {
-            part.visit_unknown(format, depth + 1, visit);
+            Split::List(items) => {
+                for item in items {
+                    item.visit_unknown_at(format, path, depth + 1, visit);
+                }
+            }
+            Split::Leaf => {}
         }
     }
-}
-
-/// Returns the keys of all unknown fields of a whole value.
-pub(super) fn all_keys(format: Format, value: Versions<'_>) -> Vec<&[u8]> {
-    let mut keys = Vec::new();
-    value.body().visit_unknown(format, 0, &mut |_, _, entry| keys.push(entry.key));
-    keys
 }
 
 /// Returns the keys of the nested unknown fields of a whole value that hold data.
 pub(super) fn nested_keys(format: Format, value: Versions<'_>) -> Vec<&[u8]> {
     let mut keys = Vec::new();
-    value.body().visit_unknown(format, 0, &mut |_, depth, entry| {
+    value.body().visit_unknown(format, &mut |Unknown { entry, depth, .. }| {
         if depth > 0 && format.is_data(entry.value) {
             keys.push(entry.key);
         }
@@ -104,6 +115,30 @@ pub(super) struct Carried<'a> {
     pub(super) full: Option<Bytes>,
     /// The keys of the fields with data that a change has lost. Those of a removed value are not among them.
     pub(super) lost: Vec<&'a [u8]>,
+}
+
+/// Leaves out the unknown fields of a whole value that its type reads after all. `is_ignored` says whether the type ignores all that a
+/// candidate has beyond the known form.
+pub(super) fn without_read<'a>(format: Format, value: Versions<'a>, is_ignored: &dyn Fn(&[u8]) -> bool) -> Carried<'a> {
+    let known = body(value.known);
+    let with = |entries: &[Entry<'a>]| {
+        let additions = Additions::from_iter([(address(known), entries.to_vec())]);
+        whole(&format.with_additions(known, &additions, 0), &[value.full])
+    };
+    // Nested fields are only carried inside unchanged values, which seldom outlast the change of a variant. So they are not tried.
+    let mut lost = nested_keys(format, value);
+    let mut kept = Vec::new();
+    if let Split::Map { unknown, .. } = value.body().split(format, 0) {
+        for entry in unknown {
+            let key = entry.key;
+            kept.push(entry);
+            if !is_ignored(&with(&kept)) {
+                kept.pop();
+                lost.push(key);
+            }
+        }
+    }
+    Carried { full: (!kept.is_empty()).then(|| with(&kept)), lost }
 }
 
 pub(super) fn carry<'a>(format: Format, old: Versions<'a>, new: &'a [u8], reread: Reread<'_>) -> Carried<'a> {
@@ -131,7 +166,7 @@ impl<'a> Carry<'a> {
     /// Notes that a value has changed in a way that leaves no place for its unknown fields.
     fn lose(&mut self, old: Versions<'a>) {
         let format = self.format;
-        old.visit_unknown(format, 0, &mut |_, _, entry| {
+        old.visit_unknown(format, &mut |Unknown { entry, .. }| {
             if format.is_data(entry.value) {
                 self.lost.push(entry.key);
             }
@@ -183,8 +218,12 @@ impl<'a> Carry<'a> {
             entries.push((*key, merged));
         }
         for entry in unknown {
-            // The key is written again if it belongs to a struct that was skipped, and has changed.
-            if keeps_unknown && new.iter().all(|written| written.key != entry.key) {
+            let is_written = new.iter().any(|written| written.key == entry.key);
+            // A field that the type writes is not unknown. But a struct that was skipped has unknown fields inside, which would be lost.
+            if is_written && !matches!(self.format.split(entry.value, depth), Parts::Map(_)) {
+                continue;
+            }
+            if keeps_unknown && !is_written {
                 entries.push((entry.key, entry.value.into()));
                 has_grown = true;
             } else if self.format.is_data(entry.value) {
@@ -211,7 +250,7 @@ impl<'a> Carry<'a> {
             return;
         }
         let with_both = whole(&self.format.with_additions(body(new), &self.swapped_back, 0), &[new]);
-        if reread(&with_both).is_none() {
+        if reread(&with_both).is_err() {
             for old in std::mem::take(&mut self.swapped) {
                 self.lose(old);
             }
@@ -224,7 +263,7 @@ impl<'a> Carry<'a> {
         let mut fields = Vec::new();
         let mut lengths = OrdSet::new();
         for removed in &self.removed {
-            removed.visit_unknown(format, 0, &mut |owner, _, entry| {
+            removed.visit_unknown(format, &mut |Unknown { entry, owner, .. }| {
                 if format.is_data(entry.value) {
                     fields.push((format.fingerprint(owner), entry.key));
                     lengths.insert(owner.len());

@@ -3,15 +3,18 @@
 //! A field that is missing from what the type writes may be unknown. But the type may also read it: as an alias, or with
 //! `skip_serializing`. Such a field must not come back. serde has no way to ask a type for its fields, so the type is *probed*: it gets the
 //! saved value with the field a second time. A struct refuses a known field that comes twice, and ignores an unknown one.
+//!
+//! A field that the type writes is never unknown, although the type ignores it with `skip_deserializing`. Neither is anything inside it.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::Reread;
 use super::parts::{Additions, Entry, Format, Parts, address, body, by_key, hash, hash_of_keys, whole};
+use super::{Reread, Written};
 use crate::base::ordered::OrdMap;
+use crate::runtime::codec::values::SKIPPED;
 
 /// The most groups of fields that are probed one by one. Each probe reads the whole value, and the fields may be the keys of a large map.
 const GROUPS_MAX: usize = 64;
@@ -19,13 +22,18 @@ const GROUPS_MAX: usize = 64;
 const PARENTS_MAX: usize = 8;
 
 /// Returns what the type has written for a saved value, with the ignored fields at the end of their maps. `None` if there are none.
-pub(super) fn restore(format: Format, saved: &[u8], read: &[u8], reread: Reread<'_>) -> Option<Bytes> {
+pub(super) fn restore(format: Format, saved: &[u8], written: Written<'_>, reread: Reread<'_>) -> Option<Bytes> {
+    let read = &written.value[..];
     let mut search = Search { format, is_ignored: OrdMap::new(), open: Vec::new(), places: OrdMap::new() };
+    let mut with_skipped = Some(written.with_skipped);
     // An answer may lead to further questions, about the fields inside a field that is read.
     loop {
         let restored = search.restore(body(saved), body(read), Position::default());
         if search.open.is_empty() {
             return (restored.len() > body(read).len()).then(|| whole(&restored, &[saved, read]));
+        }
+        if let Some(value) = with_skipped.take().and_then(|write| write()) {
+            search.note_skipped(body(&value), 0, 0);
         }
         search.answer(&|additions| {
             let probe = whole(&format.with_additions(body(saved), additions, 0), &[saved]);
@@ -42,11 +50,11 @@ pub(super) fn reads_like(
     expected: &[u8],
     reread: Reread<'_>,
 ) -> bool {
-    let Some(written) = reread(candidate) else { return false };
+    let Ok(written) = reread(candidate) else { return false };
     let is_expected =
         |value: &[u8]| value == expected || format.fingerprint(body(value)) == format.fingerprint(body(expected));
     // With a random default no two readings agree. It has to be enough then that the type accepts the candidate.
-    is_expected(&written) || reread(original).is_some_and(|again| !is_expected(&again))
+    is_expected(&written) || reread(original).is_ok_and(|again| !is_expected(&again))
 }
 
 /// Stands for a field of one type of struct, by hashes of what can be seen of that type.
@@ -66,9 +74,11 @@ struct Owner {
 
 /// Where a value is in the whole.
 #[derive(Clone, Copy, Default)]
-struct Position {
+struct Position<'a> {
     /// A hash of the nearest key above the value.
     parent: u64,
+    /// The struct that has that key, and the key in the saved value.
+    holder: Option<(Owner, Place<'a>)>,
     depth: usize,
 }
 
@@ -110,6 +120,7 @@ fn split(fields: &[Field]) -> Vec<Vec<Field>> {
 }
 
 /// Where a field occurs in the saved value.
+#[derive(Clone, Copy)]
 struct Place<'a> {
     map: &'a [u8],
     key: &'a [u8],
@@ -138,9 +149,33 @@ impl<'a> Search<'a> {
         None
     }
 
+    /// Notes that the fields which `skip_serializing_if` has left out of a value are known.
+    fn note_skipped(&mut self, value: &[u8], parent: u64, depth: usize) {
+        match self.format.split(value, depth) {
+            Parts::Map(entries) => {
+                let (skipped, written): (Vec<_>, Vec<_>) =
+                    entries.into_iter().partition(|entry| entry.value == SKIPPED);
+                let owner = Owner { keys: hash_of_keys(&written), parent };
+                for entry in skipped {
+                    self.is_ignored.insert(Field { name: hash(0, entry.key), owner }, false);
+                }
+                for entry in written {
+                    self.note_skipped(entry.value, hash(0, entry.key), depth + 1);
+                }
+            }
+            Parts::List(items) => {
+                for item in items {
+                    self.note_skipped(item, parent, depth + 1);
+                }
+            }
+            Parts::Leaf => {}
+        }
+    }
+
     /// Probes the open fields. `accepts` says whether the type reads the same with these additions.
     fn answer(&mut self, accepts: &dyn Fn(&Additions<'_>) -> bool) {
-        let open = std::mem::take(&mut self.open);
+        let mut open = std::mem::take(&mut self.open);
+        open.retain(|field| !self.is_ignored.contains_key(field));
         let places = std::mem::take(&mut self.places);
         let value = self.format.odd_value();
         let are_ignored = |fields: &[Field]| {
@@ -151,11 +186,13 @@ impl<'a> Search<'a> {
             accepts(&additions)
         };
 
-        probe(&open, &are_ignored, &mut self.is_ignored);
+        if !open.is_empty() {
+            probe(&open, &are_ignored, &mut self.is_ignored);
+        }
     }
 
     /// Returns what was read, with the saved fields that are known to be ignored.
-    fn restore<'r>(&mut self, saved: &'a [u8], read: &'r [u8], at: Position) -> Cow<'r, [u8]> {
+    fn restore<'r>(&mut self, saved: &'a [u8], read: &'r [u8], at: Position<'a>) -> Cow<'r, [u8]> {
         if saved == read {
             return read.into();
         }
@@ -171,7 +208,13 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn restore_map(&mut self, map: &'a [u8], saved: &[Entry<'a>], read: &[Entry<'_>], at: Position) -> Option<Vec<u8>> {
+    fn restore_map(
+        &mut self,
+        map: &'a [u8],
+        saved: &[Entry<'a>],
+        read: &[Entry<'_>],
+        at: Position<'a>,
+    ) -> Option<Vec<u8>> {
         let owner = Owner { keys: hash_of_keys(read), parent: at.parent };
         let written = by_key(read);
         let mut unknown = Vec::new();
@@ -180,16 +223,22 @@ impl<'a> Search<'a> {
             match self.ask(owner, map, entry.key) {
                 Some(true) => unknown.push(entry),
                 Some(false) if self.is_skipped_struct(entry, at.depth) => unknown.push(entry),
-                Some(false) => unwritten.push(entry.value),
+                Some(false) => unwritten.push(entry),
                 None => {}
             }
         }
 
+        let common = saved.iter().filter(|entry| written.contains_key(entry.key));
+        if !unknown.is_empty() && self.may_be_unread(owner, map, common, at) {
+            return None;
+        }
+
         // A field that is read and not written may be an alias of a field that is written and was not saved.
-        let mut sources = by_key(saved);
+        let mut sources = OrdMap::from_iter(saved.iter().map(|entry| (entry.key, entry)));
         let added = Vec::from_iter(read.iter().filter(|entry| !sources.contains_key(entry.key)));
         let added_values = Vec::from_iter(added.iter().map(|entry| entry.value));
-        for (entry, alias) in added.iter().zip(pair_by_content(self.format, &unwritten, &added_values)) {
+        let unwritten_values = Vec::from_iter(unwritten.iter().map(|entry| entry.value));
+        for (entry, alias) in added.iter().zip(pair_by_content(self.format, &unwritten_values, &added_values)) {
             if let Some(alias) = alias {
                 sources.insert(entry.key, unwritten[alias]);
             }
@@ -197,13 +246,41 @@ impl<'a> Search<'a> {
 
         let mut entries = Vec::with_capacity(read.len() + unknown.len());
         for Entry { key, value } in read {
-            let at = Position { parent: hash(0, key), ..at };
-            let restored = sources.get(key).map_or(Cow::Borrowed(*value), |source| self.restore(source, value, at));
+            let restored = sources.get(key).map_or(Cow::Borrowed(*value), |source| {
+                let holder = Some((owner, Place { map, key: source.key }));
+                self.restore(source.value, value, Position { parent: hash(0, key), holder, ..at })
+            });
             entries.push((*key, restored));
         }
         let has_grown = !unknown.is_empty() || entries.iter().any(|(_, value)| matches!(value, Cow::Owned(_)));
         entries.extend(unknown.iter().map(|entry| (entry.key, entry.value.into())));
         has_grown.then(|| self.format.join_map(&entries))
+    }
+
+    /// Whether the type writes a map without reading it, or that has yet to be found out. `common` has the saved entries that it writes.
+    ///
+    /// Only the key that holds the map can confirm that. But each value of a large map has a key of its own, which would need its own
+    /// probe. So the entries are tried first, and the first of them usually shows that the map is read.
+    fn may_be_unread<'e>(
+        &mut self,
+        owner: Owner,
+        map: &'a [u8],
+        common: impl Iterator<Item = &'e Entry<'a>>,
+        at: Position<'a>,
+    ) -> bool
+    where
+        'a: 'e,
+    {
+        let Some(holder) = at.holder else { return false };
+        let entries = common.map(|entry| (owner, Place { map, key: entry.key }));
+        for (owner, place) in entries.chain([holder]) {
+            match self.ask(owner, place.map, place.key) {
+                Some(true) => {}
+                Some(false) => return false,
+                None => return true,
+            }
+        }
+        true
     }
 
     /// Whether a struct is probably left out by `skip_serializing_if` only because its type does not see its data: it has a known field,
@@ -221,7 +298,7 @@ impl<'a> Search<'a> {
         ask_all(zeros).contains(&Some(false)) && ask_all(others).iter().all(|is_ignored| *is_ignored == Some(true))
     }
 
-    fn restore_list(&mut self, saved: &[&'a [u8]], read: &[&[u8]], at: Position) -> Option<Vec<u8>> {
+    fn restore_list(&mut self, saved: &[&'a [u8]], read: &[&[u8]], at: Position<'a>) -> Option<Vec<u8>> {
         let mut sources = pair_by_content(self.format, saved, read);
         // The remaining items have changed when they were read, or have no fields in common. They are taken in their order.
         if saved.len() == read.len() {

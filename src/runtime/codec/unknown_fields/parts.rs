@@ -69,19 +69,27 @@ pub(super) fn whole(body: &[u8], sources: &[&[u8]]) -> Bytes {
 }
 
 impl Format {
-    /// Marks a value as saved by a release that protects unknown fields. JSON gets a space at its end, and only if it may have nested
-    /// fields.
-    pub(super) fn mark(self, value: Bytes) -> Bytes {
+    /// Whether a whole value is a struct or a map with entries.
+    pub(super) fn is_map(self, value: &[u8]) -> bool {
         match self {
-            Format::MessagePack => state_mark::add(value),
-            Format::Json if value.get(1..).is_some_and(|rest| rest.contains(&b'{')) => {
-                [&value, &b" "[..]].concat().into()
-            }
-            Format::Json => value,
+            Format::MessagePack => matches!(take_token(&mut body(value)), Some((Token::Map(1..), _))),
+            Format::Json => value.starts_with(b"{\""),
         }
     }
 
-    /// Returns `None` if the value has no mark.
+    /// Whether a whole value may have a struct inside. In JSON, a brace in a text counts too.
+    pub(super) fn has_nested_map(self, value: &[u8]) -> bool {
+        match self {
+            Format::MessagePack => {
+                let mut rest = body(value);
+                let mut tokens = std::iter::from_fn(|| take_token(&mut rest)).skip(1);
+                tokens.any(|(token, _)| matches!(token, Token::Map(_)))
+            }
+            Format::Json => matches!(value, [b'{' | b'[', rest @ ..] if rest.contains(&b'{')),
+        }
+    }
+
+    /// Returns `None` if the value has no mark. The mark of JSON is a space at its end.
     pub(super) fn without_mark(self, value: &Bytes) -> Option<Bytes> {
         match self {
             Format::MessagePack => state_mark::remove(value),
@@ -191,6 +199,12 @@ impl Format {
     pub(super) fn name(self, key: &[u8]) -> String {
         let name = if self == Format::Json { json::read(key).ok() } else { rmp_serde::from_slice(key).ok() };
         name.unwrap_or_else(|| "?".into())
+    }
+
+    /// Returns the key with this text.
+    pub(super) fn key(self, name: &str) -> Vec<u8> {
+        let key = if self == Format::Json { json::write(name).ok() } else { rmp_serde::to_vec(name).ok() };
+        key.unwrap_or_default()
     }
 
     /// Returns a hash of a value.

@@ -10,6 +10,10 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+mod origins;
+mod two_names;
+mod written_fields;
+
 use super::*;
 use crate::runtime::codec::{json, values};
 
@@ -24,23 +28,53 @@ fn read<T: DeserializeOwned>(format: Format, bytes: &[u8]) -> Result<T, String> 
     if format == Format::Json { json::read(bytes) } else { values::read(bytes) }
 }
 
-/// Loads stored bytes as a `T`, and saves the value after each change. Returns the last that was saved, and the dropped leftovers.
-fn change_bytes<T: Serialize + DeserializeOwned>(
+/// The release that runs in most tests, and those before and after it.
+const RUNNING: Release = release(5);
+const OLDER: Release = release(4);
+const NEWER: Release = release(6);
+
+const fn release(number: u32) -> Release {
+    Release { number, has_version: true }
+}
+
+/// Returns a value as a release saves it that knows all its fields.
+fn saved_by(release: Release, format: Format, value: &(impl Serialize + DeserializeOwned)) -> Bytes {
+    Merged::without_unknown(format, write(format, value), release).bytes
+}
+
+fn reread<T: Serialize + DeserializeOwned>(format: Format, bytes: &[u8]) -> Result<Bytes, String> {
+    Ok(write(format, &read::<T>(format, bytes)?))
+}
+
+fn load<T: Serialize + DeserializeOwned>(format: Format, stored: &Bytes) -> (T, Option<UnknownFields>) {
+    let mut saved = Saved::new(format, stored);
+    let value = saved.read(|bytes| read::<T>(format, bytes)).unwrap();
+    let with_skipped = || values::write_with_skipped(&value).filter(|_| format == Format::MessagePack);
+    let written = Written { value: &write(format, &value), with_skipped: &with_skipped };
+    let unknown = UnknownFields::find(&saved, written, &|bytes| reread::<T>(format, bytes));
+    (value, unknown)
+}
+
+/// The bytes that were saved last and the dropped leftovers, or else the fields that block a change.
+type Changed = Result<(Bytes, Vec<String>), Vec<String>>;
+
+/// Loads stored bytes as a `T`, and saves the value after each change.
+fn change_as<T: Serialize + DeserializeOwned>(
+    release: Release,
     format: Format,
     mut stored: Bytes,
     changes: &[&dyn Fn(&mut T)],
-) -> Result<(Bytes, Vec<String>), Vec<String>> {
-    let reread = |bytes: &[u8]| Some(write(format, &read::<T>(format, bytes).ok()?));
-    let mut value: T = read(format, &stored).unwrap();
-    let mut unknown = UnknownFields::find(format, &Saved::new(format, stored.clone()), &write(format, &value), &reread);
+) -> Changed {
+    let (mut value, mut unknown) = load::<T>(format, &stored);
     let mut dropped = Vec::new();
     for change in changes {
         change(&mut value);
         let new = write(format, &value);
         let merged = match &unknown {
-            Some(unknown) => unknown.carry_over(&new, &reread).map_err(Vec::from_iter)?,
-            None => Merged::without_unknown(format, new),
+            Some(unknown) => unknown.carry_over(&new, release, &|bytes| reread::<T>(format, bytes)),
+            None => Ok(Merged::without_unknown(format, new, release)),
         };
+        let merged = merged.map_err(Vec::from_iter)?;
         stored = merged.bytes;
         unknown = merged.unknown;
         dropped.extend(merged.dropped);
@@ -48,11 +82,24 @@ fn change_bytes<T: Serialize + DeserializeOwned>(
     Ok((stored, dropped))
 }
 
-/// Returns what is saved after these changes, or the fields that block one. Both encodings must agree.
+fn change_bytes<T: Serialize + DeserializeOwned>(
+    format: Format,
+    stored: Bytes,
+    changes: &[&dyn Fn(&mut T)],
+) -> Changed {
+    change_as(RUNNING, format, stored, changes)
+}
+
+/// Returns what is saved after these changes of a newer release's value, or the fields that block one. Both encodings must agree.
+///
+/// The same changes must succeed if an older release has saved the value.
 #[track_caller]
 fn after<T: Serialize + DeserializeOwned>(saved: &Value, changes: &[&dyn Fn(&mut T)]) -> Result<Value, Vec<String>> {
     let [one, other] = FORMATS.map(|format| {
-        let (stored, dropped) = change_bytes(format, format.mark(write(format, saved)), changes)?;
+        let (stored, _) = change_bytes(format, saved_by(OLDER, format, saved), changes).unwrap();
+        assert!(read::<T>(format, &stored).is_ok());
+
+        let (stored, dropped) = change_bytes(format, saved_by(NEWER, format, saved), changes)?;
         assert!(dropped.is_empty());
         Ok(read::<Value>(format, &stored).unwrap())
     });
@@ -99,9 +146,10 @@ fn top_level_fields_outlast_every_change() {
 #[test]
 fn a_value_without_unknown_fields_has_nothing_to_keep_and_is_not_probed() {
     for format in FORMATS {
-        let saved = Saved::new(format, write(format, &json!({"v": [{"q": 1}]})));
+        let saved = Saved::new(format, &write(format, &json!({"v": [{"q": 1}]})));
         let read = write(format, &json!({"v": [{"q": 1, "added": 0}], "n": 0}));
-        assert!(UnknownFields::find(format, &saved, &read, &|_| panic!("it was probed")).is_none());
+        let written = Written { value: &read, with_skipped: &|| panic!("it was written again") };
+        assert!(UnknownFields::find(&saved, written, &|_| panic!("it was probed")).is_none());
     }
 }
 
@@ -279,7 +327,7 @@ fn the_items_of_a_set_keep_their_own_fields_in_any_order() {
     let saved = holder(Value::from_iter((1..=50).map(taxed)));
     let rebuild = |set: &mut Holder<HashSet<Line>>| set.v = set.v.iter().filter(|line| line.q != 2).cloned().collect();
     for format in FORMATS {
-        let (stored, _) = change_bytes(format, format.mark(write(format, &saved)), &[&rebuild]).unwrap();
+        let (stored, _) = change_bytes(format, saved_by(NEWER, format, &saved), &[&rebuild]).unwrap();
         let mut lines = read::<Holder<Vec<Value>>>(format, &stored).unwrap().v;
         lines.sort_by_key(|line| line["q"].as_u64());
         assert_eq!(lines, Vec::from_iter((1..=50).filter(|q| *q != 2).map(taxed)));
@@ -399,8 +447,7 @@ fn fields_with_marks_are_kept() {
     }
     let newer = |q| Newer { q, twice: Some(None), inner: Inner { ip: [10, 0, 0, 1].into() } };
     let format = Format::MessagePack;
-    let (stored, _) =
-        change_bytes::<Line>(format, format.mark(write(format, &newer(1))), &[&|line| line.q = 2]).unwrap();
+    let (stored, _) = change_bytes::<Line>(format, saved_by(NEWER, format, &newer(1)), &[&|line| line.q = 2]).unwrap();
     assert_eq!(read(format, &stored), Ok(newer(2)));
 }
 
@@ -467,7 +514,7 @@ fn a_change_drops_the_nested_fields_that_an_earlier_release_has_saved() {
         assert_eq!(dropped, ["tax"]);
 
         let (stored, _) = change_bytes::<List>(format, stored, &[&|list| list.v[1].q = 6]).unwrap();
-        assert!(Saved::new(format, stored).is_marked);
+        assert!(Saved::new(format, &stored).is_marked);
     }
 }
 
@@ -486,7 +533,7 @@ fn leftovers_go_when_the_value_gains_a_field() {
             change_bytes::<Holder<Vec<Newer>>>(format, saved, &[&|list| list.v[0].note = 3]).unwrap();
         assert_eq!(read(format, &stored), Ok(json!({"v": [{"q": 1, "note": 3}], "n": 0, "x": 7})));
         assert_eq!(dropped, ["tax"]);
-        assert_eq!(change_bytes::<List>(format, stored, &[&|list| list.v[0].q = 2]), Err(vec!["note".to_owned()]));
+        assert_eq!(change_as::<List>(OLDER, format, stored, &[&|list| list.v[0].q = 2]), Err(vec!["note".to_owned()]));
     }
 }
 

@@ -63,6 +63,19 @@ pub(super) fn write_state<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) 
     write_root(&root, decide, DEPTH_MAX)?
 }
 
+/// The value of a skipped field in the output of [`write_with_skipped`]. It has an extension type, which no value of serde has.
+pub(crate) const SKIPPED: &[u8] = &[0xd4, 0x7f, 0x00];
+
+/// Encodes a state with the fields that `skip_serializing_if` leaves out. That shows which fields the type has, and can't be read.
+pub(crate) fn write_with_skipped<T: Serialize + ?Sized>(value: &T) -> Option<Vec<u8>> {
+    let root = |out: &mut Output<'_>| {
+        out.converts_numbers = true;
+        out.shows_skipped = true;
+        out.part(Position::ROOT, 0, value)
+    };
+    write_root(&root, &mut |_| Ok(false), DEPTH_MAX).ok()?.ok()
+}
+
 /// Whether a value is [deep](depth::is_deep). Fails if it exceeds its budget.
 pub(super) fn is_deep<T: Serialize + ?Sized>(value: &T) -> Result<bool, String> {
     // Postcard has no limit on arrays and maps, and the caller may choose that format.
@@ -99,6 +112,7 @@ fn attempt(root: Root<'_>, decide: Decide<'_>, depth_max: usize, budget: &Budget
         is_extended: false,
         is_readable: false,
         converts_numbers: false,
+        shows_skipped: false,
         depth_max,
         depth_allowed: depth_max,
         budget,
@@ -236,6 +250,8 @@ struct Output<'d> {
     is_readable: bool,
     /// Whether the private numbers of serde_json are made plain.
     converts_numbers: bool,
+    /// Whether a skipped field is written as [`SKIPPED`].
+    shows_skipped: bool,
     /// The nesting depth that arrays and maps must stay below.
     depth_max: usize,
     /// Equal to `depth_max` until a part has reached that depth, and 0 from then on.
@@ -615,7 +631,17 @@ impl Parts<'_, '_> {
 
     #[inline]
     fn skip(&mut self, name: &'static str) -> Written {
+        if self.out.shows_skipped {
+            self.show_skipped(name);
+        }
         self.out.wants_mark(self.at.then(fingerprint(name.as_bytes())), Risk::Omitted).map(drop)
+    }
+
+    #[cold]
+    fn show_skipped(&mut self, name: &'static str) {
+        self.count += 1;
+        self.out.text(name);
+        self.out.bytes.extend_from_slice(SKIPPED);
     }
 
     /// Corrects the length, if it was unknown or a handwritten `Serialize` declared a wrong one.
