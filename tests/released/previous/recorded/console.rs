@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use haulout::Supervisor;
 use haulout_console::{Console, Token};
 use released_stored::databases::Sqlite;
-use released_stored::v0_1_9;
 use released_stored::waiting::LONG;
+use released_stored::{v0_1_9, v0_2_0};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -121,4 +121,10 @@ async fn routes_about_singletons_and_rows_have_their_answers() {
 async fn routes_about_periodic_jobs_have_their_answers() {
     let sqlite = v0_1_9::RELEASE.restore_sqlite();
     replay(console(services::office(&sqlite.url).await), "office").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn routes_about_the_attempts_of_jobs_have_their_answers() {
+    let sqlite = v0_2_0::RELEASE.restore_sqlite();
+    replay(console_with_changes(services::agency(&sqlite.url).await), "agency").await;
 }

@@ -6,7 +6,7 @@ use released_stored::programs::haulout;
 use released_stored::v0_1_3::bank::await_overdue;
 use released_stored::v0_1_8::rows::Table;
 use released_stored::waiting::until;
-use released_stored::{v0_1_8, v0_1_9};
+use released_stored::{v0_1_8, v0_1_9, v0_2_0};
 use serde_json::Value;
 
 use crate::answers::{assert_extends, records};
@@ -79,6 +79,12 @@ async fn commands_about_singletons_and_rows_have_their_answers() {
 async fn commands_about_periodic_jobs_have_their_answers() {
     let sqlite = v0_1_9::RELEASE.restore_sqlite();
     replay(&services::office(&sqlite.url).await, &sqlite, "office").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_about_the_attempts_of_jobs_have_their_answers() {
+    let sqlite = v0_2_0::RELEASE.restore_sqlite();
+    replay(&services::agency(&sqlite.url).await, &sqlite, "agency").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

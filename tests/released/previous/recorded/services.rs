@@ -10,6 +10,7 @@ use released_stored::v0_1_6::feeds::Printer;
 use released_stored::v0_1_7::mailers::Relay;
 use released_stored::v0_1_8::rows::{self, Table};
 use released_stored::v0_1_9::jobs::{self, Attempts, Ledger};
+use released_stored::v0_2_0::job_history;
 use released_stored::waiting::{LONG, until};
 use released_stored::{v0_1_4, v0_1_5, v0_1_6, v0_1_7, v0_1_8, v0_1_9};
 
@@ -77,5 +78,14 @@ pub(crate) async fn office(url: &str) -> Supervisor {
     let attempts = Attempts::default();
     let supervisor = v0_1_9::node::start(&store, Ledger::Up, &attempts).await;
     jobs::check_with_a_node(&supervisor, &store, &attempts).await;
+    supervisor
+}
+
+/// Starts a node whose periodic jobs have a history, and whose job `sync` has a running attempt. The store must have the dump with those
+/// jobs.
+pub(crate) async fn agency(url: &str) -> Supervisor {
+    let store = Store::connect(url).await.unwrap();
+    let supervisor = job_history::resume(&store).await;
+    job_history::begin_manual_run(&supervisor, "sync").await;
     supervisor
 }

@@ -14,6 +14,7 @@ pub mod v0_1_6;
 pub mod v0_1_7;
 pub mod v0_1_8;
 pub mod v0_1_9;
+pub mod v0_2_0;
 pub mod waiting;
 
 /// The root of the repository.

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use haulout::{ChildInfo, ChildState, ChildStatus, Config, Limits, Node, Outcome, Profile, Security, Supervisor};
-use released_stored::FILES;
 use released_stored::waiting::until;
+use released_stored::{FILES, programs, v0_2_0};
 
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 const OLD_KEY: &str = "ICEiIyQlJicoKSorLC0uLzAxMjM0NTY3ODk6Ozw9Pj8=";
@@ -116,6 +116,20 @@ async fn the_key_file_of_0_1_0_has_its_two_keys_in_their_order() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_key_file_of_0_1_1_has_its_key_in_quotes_after_a_byte_order_mark() {
     assert_joins("0.1.1/haulout.keys", &[KEY]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_key_file_of_0_2_0_is_utf_16_and_has_its_key_after_a_carriage_return() {
+    assert_joins("0.2.0/haulout.keys", &[KEY]).await;
+}
+
+/// Method: the file names a cluster that the store lacks, and the error of the program `haulout` repeats that name.
+#[tokio::test]
+async fn the_program_reads_the_configuration_of_0_2_0_in_utf_16() {
+    let sqlite = v0_2_0::RELEASE.restore_sqlite();
+    let file = v0_2_0::RELEASE.file("node.toml");
+    let output = programs::run("haulout", &["store", "export", "--config", &file, "--store", &sqlite.url], &[]).await;
+    assert!(String::from_utf8_lossy(&output.stderr).contains("café"), "{output:?}");
 }
 
 #[test]

@@ -78,3 +78,4 @@ release!(v0_1_6, fill);
 release!(v0_1_7, fill);
 release!(v0_1_8, fill);
 release!(v0_1_9, fill);
+release!(v0_2_0, fill);

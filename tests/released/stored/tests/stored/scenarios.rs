@@ -42,6 +42,7 @@ const PASSING: &[File] = &[
     file("0.1.8", "skips", 1, &[]),
     file("0.1.9", "store-outdated-run-checks-its-token", 2, &["outdated-runs-pass-no-check"]),
     file("0.1.9", "two-roles-are-deployed", 5, &["singletons-are-followed"]),
+    file("0.2.0", "utf-16", 2, &[]),
 ];
 
 /// The files with every key of a release whose runs can't pass: they take a rule out, or give one node another store.
@@ -110,6 +111,16 @@ fn every_rule_of_0_1_9_can_be_named() {
     let is_disabled = |name: &str| scenario.cluster.without.iter().any(|rule| rule == name);
     assert!(is_disabled("Ask") && is_disabled("PauseAsks"));
     assert!(!is_disabled("PlacesAreTaken") && !is_disabled("TroubleStays"));
+    for name in &scenario.cluster.without {
+        assert!(name.parse::<Rule>().is_ok(), "{name}");
+    }
+}
+
+/// Goal: the same for the rules of 0.2.0.
+#[test]
+fn every_rule_of_0_2_0_can_be_named() {
+    let scenario = Scenario::read(format!("{FILES}/0.2.0/rules.toml")).unwrap();
+    assert!(scenario.cluster.without.iter().any(|rule| rule == "ProtocolIsPublished"));
     for name in &scenario.cluster.without {
         assert!(name.parse::<Rule>().is_ok(), "{name}");
     }

@@ -3,6 +3,7 @@
 mod v0_1_3;
 mod v0_1_4;
 mod v0_1_5;
+mod v0_2_0;
 
 use released_stored::databases::{Postgres, connect};
 use tokio_postgres::Client;
