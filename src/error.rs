@@ -26,7 +26,7 @@ use crate::config::ConfigError;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
 use crate::debug_with_message::debug_with_message;
-use crate::proto::previous::{LABELS_ADVICE, OUTDATED_RELEASES, RELEASE};
+use crate::proto::previous::{OUTDATED_RELEASES, RELEASE};
 pub use crate::spec::SpecError;
 use crate::spec::{ChildId, Spec};
 pub use admin::AdminError;
@@ -253,13 +253,13 @@ pub enum Unavailable {
          HAULOUT_BIND=0.0.0.0:7946 and the same HAULOUT_SECURITY_KEYS, made once with `{HOW_TO_MAKE}`"
     )]
     Loopback,
-    /// A member of the scope runs a release of haulout before the previous one. The log and the node's health name that member.
+    /// A seed or a member of the scope runs a release of haulout before the previous one. The log and the node's health name that member.
     /// [Upgrade](crate::manual::upgrading) through each release in turn, or stop all nodes.
     ///
-    /// The node reports this as soon as it has met that member. It stays in the cluster, and settles when the member has gone.
+    /// The node reports this as soon as it has met that member. It keeps trying, and settles when the member has gone.
     #[error(
         "a member runs haulout {OUTDATED_RELEASES}, so this node runs no children: upgrade through {RELEASE}, or stop all nodes and \
-         upgrade them together. The log names the member. {LABELS_ADVICE}"
+         upgrade them together. The log names the member"
     )]
     OutdatedMember,
     /// The store has this scope for another cluster, and nothing for this node's cluster. See [`StoreError::OtherCluster`].
@@ -511,10 +511,10 @@ pub enum JoinScopeError {
         len: usize,
     },
     /// This node's kinds, labels and version are too large to send to every member, together with the labels that haulout adds. Nothing
-    /// was joined. Up to 11 labels and 8,000 bytes in total always fit.
+    /// was joined. Up to 13 labels and 8,000 bytes in total always fit.
     #[error(
         "kinds, labels and version total {bytes} bytes with {labels} labels, which leaves no room for the labels of haulout: use at \
-         most 11 labels and 8000 bytes"
+         most 13 labels and 8000 bytes"
     )]
     RecordTooLarge {
         /// Their total size in bytes.

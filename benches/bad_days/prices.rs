@@ -25,14 +25,6 @@ pub(crate) fn price(subject: Subject, day: &Day, measure: Measure, pair: &Pair) 
         (Subject::Quarantine, Measure::Moves) if day.change.what == Change::KillingDeploy => {
             day.service.children as f64 / day.service.nodes as f64
         }
-        // deployments.md: the first new node is ready at once if a lost node has come back. In the previous release that node waited. So
-        // the kills of two deploys now come closer together, and make suspects as above.
-        (Subject::Release, Measure::Moves)
-            if day.change.what == Change::TwoKillingDeploys && pair.improves(Measure::DeploySecs) =>
-        {
-            day.service.children as f64 / day.service.nodes as f64
-        }
-        (Subject::Release, _) if is_deploy_stuck_only_before(day, pair) => cost_of_deploying(day, measure, pair),
         (Subject::Balancing, Measure::Moves) => day.loaded_children() as f64 * balancing_moves(day, pair),
         // deployments.md: a child that moves is down from its stop until its next `init` has ended. The children that the balancer moves
         // together wait for their permits one after the other.
@@ -53,26 +45,6 @@ fn writes_after_the_overload(day: &Day) -> f64 {
     }
     let patience = writers.timeout * (writers.retries + 1);
     patience.div_duration_f64(day.code.write)
-}
-
-/// Whether the previous release has not finished a rolling deploy by the end of the day, and this one has. That happens if its first new
-/// node waits, and crashes before the wait is over.
-fn is_deploy_stuck_only_before(day: &Day, pair: &Pair) -> bool {
-    let rest_of_day = (day.length - day.change.at).as_secs_f64();
-    let is_stuck = pair.before.of(Measure::DeploySecs) >= rest_of_day;
-    day.change.what == Change::RollingDeploy && is_stuck && pair.improves(Measure::DeploySecs)
-}
-
-/// Returns what a finished deploy costs beside a stuck one. Each child moves once, and the new nodes have children when they crash.
-fn cost_of_deploying(day: &Day, measure: Measure, pair: &Pair) -> f64 {
-    let crashes_per_child = pair.after.of(Measure::Crashes) / day.service.nodes as f64;
-    let failover_secs = pair.before.of(Measure::LongestOutageSecs);
-    match measure {
-        Measure::Moves => day.service.children as f64 * (1.0 + 2.0 * crashes_per_child),
-        Measure::DowntimeSecs => crashes_per_child * failover_secs,
-        Measure::P99Millis => failover_secs * 1_000.0,
-        _ => 0.0,
-    }
 }
 
 fn has_killer(day: &Day) -> bool {

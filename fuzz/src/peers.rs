@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use haulout::Key;
 use haulout::proto::ConnId;
 use haulout::proto::packet::{Binding, Codec, Sender, Turn, seal_plaintext};
-use haulout::proto::wire::Message;
+use haulout::proto::wire::{Message, Protocol};
 
 use crate::script::identity;
 
@@ -101,6 +101,13 @@ impl Peers {
         session.has_begun = true;
         for message in contents.messages {
             session.note(message);
+        }
+        // A node refuses a Hello without a protocol number, and few inputs would get past the handshake by finding that number.
+        if let [hello @ Message::Hello(_)] = contents.messages
+            && contents.noise.is_empty()
+        {
+            let messages = &[hello.clone(), Message::Protocol(Protocol::CURRENT)];
+            return self.packet(from, Contents { messages, ..contents }, place);
         }
         self.packet(from, contents, place)
     }

@@ -14,7 +14,7 @@ use crate::spec::ChildId;
 pub struct Jobs {
     /// The jobs that the members declare, ordered by id.
     pub jobs: Vec<JobInfo>,
-    /// The members that have not answered or run an older haulout. Their jobs may be missing, or lack their progress.
+    /// The members that have not answered. Their jobs may be missing, or lack their progress.
     pub missing: Vec<Arc<str>>,
 }
 

@@ -14,7 +14,7 @@ pub(crate) struct Extras {
     pub(crate) call_back: Option<u64>,
     /// See [`Message::Settled`].
     pub(crate) is_settled: Option<bool>,
-    /// `None` if the messages do not show the protocol.
+    /// `None` if the messages have no protocol number, as those of 0.1.9 and earlier.
     pub(crate) protocol: Option<Protocol>,
     /// The number of messages that were read.
     pub(crate) count: u64,
@@ -28,8 +28,8 @@ impl Extras {
             match message {
                 Message::CallBack(number) => extras.call_back = Some(number),
                 Message::Settled(is_settled) => extras.is_settled = Some(is_settled),
-                Message::Capabilities(bits) => extras.protocol = Some(previous::protocol_of_capabilities(bits)),
                 Message::Protocol(protocol) => extras.protocol = Some(protocol),
+                other if previous::is_skipped_in_handshake(&other) => {}
                 _ => break,
             }
             extras.count += 1;
@@ -38,20 +38,14 @@ impl Extras {
         extras
     }
 
-    /// Returns the protocol of the other end of a connection for calls. On those, every accepted release shows its protocol.
-    pub(crate) fn protocol_of_caller(&self) -> Protocol {
+    /// Returns the protocol of the other end. Every accepted release sends its number.
+    pub(crate) fn protocol_of_peer(&self) -> Protocol {
         self.protocol.unwrap_or(Protocol::OUTDATED)
     }
 }
 
-/// Returns the messages that show this release's protocol at the end of a frame of a handshake.
-pub(crate) fn announcement(carries_calls: bool) -> &'static [Message] {
-    if carries_calls {
-        &[previous::CALL_CAPABILITIES, Message::Protocol(Protocol::CURRENT)]
-    } else {
-        &[Message::Protocol(Protocol::CURRENT)]
-    }
-}
+/// The message that shows this release's protocol at the end of a frame of a handshake.
+pub(crate) const ANNOUNCEMENT: Message = Message::Protocol(Protocol::CURRENT);
 
 /// Adds this release's protocol to a new member record, with the other reserved labels that every record needs.
 ///
@@ -65,9 +59,8 @@ pub(crate) fn announce_in(
 ) -> Result<(), JoinScopeError> {
     let bytes = record_bytes(&record.version, &record.kinds, &record.labels);
     let labels = record.labels.len();
-    previous::add_capability_labels(record);
     let protocol = if rules.obeys(Rule::ProtocolIsPublished) { Protocol::CURRENT } else { Protocol::OUTDATED };
-    record.add_features(protocol.0, previous::RECORD_FLAGS, has_quarantine, list);
+    record.add_features(protocol.0, has_quarantine, list);
     if record.is_too_large() {
         return Err(JoinScopeError::RecordTooLarge { bytes, labels });
     }
@@ -76,10 +69,7 @@ pub(crate) fn announce_in(
 
 /// Returns the protocol of a member.
 pub(crate) fn protocol_of(record: &MemberRecord) -> Protocol {
-    match record.protocol_number() {
-        Some(number) => Protocol(number),
-        None => previous::protocol_of_record(record),
-    }
+    record.protocol_number().map_or(Protocol::OUTDATED, Protocol)
 }
 
 /// Says what is wrong with a peer whose protocol is not accepted, and what to do. The text follows the name of the peer.
@@ -98,7 +88,12 @@ pub(crate) fn explain(theirs: Protocol) -> String {
 
 /// Says the same about a member whose record shows no accepted protocol.
 pub(crate) fn explain_outdated_member(name: &str) -> String {
-    format!("{name} {}. {}", explain(Protocol::OUTDATED), previous::LABELS_ADVICE)
+    format!("{name} {}", explain(Protocol::OUTDATED))
+}
+
+/// Whether the reason of a refusal is that the other node is outdated.
+pub(crate) fn names_outdated_release(reason: &str) -> bool {
+    reason.contains(OUTDATED_RELEASES)
 }
 
 #[cfg(test)]
@@ -116,18 +111,18 @@ mod tests {
 
     /// Goal: each release is recognised in the handshake of a connection for calls. Method: what earlier and later releases send there.
     #[test]
-    fn the_protocol_of_a_caller_is_found() {
-        let mut with_unknown_message = encoded(&[Message::Protocol(Protocol(3))]);
+    fn the_protocol_of_a_peer_is_found() {
+        let mut with_unknown_message = encoded(&[Message::Protocol(Protocol(4))]);
         with_unknown_message.extend([0x7f, 1, 2]);
         let cases = [
             (Vec::new(), Protocol::OUTDATED),
-            (encoded(&[Message::Capabilities(0x1f_ffff)]), Protocol::OUTDATED),
-            (encoded(&[Message::Capabilities(0x3f_ffff)]), Protocol::PREVIOUS),
-            (encoded(announcement(true)), Protocol::CURRENT),
-            (with_unknown_message, Protocol(3)),
+            (encoded(&[Message::Capabilities(0x3f_ffff)]), Protocol::OUTDATED),
+            (encoded(&[Message::Capabilities(0x3f_ffff), Message::Protocol(Protocol(2))]), Protocol::PREVIOUS),
+            (encoded(&[ANNOUNCEMENT]), Protocol::CURRENT),
+            (with_unknown_message, Protocol(4)),
         ];
         for (bytes, protocol) in cases {
-            assert_eq!(Extras::read(&bytes).protocol_of_caller(), protocol, "{bytes:?}");
+            assert_eq!(Extras::read(&bytes).protocol_of_peer(), protocol, "{bytes:?}");
         }
     }
 
@@ -135,7 +130,7 @@ mod tests {
     fn the_number_follows_the_other_extras() {
         let mut bytes = encoded(&[Message::CallBack(7)]);
         assert_eq!(Extras::read(&bytes), Extras { call_back: Some(7), count: 1, ..Extras::default() });
-        bytes.extend(encoded(announcement(false)));
+        bytes.extend(encoded(&[ANNOUNCEMENT]));
         let expected = Extras { call_back: Some(7), is_settled: None, protocol: Some(Protocol::CURRENT), count: 2 };
         assert_eq!(Extras::read(&bytes), expected);
     }

@@ -343,8 +343,8 @@ macro_rules! admin_methods {
             ///
             /// # Errors
             /// - [`AdminError::NotFound`] if there is no such child, as after a terminate.
-            /// - [`AdminError::Refused`] if the child is no periodic job, is suspended or runs nowhere, if its store is away, or if a node
-            ///   with an older haulout could run it. Nothing was requested.
+            /// - [`AdminError::Refused`] if the child is no periodic job, is suspended or runs nowhere, or if its store is away. Nothing
+            ///   was requested.
             /// - [`AdminError::Unanswered`] if the node or the store has not confirmed the request. The job may still run.
             ///
             /// # Example
@@ -397,8 +397,8 @@ macro_rules! admin_methods {
             ///
             /// # Errors
             /// - [`AdminError::NotFound`] if no member declares such a job.
-            /// - [`AdminError::Unanswered`] if a member that may have the attempt is silent or has an older haulout. You also get this error
-            ///   if the closure blocks its thread. The attempt may then still be aborted.
+            /// - [`AdminError::Unanswered`] if a member that may have the attempt is silent. You also get this error if the closure
+            ///   blocks its thread. The attempt may then still be aborted.
             ///
             /// # Example
             /// ```no_run

@@ -19,7 +19,7 @@ use crate::base::ordered::OrdMap;
 use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::{AdminError, CallError, ClientError, ConnectError, SetKeyringError, SpecError};
-use crate::proto::{Command, Reply, ScopeId, previous};
+use crate::proto::{Command, Reply, ScopeId};
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::{ChildInfo, MemberInfo, NotRunning};
 
@@ -209,7 +209,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::AlreadyStarted`] if the id exists with a different spec. Any other [`ClientError`] is returned within 5 s.
     pub async fn start_child(&self, spec: ChildSpec) -> Result<Started, ClientError> {
-        let is_new = self.change(Change::Start(spec.id().clone(), spec.into())).await?;
+        let is_new = self.change(Change::Start(spec.id().clone(), spec.desired())).await?;
         Ok(if is_new { Started::New } else { Started::Existing })
     }
 
@@ -218,7 +218,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::NotFound`] if there is no such child. Any other [`ClientError`] is returned within 5 s.
     pub async fn update_child(&self, spec: ChildSpec) -> Result<(), ClientError> {
-        self.change(Change::Update(spec.id().clone(), spec.into())).await.map(drop)
+        self.change(Change::Update(spec.id().clone(), spec.desired())).await.map(drop)
     }
 
     /// Terminates a child, like [`Supervisor::terminate_child`](crate::Supervisor::terminate_child).
@@ -292,18 +292,9 @@ impl Client {
     /// [`ClientError`] if one of these round trips is not answered within 5 s.
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, ClientError> {
         'anew: for _ in 0..LISTINGS_MAX {
-            let mut listed = self
-                .gateway
-                .ask(List { end: None, reads_dormant: previous::True, reads_suspended: previous::True }, CALL_TIMEOUT)
-                .await?;
+            let mut listed = self.gateway.ask(List { end: None }, CALL_TIMEOUT).await?;
             while listed.next.is_some() {
-                let more = self
-                    .gateway
-                    .ask(
-                        List { end: listed.next, reads_dormant: previous::True, reads_suspended: previous::True },
-                        CALL_TIMEOUT,
-                    )
-                    .await?;
+                let more = self.gateway.ask(List { end: listed.next }, CALL_TIMEOUT).await?;
                 if more.by != listed.by || more.next >= listed.next {
                     continue 'anew;
                 }

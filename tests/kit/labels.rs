@@ -24,7 +24,7 @@ fn scope_with_labels(node: &Node, count: usize) -> ScopeBuilder {
 fn nodes_with_as_many_labels_as_fit_serve_on_demand_calls() {
     let service = async |host: Host| {
         let node = Node::builder(host.config()).start().await?;
-        Ok(scope_with_labels(&node, 13).join().await?)
+        Ok(scope_with_labels(&node, 15).join().await?)
     };
     seeds(1, async |cluster| {
         let nodes = cluster.start(2, service).await?;
@@ -41,18 +41,18 @@ fn join_refuses_labels_that_leave_no_room() {
         let node = Node::builder(Config { seeds: Vec::new(), ..cluster.config() }).start().await?;
         let listed = ChildSpec::raw("room/1", "room", "")?;
         let too_full = [
-            scope_with_labels(&node, 14),
-            scope_with_labels(&node, 13).children([listed.clone()]),
+            scope_with_labels(&node, 16),
+            scope_with_labels(&node, 15).children([listed.clone()]),
             scope_with_labels(&node, 0).label("long", "x".repeat(8_150)),
         ];
         for scope in too_full {
             let error = scope.join().await.unwrap_err();
             assert!(matches!(error, JoinScopeError::RecordTooLarge { .. }), "{error}");
-            assert!(error.to_string().contains("at most 11 labels"), "{error}");
+            assert!(error.to_string().contains("at most 13 labels"), "{error}");
         }
 
         // The refusals have left nothing behind, and the limits that the error names do fit.
-        let fullest = scope_with_labels(&node, 10).label("long", "x".repeat(7_869)).children([listed]);
+        let fullest = scope_with_labels(&node, 12).label("long", "x".repeat(7_843)).children([listed]);
         fullest.join().await?.ready().await?;
         Ok(())
     });

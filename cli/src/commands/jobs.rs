@@ -54,7 +54,7 @@ fn print(out: &Output, scope: &str, Jobs { jobs, missing, .. }: &Jobs) -> io::Re
         out.table(2, &problems)?;
     }
     if !missing.is_empty() {
-        out.note(format_args!("These members have not answered, or run an older haulout: {}.", missing.join(", ")));
+        out.note(format_args!("These members have not answered: {}.", missing.join(", ")));
     }
     Ok(())
 }

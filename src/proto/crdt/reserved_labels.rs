@@ -10,7 +10,8 @@ const RESERVED: &str = "haulout:";
 /// Parts like `name=value,`, of which unknown ones are ignored, and then the member's flags in hexadecimal. [`DRAINED`] is in front of
 /// all, if the member is drained.
 const FEATURES: &str = "haulout:features";
-/// The flag that says that the member tries children apart that may have ended a process. The user can turn that off.
+/// The only flag, which says that the member tries children apart that may have ended a process. The user can turn that off. The other bits
+/// are ignored, and the previous release sets them.
 const QUARANTINE: u32 = 1 << 11;
 const DRAINED: &str = "drained,";
 /// The part with the member's protocol number.
@@ -78,7 +79,7 @@ pub(crate) enum HostBlame {
 }
 
 /// The labels that a record must have left for the reserved labels of a member with a store.
-pub(crate) const LABELS_FOR_STORE: usize = 4;
+pub(crate) const LABELS_FOR_STORE: usize = 2;
 /// The bytes that it must have left for them.
 pub(crate) const BYTES_FOR_STORE: usize = 192;
 
@@ -303,14 +304,11 @@ impl MemberRecord {
     }
 
     /// Adds the labels that every record needs. `list` is the hash of the member's start-up children. The caller checks that they fit.
-    pub(crate) fn add_features(&mut self, protocol_number: u16, mut flags: u32, has_quarantine: bool, list: u64) {
+    pub(crate) fn add_features(&mut self, protocol_number: u16, has_quarantine: bool, list: u64) {
         if list != 0 {
             self.labels.push((LIST.into(), format!("{list:016x}")));
         }
-        flags &= !QUARANTINE;
-        if has_quarantine {
-            flags |= QUARANTINE;
-        }
+        let flags = if has_quarantine { QUARANTINE } else { 0 };
         self.labels.push((FEATURES.into(), format!("{PROTOCOL}{protocol_number},{flags:07x}")));
     }
 
@@ -320,7 +318,7 @@ impl MemberRecord {
     }
 
     /// Returns the member's flags.
-    pub(crate) fn flags(&self) -> u32 {
+    fn flags(&self) -> u32 {
         let digits = self.label(FEATURES).and_then(|features| features.rsplit(',').next());
         digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0)
     }
@@ -399,9 +397,9 @@ mod tests {
         for has_quarantine in [true, false] {
             let mut record = member_record();
             record.labels = vec![("zone".into(), "b".into())];
-            record.add_features(2, 0xf_ffff, has_quarantine, 7);
+            record.add_features(2, has_quarantine, 7);
             assert_eq!((record.protocol_number(), record.list()), (Some(2), 7));
-            assert_eq!((record.has_quarantine(), record.flags() | QUARANTINE), (has_quarantine, 0xf_ffff));
+            assert_eq!(record.has_quarantine(), has_quarantine);
             assert_eq!(record.labels_of_user().count(), 1);
 
             for stage in [Some(-1), Some(3), None] {
@@ -411,12 +409,27 @@ mod tests {
         }
     }
 
+    /// Goal: members of adjacent releases find each other's number and quarantine. Method: the texts that this release and 0.2.0 publish.
+    #[test]
+    fn the_features_label_keeps_its_form() {
+        for (has_quarantine, written, of_previous) in
+            [(true, "protocol=3,0000800", "protocol=2,00fffff"), (false, "protocol=3,0000000", "protocol=2,00ff7ff")]
+        {
+            let mut record = MemberRecord { labels: Vec::new(), ..member_record() };
+            record.add_features(3, has_quarantine, 0);
+            assert_eq!(record.labels, [(FEATURES.into(), written.into())]);
+
+            record.labels = vec![(FEATURES.into(), of_previous.into())];
+            assert_eq!((record.protocol_number(), record.has_quarantine()), (Some(2), has_quarantine));
+        }
+    }
+
     /// Goal: the parts of the label do not disturb each other, whatever their order. Method: all of them are set twice and read back.
     #[test]
     fn the_parts_of_the_features_label_are_independent() {
         let kinds = ["a", "b", "c", "d", "e"].map(|name| Kind::new(name).unwrap());
         let mut record = MemberRecord { kinds: kinds.to_vec(), draining: true, ..member_record() };
-        record.add_features(2, 0, true, 0);
+        record.add_features(2, true, 0);
         assert_eq!((record.types(), record.loading_kinds().count()), (None, 0));
         assert_eq!(record.version_appeared(), record.joined);
         record.set_version_appeared(0xab);
@@ -448,7 +461,7 @@ mod tests {
         let filled = |bytes: usize| {
             let labels = vec![("filler".to_owned(), "x".repeat(bytes))];
             let mut record = MemberRecord { kinds: kinds.clone(), labels, draining: true, ..member_record() };
-            record.add_features(2, 0, true, 1);
+            record.add_features(2, true, 1);
             record
         };
         let sizes = Vec::from_iter(0..RECORD_BYTES_MAX);

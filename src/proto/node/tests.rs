@@ -34,13 +34,21 @@ fn a_node_of_another_cluster_learns_why_it_is_refused() {
     assert!(nodes.events.iter().any(|(node, event)| *node == 1 && is_why(event)));
 }
 
-/// Goal: a Hello is refused only for a protocol number that is not adjacent. The previous release sends no number.
+/// Goal: a Hello is refused unless its protocol number is adjacent. A release without a number gets a refusal that it can decode.
 #[test]
 fn a_hello_of_a_distant_release_is_refused() {
     let mut nodes = Nodes::settled(2);
     let Protocol(current) = Protocol::CURRENT;
-    let cases = [(None, true), (Some(current), true), (Some(current + 1), true), (Some(current + 2), false)];
-    for (conn, (number, is_welcome)) in (1_000_000..).map(ConnId::accepted).zip(cases) {
+    let too_distant = Some(Refusal::Protocol(Protocol::CURRENT));
+    let cases = [
+        (None, Some(Refusal::Placement)),
+        (Some(current - 2), too_distant.clone()),
+        (Some(current - 1), None),
+        (Some(current), None),
+        (Some(current + 1), None),
+        (Some(current + 2), too_distant),
+    ];
+    for (conn, (number, refusal)) in (1_000_000..).map(ConnId::accepted).zip(cases) {
         let hello = Hello {
             cluster: "haulout".into(),
             placement: placement::fingerprint(),
@@ -67,11 +75,11 @@ fn a_hello_of_a_distant_release_is_refused() {
         let mut opened = Vec::new();
         let packet = node.cx.codec().open(&answer, Binding::Welcome([0; 16]), &mut opened).unwrap();
         let (message, after) = postcard::take_from_bytes::<Message>(packet.messages).unwrap();
-        if is_welcome {
+        if let Some(refusal) = refusal {
+            assert_eq!(message, Message::Refuse(refusal), "{number:?}");
+        } else {
             assert!(matches!(message, Message::Welcome(_)), "{number:?}: {message:?}");
             assert_eq!(postcard::from_bytes(after), Ok(Message::Protocol(Protocol::CURRENT)));
-        } else {
-            assert_eq!(message, Message::Refuse(Refusal::Protocol(Protocol::CURRENT)));
         }
     }
 }

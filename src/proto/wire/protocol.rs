@@ -11,10 +11,10 @@ pub struct Protocol(pub u16);
 
 impl Protocol {
     /// The protocol of this release. Raise it by one after each release.
-    pub const CURRENT: Protocol = Protocol(2);
+    pub const CURRENT: Protocol = Protocol(3);
     /// The protocol of the previous release.
     pub const PREVIOUS: Protocol = Protocol(Protocol::CURRENT.0 - 1);
-    /// Stands for all releases before the previous one.
+    /// Stands for the releases that have no number. All of them are before the previous one.
     pub const OUTDATED: Protocol = Protocol(0);
 
     /// Whether this is the protocol of the previous release.

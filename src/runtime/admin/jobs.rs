@@ -10,7 +10,6 @@ use super::requests::{GetJobs, OrderJob};
 use crate::admin::{Condition, JobInfo, Jobs, PeriodicStatus};
 use crate::base::ordered::OrdMap;
 use crate::error::AdminError;
-use crate::proto::previous;
 use crate::runtime::driver::LoopAccess;
 use crate::runtime::job_orders::{JobChange, Order, Ordered};
 use crate::spec::ChildId;
@@ -31,19 +30,11 @@ impl Answers<'_> {
     }
 
     pub(super) async fn order_job(&self, OrderJob { scope, id, change }: OrderJob) -> Answer<Ordered> {
-        let find = move |access: LoopAccess<'_>| {
-            access.with_jobs(scope, |jobs, facts| {
-                (jobs.is_declared(&id), jobs.orders(&id), facts.node.previous_member_for(scope, &id))
-            })
-        };
-        let (is_declared, orders, previous_member) = self.in_loop(find).await?;
+        let find =
+            move |access: LoopAccess<'_>| access.with_jobs(scope, |jobs, _| (jobs.is_declared(&id), jobs.orders(&id)));
+        let (is_declared, orders) = self.in_loop(find).await?;
         if !is_declared {
             return Ok(Ordered::Undeclared);
-        }
-        if let Some(member) = previous_member
-            && matches!(change, JobChange::Run | JobChange::Repeat(_))
-        {
-            return Err(previous::refusal_of_manual_run(&member));
         }
 
         let Some(orders) = orders else { return Ok(Ordered::NotHere) };

@@ -15,7 +15,7 @@ use crate::admin::{
     TaskInfo,
 };
 use crate::proto::rpc::{self, Ended};
-use crate::proto::{InstanceId, Override, ScopeId, previous};
+use crate::proto::{InstanceId, Override, ScopeId};
 use crate::runtime::codec::values;
 use crate::runtime::job_orders::{JobChange, Ordered};
 use crate::runtime::observe::history::Legacy;
@@ -56,16 +56,14 @@ requests! {
     "scopes" ListScopes {} -> Scopes, by scopes;
     "members" ListMembers { scope: ScopeId } -> Vec<Member>, by members;
     /// Members that can answer are `Silent` in the reply, and their reports are asked for next.
-    "survey" Survey { scope: ScopeId, reads_dormant: previous::True, reads_suspended: previous::True } -> ScopeStatus, by survey;
-    "report" GetReport { scope: ScopeId, reads_overdue: previous::True } -> NodeReport, by report;
+    "survey" Survey { scope: ScopeId } -> ScopeStatus, by survey;
+    "report" GetReport { scope: ScopeId } -> NodeReport, by report;
     "metrics" GetMetrics {} -> String, by metrics;
-    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize>, reads_dormant: previous::True, reads_suspended: previous::True }
-        -> Part<ChildSummary>, by find;
+    "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize> } -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;
     /// For each child, whether it is an actor that runs on that node and would become dormant in place of a move.
     "are-unused" AreUnused { scope: ScopeId, ids: Vec<ChildId> } -> Vec<bool>, by are_unused;
-    "explain" Explain { scope: ScopeId, id: ChildId, reads_dormant: previous::True, reads_flapping: previous::True, reads_suspended: previous::True }
-        -> Option<Explanation>, by explain;
+    "explain" Explain { scope: ScopeId, id: ChildId } -> Option<Explanation>, by explain;
     /// The recent failures of one child on that node, or of all.
     "failures" GetFailures { scope: ScopeId, id: Option<ChildId> } -> Vec<(ChildId, Failures)>, by failures;
     /// The shared rate for which the `init` of a child waits on that node.
@@ -170,5 +168,4 @@ pub(super) struct Part<T> {
     /// How many items were counted and not sent.
     pub(super) left_out: usize,
     pub(super) next: Option<usize>,
-    pub(super) knows_order: previous::True,
 }

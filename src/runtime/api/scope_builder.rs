@@ -539,8 +539,8 @@ impl ScopeBuilder {
     /// Adds a label to this node. Operators can see labels, and a child can require them with a
     /// [node selector](crate::ChildSpec::node_selector). Keys that begin with `haulout:` are reserved.
     ///
-    /// Use at most 11 labels. A node has room for 16, and haulout needs the rest. With 12 or 13 labels, a rolling update may move children
-    /// twice, and the stages of a leave may be slower. With 13 labels, the node can have neither a store nor start-up children.
+    /// Use at most 13 labels. A node has room for 16, and haulout needs the rest. With 14 or 15 labels, a rolling update may move children
+    /// twice, and the stages of a leave may be slower. With 15 labels, the node can have neither a store nor start-up children.
     ///
     /// # Errors
     /// [`join`](Self::join) returns [`JoinScopeError::RecordTooLarge`] if the labels leave no room for those that haulout needs, or if the

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::limit::{RateLimit, TIME_MAX};
-use crate::proto::{Time, previous};
+use crate::proto::Time;
 
 /// How long before its time a permit is granted, at most. It has to cover a round trip, or a single node could not use the whole rate.
 pub(super) const AHEAD_MAX: Duration = Duration::from_millis(100);
@@ -24,8 +24,6 @@ pub(super) struct Schedule {
 /// The state that a keeper hands over.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Handover {
-    secs: previous::Zero<u64>,
-    nanos: previous::Zero<u32>,
     causes: Causes,
 }
 
@@ -35,7 +33,6 @@ pub(super) struct Handover {
 struct Causes {
     last: Duration,
     last_age: Duration,
-    not_before: previous::Zero<Duration>,
     hold: Duration,
 }
 
@@ -59,10 +56,9 @@ impl Schedule {
         let causes = Causes {
             last: self.last.since(now),
             last_age: self.last_age.saturating_add(now.since(self.last)),
-            not_before: previous::Zero::default(),
             hold: self.held_until.since(now),
         };
-        Handover { secs: previous::Zero::default(), nanos: previous::Zero::default(), causes }
+        Handover { causes }
     }
 
     /// Returns when the next permit is due. It is in the past if permits have collected.

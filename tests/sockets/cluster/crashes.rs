@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 
 use haulout::proto::packet::{Codec, seal_plaintext};
-use haulout::proto::wire::{Hello, Message, Purpose};
+use haulout::proto::wire::{Hello, Message, Protocol, Purpose};
 use haulout::proto::{Identity, InstanceId, placement};
 use haulout::{Config, Profile};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -82,6 +82,7 @@ async fn forged_watch(watcher: SocketAddr, watched: Identity) -> TcpStream {
         nonce: [0; 16],
     };
     postcard::to_extend(&Message::Hello(hello), &mut frame).expect("a Hello can be written");
+    postcard::to_extend(&Message::Protocol(Protocol::CURRENT), &mut frame).expect("a number can be written");
     seal_plaintext(&mut frame, 0);
     let mut stream = soon("the watcher accepts a connection", TcpStream::connect(watcher)).await.expect("it listens");
     let length = u32::try_from(frame.len()).expect("it is short").to_be_bytes();

@@ -214,7 +214,7 @@ fn an_owner_that_asks_too_early_waits() {
     let mut cluster = Cluster::new(Options::seeded(7));
     for name in ["a", "b", "c"] {
         let mut options = cluster.node_options();
-        options.labels = (0..13).map(|number| (format!("label-{number}"), String::new())).collect();
+        options.labels = (0..15).map(|number| (format!("label-{number}"), String::new())).collect();
         cluster.add_node_with(name, options);
     }
     cluster.converge(RECOVERY);

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use haulout::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Sender};
-use haulout::proto::wire::{Hello, Message, Purpose, Welcome};
+use haulout::proto::wire::{Hello, Message, Protocol, Purpose, Welcome};
 use haulout::proto::{Identity, InstanceId, Output, ScopeId, StreamEvent, placement};
 use haulout::{Key, Security};
 
@@ -22,11 +22,13 @@ impl Visitor {
         Visitor { me, codec: Codec::keyed("haulout", keys, Sender { instance: me.instance, salt: [3; 8] }) }
     }
 
-    fn packet(&mut self, message: &Message, bytes: usize, place: Binding) -> Vec<u8> {
+    fn packet(&mut self, messages: &[Message], bytes: usize, place: Binding) -> Vec<u8> {
         let mut packet = Vec::new();
         self.codec.begin(&mut packet, &[]);
         postcard::to_extend(&self.me, &mut packet).expect("an identity can be written");
-        postcard::to_extend(message, &mut packet).expect("a message can be written");
+        for message in messages {
+            postcard::to_extend(message, &mut packet).expect("a message can be written");
+        }
         let end = if self.codec.is_keyed() { 16 } else { 4 };
         packet.resize(packet.len().max(bytes.saturating_sub(end)), 0);
         self.codec.seal(&mut packet, 0, place);
@@ -62,7 +64,7 @@ fn a_query_is_answered_in_as_many_bytes_and_changes_nothing() {
         for bytes in 0..=DATAGRAM_BYTES_MAX {
             // Advance the clock to stay within the rate limit.
             single.now = single.now + std::time::Duration::from_millis(if bytes % 100 == 99 { 1_000 } else { 0 });
-            let question = visitor.packet(&Message::Examine(bytes as u64), bytes, Binding::Datagram);
+            let question = visitor.packet(&[Message::Examine(bytes as u64)], bytes, Binding::Datagram);
             single.node.handle_datagram(single.now, visitor.me.addr, &question);
             let Some(answer) = single.node.poll_transmit(single.now) else { continue };
             answered += 1;
@@ -84,7 +86,7 @@ fn a_query_is_answered_in_as_many_bytes_and_changes_nothing() {
 fn queries_beyond_the_limit_are_counted_and_not_answered() {
     for (is_keyed, (mut single, mut visitor)) in [false, true].into_iter().zip(both()) {
         let mut ask = |single: &mut SingleNode| {
-            let question = visitor.packet(&Message::Examine(1), 100, Binding::Datagram);
+            let question = visitor.packet(&[Message::Examine(1)], 100, Binding::Datagram);
             single.node.handle_datagram(single.now, visitor.me.addr, &question);
             single.drain();
         };
@@ -116,7 +118,7 @@ fn a_diagnostic_connection_is_answered_and_closed() {
                 purpose: Purpose::Examine,
                 nonce: [9; 16],
             });
-            let frame = visitor.packet(&hello, 0, Binding::Hello);
+            let frame = visitor.packet(&[hello, Message::Protocol(Protocol::CURRENT)], 0, Binding::Hello);
             let conn = single.accepted_from(1);
             single.node.handle_stream(single.now, conn, StreamEvent::Frame(&frame));
             let outputs: Vec<_> = std::iter::from_fn(|| single.node.poll_output()).collect();

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use haulout::proto::packet::{Codec, seal_plaintext};
-use haulout::proto::wire::{Hello, Message, Purpose};
+use haulout::proto::wire::{Hello, Message, Protocol, Purpose};
 use haulout::proto::{ConnId, Identity, InstanceId, Output, ScopeId, StreamEvent, placement};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -30,11 +30,9 @@ fn packet(swim: &[u8], message: Option<Message>, rest: &[u8]) -> Vec<u8> {
 fn hello(purpose: Purpose) -> Vec<u8> {
     let cluster = "haulout".into();
     let placement = placement::fingerprint();
-    packet(
-        &[],
-        Some(Message::Hello(Hello { cluster, placement, name: "anybody".into(), purpose, nonce: [0; 16] })),
-        &[],
-    )
+    let hello = Hello { cluster, placement, name: "anybody".into(), purpose, nonce: [0; 16] };
+    let protocol = postcard::to_vec(&Message::Protocol(Protocol::CURRENT)).expect("a number can be written");
+    packet(&[], Some(Message::Hello(hello)), &protocol)
 }
 
 /// Generates frames of arbitrary bytes, either raw or inside a valid packet.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use haulout::proto::packet::{Binding, CHECKSUM_BYTES, Codec, seal_plaintext};
-use haulout::proto::wire::{Hello, Message, Purpose, TableEntry, TableState};
+use haulout::proto::wire::{Hello, Message, Protocol, Purpose, TableEntry, TableState};
 use haulout::proto::{HALF_OPEN_MAX, Identity, InstanceId, Reply, Stats, StreamEvent, placement};
 use haulout::{Config, Event, RefusalReason, Security, Unavailable};
 use haulout_sim::random::Random;
@@ -287,6 +287,7 @@ fn hello_of(dialler: Identity, purpose: Purpose) -> Vec<u8> {
     let message = Message::Hello(Hello { cluster, placement, name: "anybody".into(), purpose, nonce: [0; 16] });
     postcard::to_extend(&dialler, &mut frame).expect("an identity can be written");
     postcard::to_extend(&message, &mut frame).expect("a Hello can be written");
+    postcard::to_extend(&Message::Protocol(Protocol::CURRENT), &mut frame).expect("a number can be written");
     seal_plaintext(&mut frame, 0);
     frame
 }

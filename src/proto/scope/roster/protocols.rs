@@ -1,8 +1,8 @@
 //! The members that run another release of haulout.
 //!
 //! A member of a release before the previous one is *outdated*. A node does not settle beside such a member. But an outdated node may join
-//! later, because its Hello does not show its release. It then counts like any member: it owns children, and is asked before each start.
-//! If it were ignored, it would run a second copy of every child.
+//! later, through a seed of the previous release. It then counts like any member: it owns children, and is asked before each start. If it
+//! were ignored, it would run a second copy of every child.
 
 use super::{Member, Roster};
 use crate::logging::line;
@@ -40,16 +40,15 @@ mod tests {
     use crate::proto::testing::{Nodes, SCOPE, spec};
     use crate::proto::{Command, Reply, ScopeId};
 
-    /// The flags of 0.1.8, and those of 0.1.9.
-    const OUTDATED: &str = "007ffff";
-    const PREVIOUS: &str = "00fffff";
+    /// The label `haulout:features` of 0.1.9, and that of 0.2.0.
+    const OUTDATED: &str = "00fffff";
+    const PREVIOUS: &str = "protocol=2,00fffff";
 
-    /// Makes a node publish a record without a protocol number, and with these flags.
-    fn publish_flags(nodes: &mut Nodes, node: usize, flags: &str) {
+    fn publish_features(nodes: &mut Nodes, node: usize, features: &str) {
         let (scope, cx) = nodes.scope_with_context(node);
         scope.roster.change_me(cx, &mut scope.table, |record| {
             record.labels.retain(|(name, _)| name != "haulout:features");
-            record.labels.push(("haulout:features".into(), flags.into()));
+            record.labels.push(("haulout:features".into(), features.into()));
         });
         nodes.carry_all();
     }
@@ -67,7 +66,7 @@ mod tests {
     #[test]
     fn a_node_settles_only_when_the_outdated_member_has_gone() {
         let mut nodes = Nodes::settled(1);
-        publish_flags(&mut nodes, 0, OUTDATED);
+        publish_features(&mut nodes, 0, OUTDATED);
         let ids = Vec::from_iter((0..20).map(|number| format!("child-{number}")));
         for id in &ids {
             nodes.start(0, spec(id));
@@ -80,7 +79,7 @@ mod tests {
         nodes.run_for(Duration::from_secs(60));
         assert!(nodes.started.iter().all(|(node, ..)| *node == 0));
         let (_, reason) = &nodes.nodes[1].unsettled_scopes()[0];
-        assert!(reason.starts_with("127.0.0.1:7946 runs haulout 0.1.8 or earlier"), "{reason}");
+        assert!(reason.starts_with("127.0.0.1:7946 runs haulout 0.1.9 or earlier"), "{reason}");
 
         nodes.begin(0, Command::Leave { timeout: Duration::from_secs(5) });
         nodes.run_for(Duration::from_secs(60));
@@ -91,7 +90,7 @@ mod tests {
     #[test]
     fn a_node_settles_beside_the_previous_release() {
         let mut nodes = Nodes::settled(1);
-        publish_flags(&mut nodes, 0, PREVIOUS);
+        publish_features(&mut nodes, 0, PREVIOUS);
         add_node(&mut nodes);
         assert!(matches!(await_ready(&mut nodes, 1), Reply::Ready));
         assert!(nodes.scope(1).roster.has_previous() && !nodes.scope(0).roster.has_previous());

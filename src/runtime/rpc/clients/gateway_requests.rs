@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::client_requests::{self, Watch};
 use super::gateway::Gateway;
 use crate::error::ClientError;
-use crate::proto::{ScopeId, previous};
+use crate::proto::ScopeId;
 use crate::runtime::rpc::caller::handle::{Access, CALL_TIMEOUT};
 use crate::runtime::rpc::request::Request;
 use crate::spec::ChildId;
@@ -34,7 +34,7 @@ impl Gateway {
         known: Option<ChildStatus>,
     ) -> Result<ChildStatus, ClientError> {
         loop {
-            let watch = Watch { id: id.clone(), known: known.clone(), reads_suspended: previous::True };
+            let watch = Watch { id: id.clone(), known: known.clone() };
             let result = tokio::select! {
                 biased;
                 result = self.ask(watch, Duration::MAX) => result,

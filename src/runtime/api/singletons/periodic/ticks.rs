@@ -28,8 +28,8 @@ const REQUESTS_MAX: usize = 20;
 /// The reason why a schedule can't be followed.
 type Invalid = &'static str;
 
-/// The state of a periodic job. The names of the fields are a stored format. The first four are all that 0.1.9 has stored, and their
-/// meaning must stay, so that a rollback repeats no tick.
+/// The state of a periodic job. The names of the fields are a stored format. A state that 0.1.9 has stored has only the first four,
+/// so the others have defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ticks {
     /// No tick of the schedule up to this time runs again. It never goes back, even if the clock does.

@@ -8,14 +8,22 @@ use crate::process::Process;
 use crate::process::Revision::{self, Released, Todays};
 
 pub(crate) const NAMES: [&str; 4] = ["node-a", "node-b", "node-c", "node-d"];
-/// The old node that joins today's nodes.
+/// The old node that tries to join today's nodes.
 const LATECOMER: &str = NAMES[3];
 /// How errors and problems describe an old node.
-const TOO_OLD: &str = "0.1.8 or earlier";
+const TOO_OLD: &str = "0.1.9 or earlier";
 /// What the error of a refused node must advise.
-const REMEDIES: [&str; 2] = ["0.1.9", "stop all nodes"];
+const REMEDIES: [&str; 2] = ["0.2.0", "stop all nodes"];
+/// What the old node logs about today's nodes.
+const NOT_MIXED: &str = "the two versions can't be mixed";
+/// How the status describes a refused node.
+const BEING_REFUSED: &str = "is being refused";
+/// The `settle_timeout` of a refused node. A node that has not understood its refusal begins its own cluster after this time.
+const SETTLE_TIMEOUT: &str = "3s";
 /// Far below the 30 s after which `ready` fails for a node that merely finds no cluster.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a refused node may have to keep trying before the status reports it.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many children each running node starts at a time.
 const EACH: usize = 20;
 
@@ -30,21 +38,16 @@ pub(crate) fn play(cluster: &mut Cluster) -> Result<(), String> {
     let newcomer = new_node_is_refused(cluster)?;
     change_children(cluster, "second")?;
     new_client_is_refused(cluster)?;
-    new_node_takes_over(cluster, newcomer)?;
+    new_node_begins_alone(cluster, newcomer)?;
 
     form(cluster, Todays)?;
     old_client_is_refused(cluster)?;
-    old_node_joins(cluster)?;
-    calls_do_not_cross(cluster)?;
+    let latecomer = old_node_is_refused(cluster)?;
     change_children(cluster, "beside")?;
     cluster.kill(NAMES[1])?;
-    cluster.converge("a new node has crashed beside the old node")?;
+    cluster.converge("a new node has crashed beside the refused node")?;
     change_children(cluster, "later")?;
-    cluster.leave(LATECOMER)?;
-    old_node_is_gone(cluster, "has left")?;
-    old_node_joins(cluster)?;
-    cluster.kill(LATECOMER)?;
-    old_node_is_gone(cluster, "has crashed")
+    latecomer.kill()
 }
 
 /// Starts the first two nodes.
@@ -74,17 +77,20 @@ fn change_children(cluster: &mut Cluster, batch: &str) -> Result<(), String> {
     cluster.converge("each node has terminated a child")
 }
 
-/// Returns the new node. It is not in the cluster's list, so every later step checks that it neither settles nor gets a child.
+/// Starts a node that may settle alone. It is not in the cluster's list, so every later step checks that it neither joins nor runs a child.
+fn start_outsider(cluster: &mut Cluster, name: &str, revision: Revision) -> Result<Process, String> {
+    let usual_timeout = std::mem::replace(&mut cluster.settle_timeout, SETTLE_TIMEOUT);
+    cluster.start(name, revision)?;
+    cluster.settle_timeout = usual_timeout;
+    Ok(cluster.take(name))
+}
+
+/// Returns the new node.
 fn new_node_is_refused(cluster: &mut Cluster) -> Result<Process, String> {
-    let old_names = cluster.names();
     let runs = |cluster: &Cluster| Vec::from_iter(cluster.wanted().iter().map(|id| cluster.journal.runs(id)));
     let runs_before = runs(cluster);
 
-    // The new node must be able to settle alone, once the old nodes have left.
-    let usual_timeout = std::mem::replace(&mut cluster.settle_timeout, "3s");
-    cluster.start(NAMES[2], Todays)?;
-    cluster.settle_timeout = usual_timeout;
-    let mut newcomer = cluster.take(NAMES[2]);
+    let mut newcomer = start_outsider(cluster, NAMES[2], Todays)?;
     let began = Instant::now();
     let error = newcomer.call("why-not-ready")?;
     if began.elapsed() > REFUSAL_TIMEOUT {
@@ -93,9 +99,8 @@ fn new_node_is_refused(cluster: &mut Cluster) -> Result<Process, String> {
     if !error.contains(TOO_OLD) || !REMEDIES.iter().all(|remedy| error.contains(remedy)) {
         return Err(format!("the error of ready lacks the release or a remedy: {error:?}"));
     }
-    let names_member =
-        |line: &String| old_names.iter().any(|name| line.contains(&format!("{name} runs haulout {TOO_OLD}")));
-    cluster.wait_for("the new node's log names an old member", |_| Ok(newcomer.warnings().iter().any(names_member)))?;
+    let names_seed = |line: &String| line.contains("seed=") && line.contains(TOO_OLD);
+    cluster.wait_for("the new node's log names an old seed", |_| Ok(newcomer.warnings().iter().any(names_seed)))?;
 
     cluster.converge(&format!("a new node is refused ({error})"))?;
     if runs(cluster) != runs_before {
@@ -104,12 +109,16 @@ fn new_node_is_refused(cluster: &mut Cluster) -> Result<Process, String> {
     Ok(newcomer)
 }
 
-fn new_node_takes_over(cluster: &mut Cluster, newcomer: Process) -> Result<(), String> {
+fn new_node_begins_alone(cluster: &mut Cluster, newcomer: Process) -> Result<(), String> {
     cluster.leave(NAMES[0])?;
     cluster.converge("the last old node runs all children")?;
     cluster.leave(NAMES[1])?;
     cluster.put_back(newcomer);
-    cluster.converge("the old nodes have left, and the new node runs their children")
+    // No state has passed between the releases, so only the start-up child is left.
+    for id in cluster.wanted().iter().filter(|id| *id != "startup") {
+        cluster.want_no_more(id);
+    }
+    cluster.converge("the old nodes have left, and the new node runs the start-up child")
 }
 
 fn new_client_is_refused(cluster: &mut Cluster) -> Result<(), String> {
@@ -138,49 +147,19 @@ fn old_client_is_refused(cluster: &mut Cluster) -> Result<(), String> {
     cluster.converge(&format!("an old client reaches no child ({outcome})"))
 }
 
-fn old_node_joins(cluster: &mut Cluster) -> Result<(), String> {
-    cluster.start(LATECOMER, Released)?;
-    cluster.converge("an old node has joined")?;
-    await_reports(cluster, "the status reports the old node", true)
-}
+/// Returns the old node. If it began its own cluster, it would run the start-up child a second time.
+fn old_node_is_refused(cluster: &mut Cluster) -> Result<Process, String> {
+    let mut latecomer = start_outsider(cluster, LATECOMER, Released)?;
+    let is_reason = |line: &String| line.contains(NOT_MIXED);
+    cluster.wait_for("the old node's log has the reason", |_| Ok(latecomer.warnings().iter().any(is_reason)))?;
 
-fn old_node_is_gone(cluster: &mut Cluster, how: &str) -> Result<(), String> {
-    cluster.converge(&format!("the old node {how}"))?;
-    await_reports(cluster, "the status does not report the old node", false)
-}
-
-/// Waits until each new node and the program `haulout` report the old node as a problem, or until none of them does.
-fn await_reports(cluster: &mut Cluster, what: &str, is_expected: bool) -> Result<(), String> {
-    cluster.wait_for(what, |cluster| {
-        let mut reports = Vec::new();
-        for name in cluster.names().iter().filter(|name| *name != LATECOMER) {
-            reports.push(cluster.ask(name, "problems")?);
-        }
+    // The status reports only a node that keeps trying, and that takes longer than the node's `settle_timeout`.
+    cluster.wait_within(REPORT_TIMEOUT, "the status reports the refused node", |cluster| {
         // The program wraps its lines.
         let status = cluster.operate(Todays, "status")?;
-        reports.push(Vec::from_iter(status.split_whitespace()).join(" "));
-        if is_expected {
-            return Ok(reports.iter().all(|report| report.contains(TOO_OLD) && report.contains(LATECOMER)));
-        }
-        Ok(!reports.iter().any(|report| report.contains(TOO_OLD)))
+        Ok(Vec::from_iter(status.split_whitespace()).join(" ").contains(BEING_REFUSED))
     })?;
-    cluster.converge(what)
-}
-
-fn calls_do_not_cross(cluster: &mut Cluster) -> Result<(), String> {
-    // This shows that it is the release which keeps the other calls from their children.
-    cluster.ask_for(NAMES[0], &reach_child_on(cluster, NAMES[1])?, "reached")?;
-    cluster.ask_for(NAMES[0], &reach_child_on(cluster, LATECOMER)?, "undelivered")?;
-    // The old node may send its call before the new node closes the connection, so that call can also end in doubt.
-    if cluster.ask(LATECOMER, &reach_child_on(cluster, NAMES[0])?)? == "reached" {
-        return Err("the old node has reached a child on a new node".into());
-    }
-    cluster.converge("no call passes between the old node and a new one")
-}
-
-/// Returns the request that calls some child of a node.
-fn reach_child_on(cluster: &Cluster, host: &str) -> Result<String, String> {
-    let child = cluster.journal.children().find(|(_, run)| run.node == host);
-    let (id, _) = child.ok_or_else(|| format!("{host} runs nothing"))?;
-    Ok(format!("reach {id}"))
+    let error = latecomer.call("why-not-ready")?;
+    cluster.converge(&format!("an old node is refused ({error})"))?;
+    Ok(latecomer)
 }

@@ -2,7 +2,7 @@
 //!
 //! | job | its attempts | what a node does with the dump |
 //! |---|---|---|
-//! | `report` | A tick has succeeded, and the next has failed. A manual run has timed out, and a leave has interrupted another. | It finishes the interrupted run, and repeats the failed tick on request. |
+//! | `report` | Two ticks and two manual runs. A leave has interrupted the last run. | It finishes that run. |
 //! | `sync` | An operator has aborted a manual run. The closure of this job never returns. | It reports the job as failing. |
 
 use std::future::pending;
