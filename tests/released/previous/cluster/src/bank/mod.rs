@@ -8,6 +8,7 @@ mod payments_ledger;
 mod ticks;
 mod transfers;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use branches::Branches;
@@ -28,6 +29,8 @@ struct Results {
     transfers: transfers::Results,
     payments: payments_ledger::Results,
     ticks: ticks::Ticks,
+    /// The times at which the manual runs of the periodic job were requested. A crash may repeat a run.
+    manual_runs: BTreeSet<String>,
 }
 
 impl Checker for Results {
@@ -35,6 +38,10 @@ impl Checker for Results {
         match line.split(' ').next() {
             Some("began" | "replied" | "sent") => self.payments.record(line),
             Some("tick") => self.ticks.record(line),
+            Some("manual") => {
+                self.manual_runs.extend(line.split(' ').nth(2).map(String::from));
+                Ok(())
+            }
             _ => self.transfers.record(line),
         }
     }

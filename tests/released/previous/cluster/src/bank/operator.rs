@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::Story;
 use super::transfers::{Books, Results};
+use super::{DELIVERY_TIMEOUT, Story};
 use crate::process::Revision;
 
 impl Story<'_> {
@@ -13,9 +13,8 @@ impl Story<'_> {
         self.check_status(revision)?;
         self.check_children(revision)?;
         self.check_descriptions(revision)?;
-        if revision == Revision::Todays {
-            self.check_manual_run()?;
-        }
+        self.check_jobs(revision)?;
+        self.check_manual_run(revision)?;
         // The ledger is read first, so that the export is not older than any of its lines.
         self.ledger.read()?;
         let export = self.cluster.operate(revision, "store export")?;
@@ -67,17 +66,25 @@ impl Story<'_> {
         Ok(())
     }
 
-    /// A released node would lose a manual run, so the request must be refused, whichever node runs the job.
-    fn check_manual_run(&mut self) -> Result<(), String> {
-        if !self.cluster.nodes().iter().any(|node| node.revision == Revision::Released) {
-            return Ok(());
+    fn check_jobs(&mut self, revision: Revision) -> Result<(), String> {
+        let listing = parse(&self.cluster.operate(revision, "jobs --json")?)?;
+        let scope = &listing["scopes"][0];
+        let ids = Vec::from_iter(list(&scope["jobs"])?.iter().map(|job| text(&job["id"])));
+        if ids != ["interest"] || !list(&scope["missing"])?.is_empty() {
+            return Err(format!("jobs lacks the job or the answer of a member: {listing}"));
         }
-        match self.cluster.operate(Revision::Todays, "run interest") {
-            Err(refusal) if refusal.contains("finish the upgrade first") => Ok(()),
-            // The job runs on a released node, which does not know the request.
-            Err(refusal) if refusal.contains("deploy a later haulout there") => Ok(()),
-            answer => Err(format!("a manual run beside a released node has the answer {answer:?}")),
-        }
+        Ok(())
+    }
+
+    /// The job runs on request, whichever revision its node has.
+    fn check_manual_run(&mut self, revision: Revision) -> Result<(), String> {
+        self.ledger.read()?;
+        let before = self.ledger.calls.manual_runs.len();
+        self.cluster.operate(revision, "run interest")?;
+        self.cluster.wait_within(DELIVERY_TIMEOUT, "the manual run begins", |_| {
+            self.ledger.read()?;
+            Ok(self.ledger.calls.manual_runs.len() > before)
+        })
     }
 }
 

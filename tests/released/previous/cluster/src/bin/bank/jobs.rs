@@ -35,7 +35,7 @@ pub(crate) fn register(scope: ScopeBuilder) -> ScopeBuilder {
     scope
         .singleton("auditor", |ctx| serving::work(ctx, "only".into()))
         .child_per_row("branches", LISTING_INTERVAL, list_branches, |(_, branch), ctx| serving::work(ctx, branch.text))
-        .periodic("interest", schedule, |tick, _| record_tick(tick))
+        .periodic("interest", schedule, |tick, ctx| record_tick(tick, ctx.is_manual_run()))
 }
 
 pub(crate) fn is_in_journal(id: &str) -> bool {
@@ -52,8 +52,9 @@ async fn list_branches() -> Result<Vec<(u64, Branch)>, BoxError> {
     Ok(branches)
 }
 
-async fn record_tick(tick: SystemTime) -> Result<(), BoxError> {
-    ledger::append(format!("tick {} {}", process::id(), tick.duration_since(UNIX_EPOCH)?.as_millis()));
+async fn record_tick(tick: SystemTime, is_manual: bool) -> Result<(), BoxError> {
+    let what = if is_manual { "manual" } else { "tick" };
+    ledger::append(format!("{what} {} {}", process::id(), tick.duration_since(UNIX_EPOCH)?.as_millis()));
     tokio::time::sleep(TICK_TIME).await;
     Ok(())
 }

@@ -6,8 +6,8 @@
 use std::time::Duration;
 use std::{env, process};
 
-use haulout::actor::{ActorOptions, SqlMessage, TaskOptions};
-use haulout::{BoxError, ScopeBuilder, Supervisor};
+use haulout::actor::{Actor, ActorOptions, SqlMessage, TaskOptions};
+use haulout::{BoxError, Request, ScopeBuilder, Supervisor};
 use tokio::task::JoinSet;
 
 use crate::wallet::{Balance, Deposit, Pay, Settle, Wallet};
@@ -76,12 +76,27 @@ pub(crate) async fn repeat(supervisor: &Supervisor, tokens: &[&str]) -> Result<(
     repeats.join_all().await.into_iter().collect()
 }
 
-/// Returns the statement of `SqlMessage` with its parameter filled in, for the command-line program of the database.
+/// Returns a statement for the command-line program of the database. It is that of `SqlMessage` with its parameter filled in. In
+/// PostgreSQL, the odd wallets get their deposits from `send_many` instead.
 pub(crate) fn statement(token: &str) -> Result<String, BoxError> {
     let (key, cents) = wallet_and_cents(token)?;
+    let url = env::var("HAULOUT_STORE")?;
+    let schema = url.split_once("?schema=").map(|(_, schema)| schema);
+    if let Some(schema) = schema
+        && key % 2 == 1
+    {
+        let body = format!("jsonb_build_object('token', '{token}', 'cents', {cents})");
+        let scope = serving::SCOPE;
+        let kind = Wallet::KIND;
+        let request = Deposit::NAME;
+        return Ok(format!(
+            "SELECT {schema}.send_many('{scope}', '{kind}', ARRAY['{key}'], '{request}', ARRAY[{body}], ARRAY['{token}'])"
+        ));
+    }
+
     let message = SqlMessage::<Wallet>::new(serving::SCOPE, key, Deposit { token: token.into(), cents }).key(token);
-    let ((sql, parameter), placeholder) = match env::var("HAULOUT_STORE")?.split_once("?schema=") {
-        Some((_, schema)) => (message.schema(schema).to_postgres()?, "$1"),
+    let ((sql, parameter), placeholder) = match schema {
+        Some(schema) => (message.schema(schema).to_postgres()?, "$1"),
         None => (message.to_sqlite()?, "?1"),
     };
     let literal = format!("'{}'", parameter.replace('\'', "''"));
