@@ -210,9 +210,16 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
 /// has confirmed that this copy of the actor is the current one. That costs a round trip to the database and writes nothing. Use a
 /// [`HandleRead`] for a query that may be answered from memory. See [`manual::actors`](crate::manual::actors#requests-that-only-read).
 ///
-/// A handler that succeeds creates its actor if it changes the state, handles a durable message, or replies with `()`, `Ok(())` or a struct
-/// without fields. So a handler that ignores such a request for an unknown or erased actor creates that actor, unless the request uses
-/// [`if_exists`](ActorRef::if_exists) or the handler calls [`delete`](ActorContext::delete).
+/// A handler that succeeds creates its actor in any of these cases:
+///
+/// - It changes the state.
+/// - It handles a durable message.
+/// - It replies with `()`, `Ok(())` or a struct without fields.
+/// - Its call has a [key](crate::CallChild::key), and it replies with anything but `Err`, `None`, `Ok(Err(..))` or `Ok(None)`.
+///
+/// So a handler that ignores such a request for an unknown or erased actor creates that actor, unless the request uses
+/// [`if_exists`](ActorRef::if_exists) or the handler calls [`delete`](ActorContext::delete). A [`HandleRead`] creates no actor, with or
+/// without a key.
 #[diagnostic::on_unimplemented(
     message = "the actor `{Self}` has no handler for `{R}`",
     note = "write `impl Handle<{R}> for {Self}`, or list it as `ReadOnly<{R}>` or `Streamed<{R}>` if it has a `HandleRead` or a `HandleStream`",

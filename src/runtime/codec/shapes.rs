@@ -7,11 +7,16 @@ use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use crate::base::ordered::OrdSet;
-use crate::proto::wire::values::{Token, take_token, take_value, to_plain};
+use crate::proto::wire::values::{EXTENDED, Token, take_token, take_value, to_plain};
 
 /// Deeper values are compared as bytes.
 const DEPTH_MAX: usize = 128;
 const ROOT: u64 = 0;
+
+/// Returns an encoded value from its first token on. Its marks stay.
+pub(crate) fn tokens_of(encoded: &[u8]) -> &[u8] {
+    encoded.strip_prefix(&EXTENDED).unwrap_or(encoded)
+}
 
 fn hash(seed: u64, bytes: &[u8]) -> u64 {
     XxHash3_64::oneshot_with_seed(seed, bytes)

@@ -1,8 +1,10 @@
 //! A command creates its actor even if it leaves the default unchanged. A lookup, a refusal and a delete create nothing.
 
+use std::collections::BTreeMap;
+
 use haulout::actor::{Actor, ActorContext, ActorOptions, Handle, HandleRead, ReadContext, ReadOnly};
 use haulout::testing::{Cluster, Host};
-use haulout::{BoxError, Client, Supervisor};
+use haulout::{BoxError, Client, Request, Supervisor};
 use serde::{Deserialize, Serialize};
 
 use super::stats;
@@ -29,7 +31,31 @@ struct Find;
 #[derive(Serialize, Deserialize)]
 struct Peek;
 
+/// Changes nothing, and replies with the value that it carries.
+#[derive(Serialize, Deserialize)]
+struct Echo<T>(T);
+
+#[derive(Serialize, Deserialize)]
+struct Receipt {
+    number: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Balance;
+
+#[derive(Serialize, Deserialize)]
+struct Settle;
+
+type Nested = Result<Result<Option<Option<u64>>, String>, String>;
+
 haulout::impl_request! {
+    Echo<Receipt> as "receipt" => Receipt;
+    Echo<Option<()>> as "option" => Option<()>;
+    Echo<Nested> as "nested" => Nested;
+    Echo<Box<Option<u64>>> as "boxed" => Box<Option<u64>>;
+    Echo<BTreeMap<String, u64>> as "map" => BTreeMap<String, u64>;
+    Balance as "balance" => u64;
+    Settle as "settle" => u64;
     Command as "command" => ();
     Withdraw as "withdraw" => Result<(), String>;
     Find as "find" => Result<Option<u64>, String>;
@@ -38,7 +64,41 @@ haulout::impl_request! {
 
 impl Actor for Account {
     const KIND: &'static str = "account";
-    type Requests = (Command, Withdraw, Find, ReadOnly<Peek>);
+    type Requests = (
+        Command,
+        Withdraw,
+        Find,
+        Settle,
+        Echo<Receipt>,
+        Echo<Option<()>>,
+        Echo<Nested>,
+        Echo<Box<Option<u64>>>,
+        Echo<BTreeMap<String, u64>>,
+        ReadOnly<Peek>,
+        ReadOnly<Balance>,
+    );
+}
+
+impl<T: Send> Handle<Echo<T>> for Account
+where
+    Echo<T>: Request<Reply = T>,
+{
+    async fn handle(&mut self, Echo(reply): Echo<T>, _: &mut ActorContext<Self>) -> Result<T, BoxError> {
+        Ok(reply)
+    }
+}
+
+impl Handle<Settle> for Account {
+    async fn handle(&mut self, _: Settle, ctx: &mut ActorContext<Self>) -> Result<u64, BoxError> {
+        ctx.delete();
+        Ok(self.cents)
+    }
+}
+
+impl HandleRead<Balance> for Account {
+    async fn handle(&self, _: Balance, _: &ReadContext<Self>) -> Result<u64, BoxError> {
+        Ok(self.cents)
+    }
 }
 
 impl Handle<Command> for Account {
@@ -103,6 +163,76 @@ fn a_command_that_changes_nothing_creates_its_actor_once() {
             cluster.advance(secs(3)).await;
             assert_eq!(cents(&cluster, key), Some(5), "{key}");
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn an_opening_with_a_key_and_a_receipt_creates_its_actor_once() {
+    seeds(1, async |cluster| {
+        let account = start(&cluster).await?.actor::<Account>("ann");
+        account.call(Echo(Receipt { number: 1 })).await?;
+        assert_eq!(cents(&cluster, "ann"), None, "without a key, the call is a lookup");
+
+        for key in ["open", "open", "open again"] {
+            account.call(Echo(Receipt { number: 1 })).key(key).await?;
+            assert_eq!(cents(&cluster, "ann"), Some(0));
+        }
+        assert_eq!(stats(&cluster).await.states_saved, 1);
+
+        cluster.advance(secs(3)).await;
+        account.if_exists().send(Command::Add(5)).await?;
+        cluster.advance(secs(3)).await;
+        assert_eq!(cents(&cluster, "ann"), Some(5));
+        Ok(())
+    });
+}
+
+/// Method: each call goes to an actor of its own, whose name says what the reply is.
+#[test]
+fn a_call_with_a_key_creates_its_actor_unless_it_replies_with_err_or_none() {
+    seeds(1, async |cluster| {
+        let client = start(&cluster).await?;
+        let account = |key: &str| client.actor::<Account>(key);
+        let nested: [(&str, Nested); 5] = [
+            ("err", Err("no".into())),
+            ("ok-err", Ok(Err("no".into()))),
+            ("ok-none", Ok(Ok(None))),
+            ("ok-some", Ok(Ok(Some(Some(1))))),
+            ("ok-some-none", Ok(Ok(Some(None)))),
+        ];
+        for (key, reply) in nested {
+            _ = account(key).call(Echo(reply)).key("k").await?;
+        }
+        account("none").call(Echo(None::<()>)).key("k").await?;
+        account("some-unit").call(Echo(Some(()))).key("k").await?;
+        account("boxed-none").call(Echo(Box::new(None::<u64>))).key("k").await?;
+        account("boxed-some").call(Echo(Box::new(Some(0_u64)))).key("k").await?;
+        account("map-like-err").call(Echo(BTreeMap::from([("Err".to_owned(), 1_u64)]))).key("k").await?;
+
+        let created = ["boxed-some", "map-like-err", "ok-some", "ok-some-none", "some-unit"];
+        assert_eq!(client.actor_keys::<Account>(None).await?, created);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_key_creates_nothing_for_a_read_a_failure_a_delete_or_a_repeat() {
+    seeds(1, async |cluster| {
+        let client = start(&cluster).await?;
+        let account = |key: &str| client.actor::<Account>(key);
+        account("read").call(Balance).key("k").await?;
+        account("deleted").call(Settle).key("k").await?;
+        assert!(account("failed").call(Command::Fail).key("k").await.is_err());
+        assert!(account("refused").call(Withdraw(1)).key("k").await?.is_err());
+        assert!(account("unknown").if_exists().call(Echo(Receipt { number: 1 })).key("k").await.is_err());
+
+        account("repeated").call(Echo(Receipt { number: 1 })).key("k").await?;
+        account("repeated").call(Command::Close).await?;
+        account("repeated").call(Echo(Receipt { number: 1 })).key("k").await?;
+
+        cluster.advance(secs(3)).await;
+        assert_eq!(client.actor_keys::<Account>(None).await?, [""; 0]);
         Ok(())
     });
 }
