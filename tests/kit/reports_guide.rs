@@ -78,6 +78,30 @@ fn a_backfill_keeps_its_pace_and_outlasts_a_crash_and_an_outage_without_a_failur
     });
 }
 
+/// Method: the last tenants are deleted when the task has listed them, and is still calling the first ones.
+#[test]
+fn a_backfill_brings_no_deleted_tenant_back() {
+    seeds(1, async |cluster| {
+        begin(&cluster, 60).await?;
+        cluster.advance(millis(200)).await;
+        let client = cluster.client("s").await?;
+        let keys = client.actor_keys::<Tenant>(None).await?;
+        let (kept, deleted) = keys.split_at(55);
+        for key in deleted {
+            client.delete_child(format!("tenant/{key}")).await?;
+        }
+        let visited = summarized(&cluster, 60);
+        assert!((1..55).contains(&visited), "{visited}");
+
+        client.actor::<Backfill>("summaries").wait_for_task("visit", secs(200)).await?;
+        let backfill: Backfill = cluster.store().saved("backfill/summaries")?.ok_or("it has no state")?;
+        assert_eq!(backfill.result, Some(Ok(())));
+        assert_eq!(client.actor_keys::<Tenant>(None).await?, kept);
+        assert_eq!(summarized(&cluster, 60), 55);
+        Ok(())
+    });
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_backfill_of_several_pages_visits_every_tenant_through_chaos() {

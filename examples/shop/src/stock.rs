@@ -49,10 +49,14 @@ impl Handle<Reserve> for Stock {
         Reserve { order, count }: Reserve,
         ctx: &mut ActorContext<Self>,
     ) -> Result<(), BoxError> {
+        let Some(item) = ITEMS.iter().find(|item| item.name == ctx.key()) else {
+            // A message creates its actor, so each name that a customer makes up would otherwise stay in the store.
+            ctx.delete();
+            ctx.actor::<Order>(order).send(Reserved(None));
+            return Ok(());
+        };
         let mut price = None;
-        if let Some(item) = ITEMS.iter().find(|item| item.name == ctx.key())
-            && count <= item.bought - self.taken
-        {
+        if count <= item.bought - self.taken {
             self.taken += count;
             price = Some(item.cents * u64::from(count));
         }

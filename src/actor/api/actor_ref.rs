@@ -104,7 +104,8 @@ impl<A: Actor> ActorRef<A> {
     }
 
     /// Calls the actor, like [`ChildRef::call`]. The reply comes when the handler's changes are committed. With a
-    /// [key](CallChild::key), the handler runs once however often the call is made.
+    /// [key](CallChild::key), the handler runs once however often the call is made, and a success
+    /// [creates the actor](crate::actor::Handle) even if the state stays at its default.
     ///
     /// # Errors
     /// As for `ChildRef::call`. The error of a handler is [`Undelivered::Refused`](crate::Undelivered::Refused). If the commit fails, the
@@ -218,31 +219,61 @@ impl Supervisor {
     ///
     /// Pass `None` for the first page, and the last key of a page for the next page. An empty page means that there are no more keys. A
     /// page has up to 1,000 keys, and costs one database statement. The pages are read at different times, so together they are not a
-    /// snapshot.
+    /// snapshot. Call the listed actors with [`if_exists`](ActorRef::if_exists), because some may have been deleted meanwhile.
     ///
     /// # Errors
     /// - [`AdminError::Refused`] if the node has no store, or the store fails.
     /// - [`AdminError::Unanswered`] if there is no answer within 5 s.
     ///
     /// # Example
-    /// ```no_run
+    /// ```
     /// # use haulout::actor::{Actor, ActorContext, Handle};
-    /// # use haulout::{BoxError, Request};
-    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Account {}
+    /// # use haulout::{BoxError, CallError, Request, Supervisor, Undelivered};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Account { days: u32 }
     /// # #[derive(serde::Serialize, serde::Deserialize)] struct Accrue {}
     /// # impl Request for Accrue { const NAME: &'static str = "accrue"; type Reply = (); }
     /// # impl Actor for Account { const KIND: &'static str = "account"; type Requests = (Accrue,); }
-    /// # impl Handle<Accrue> for Account { async fn handle(&mut self, _: Accrue, _: &mut ActorContext<Self>) -> Result<(), BoxError> { Ok(()) } }
-    /// # async fn example(bank: haulout::Supervisor, today: &str) -> Result<(), BoxError> {
-    /// let mut page = bank.actor_keys::<Account>(None).await?;
-    /// while let Some(last) = page.last() {
-    ///     for key in &page {
+    /// # impl Handle<Accrue> for Account {
+    /// #     async fn handle(&mut self, _: Accrue, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
+    /// #         self.days += 1;
+    /// #         // Keeps the loop at the first account while the test deletes the second.
+    /// #         if ctx.key() == "ann" { tokio::time::sleep(std::time::Duration::from_secs(2)).await; }
+    /// #         Ok(())
+    /// #     }
+    /// # }
+    /// async fn accrue_interest(bank: &Supervisor, today: &str) -> Result<(), BoxError> {
+    ///     let mut page = bank.actor_keys::<Account>(None).await?;
+    ///     while let Some(last) = page.last() {
     ///         // One call at a time leaves room for live traffic. `manual::reports` has a version that survives a crash.
-    ///         bank.actor::<Account>(key).call(Accrue {}).key(today).await?;
+    ///         for key in &page {
+    ///             // An account that was deleted since it was listed must not come back.
+    ///             match bank.actor::<Account>(key).if_exists().call(Accrue {}).key(today).await {
+    ///                 Ok(()) | Err(CallError::Undelivered(Undelivered::NotFound)) => {}
+    ///                 Err(error) => return Err(error.into()),
+    ///             }
+    ///         }
+    ///         page = bank.actor_keys::<Account>(Some(last)).await?;
     ///     }
-    ///     page = bank.actor_keys::<Account>(Some(last)).await?;
+    ///     Ok(())
     /// }
-    /// # Ok(()) }
+    /// # #[cfg(feature = "testing")]
+    /// # haulout::testing::seeds(1, async |cluster| {
+    /// #     let service = async |host: haulout::testing::Host| Ok(host.scope("bank").await?.actor::<Account>().join().await?);
+    /// #     let bank = cluster.start(1, service).await?[0].supervisor();
+    /// #     for key in ["ann", "bob", "eve"] {
+    /// #         bank.actor::<Account>(key).call(Accrue {}).await?;
+    /// #     }
+    /// #     let delete = async {
+    /// #         cluster.advance(std::time::Duration::from_secs(1)).await;
+    /// #         bank.delete_child("account/bob").await
+    /// #     };
+    /// #     let (accrued, deleted) = tokio::join!(accrue_interest(&bank, "2026-03-01"), delete);
+    /// #     accrued?;
+    /// #     deleted?;
+    /// #     assert_eq!(bank.actor_keys::<Account>(None).await?, ["ann", "eve"]);
+    /// #     assert_eq!(cluster.store().saved::<Account>("account/eve")?.map(|account| account.days), Some(2));
+    /// #     Ok(())
+    /// # });
     /// ```
     #[doc(alias = "list_actors")]
     pub async fn actor_keys<A: Actor>(&self, after: Option<&str>) -> Result<Vec<String>, AdminError> {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use haulout::BoxError;
 use haulout::actor::{Actor, ActorContext, ActorOptions, Background, Finish, Handle};
 use haulout::actor::{Retry, Table, Task, TaskContext, TaskError, TaskOptions};
+use haulout::{BoxError, CallError, Undelivered};
 use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -62,10 +62,7 @@ impl Handle<Charge> for Tenant {
 
 impl Handle<Summarize> for Tenant {
     async fn handle(&mut self, _: Summarize, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        // A tenant that was deleted since it was listed must not come back.
-        if self.invoices > 0 {
-            self.summarize(ctx);
-        }
+        self.summarize(ctx);
         Ok(())
     }
 }
@@ -108,8 +105,9 @@ impl Task<Backfill> for VisitTenants {
             for step in keys.chunks(20) {
                 for key in step {
                     pace.tick().await;
-                    match task.actor::<Tenant>(key).call(Summarize {}).await {
-                        Ok(()) => {}
+                    // A tenant that was deleted since it was listed must not come back.
+                    match task.actor::<Tenant>(key).if_exists().call(Summarize {}).await {
+                        Ok(()) | Err(CallError::Undelivered(Undelivered::NotFound)) => {}
                         Err(error) if error.is_temporary() => return Err(later().into()),
                         Err(error) => return Err(format!("tenant {key}: {error}").into()),
                     }
