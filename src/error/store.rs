@@ -104,8 +104,9 @@ pub enum StoreError {
          server, and restart those that used the other"
     )]
     OtherServer,
-    /// The store has this scope for another cluster, and nothing for this node's cluster. The node would begin with empty data, so it reads
-    /// and writes nothing. If the clusters are meant to share the store, call `Store::shared_with_other_clusters`.
+    /// The store has this scope for another cluster, but not for this node's cluster, which has no older data either. The node would
+    /// begin with empty data, so it reads and writes nothing. If the clusters are meant to share the store, call
+    /// `Store::shared_with_other_clusters`.
     #[error("{}", other_cluster(own, other))]
     OtherCluster {
         /// The name of this node's cluster.
@@ -117,7 +118,7 @@ pub enum StoreError {
 
 pub(super) fn other_cluster(own: &str, other: &str) -> String {
     format!(
-        "the store has this scope for the cluster {other:?}, and nothing for the cluster {own:?}: correct the name in HAULOUT_CLUSTER, or \
+        "the store has this scope for the cluster {other:?}, but not for the cluster {own:?}: correct the name in HAULOUT_CLUSTER, or \
          move the data with `haulout store export` and `haulout store import --from-cluster`; for a second cluster with data of its own, \
          use another schema or file, or call Store::shared_with_other_clusters"
     )

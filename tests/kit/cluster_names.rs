@@ -1,7 +1,7 @@
 //! A node with a changed or mistyped cluster name does not begin with empty data. Clusters that are meant to share a store still can.
 
 use haulout::testing::{Cluster, Host};
-use haulout::{BoxError, ChildId, Config, Node, Store, Supervisor};
+use haulout::{BoxError, ChildContext, ChildId, Config, Node, Store, Supervisor};
 
 use crate::{secs, seeds};
 
@@ -32,15 +32,49 @@ fn a_node_with_another_name_is_refused_at_once_and_leaves_no_trace() {
     });
 }
 
+async fn save_state(cluster: &Cluster, name: &str, scope: &str) -> Result<(), BoxError> {
+    cluster.store().handle().saved_states(name, scope).put(&ChildId::new("a")?, vec![0]).await?;
+    Ok(())
+}
+
+/// Starts a release that has added the scope `jobs`, whose singleton is in the store before the node joins the scope `s`.
+async fn start_with_jobs(cluster: &Cluster, name: &'static str) -> Result<(), BoxError> {
+    let service = async move |host: Host| {
+        let config = Config { cluster: name.into(), seeds: Vec::new(), ..host.config() };
+        let node = Node::builder(config).start().await?;
+        let cleaner = async |ctx: ChildContext| Ok(_ = ctx.stopping().await);
+        node.scope("jobs").store(host.store()).singleton("cleaner", cleaner).join().await?.ready().await?;
+        tokio::time::sleep(secs(2)).await;
+        Ok(node.scope("s").store(host.store()).join().await?)
+    };
+    cluster.start(1, service).await?;
+    Ok(())
+}
+
 #[test]
-fn a_cluster_with_data_of_its_own_may_add_a_scope_that_another_has() {
+fn a_new_scope_lets_no_renamed_cluster_begin_empty() {
     seeds(2, async |cluster| {
         start(&cluster, "shop", "s").await?;
-        start(&cluster, "mailer", "mail").await?;
+        save_state(&cluster, "shop", "s").await?;
         cluster.leave_all().await?;
-        // A release that has both a mistyped name and a new scope looks the same so far.
-        assert!(start(&cluster, "mailer", "s").await.is_err());
-        cluster.store().handle().saved_states("mailer", "mail").put(&ChildId::new("a")?, vec![0]).await?;
+        for _ in 0..2 {
+            let error = start_with_jobs(&cluster, "wallet").await.unwrap_err().to_string();
+            assert!(error.contains("\"shop\"") && error.contains("\"wallet\""), "{error}");
+            cluster.leave_all().await?;
+        }
+        // The scope that the wrong name has left does not keep the right name out.
+        start_with_jobs(&cluster, "shop").await
+    });
+}
+
+#[test]
+fn a_cluster_with_older_data_may_add_a_scope_that_another_has() {
+    seeds(2, async |cluster| {
+        start(&cluster, "mailer", "mail").await?;
+        start(&cluster, "shop", "s").await?;
+        cluster.leave_all().await?;
+        assert!(start(&cluster, "mailer", "s").await.is_err(), "an empty scope is not data");
+        save_state(&cluster, "mailer", "mail").await?;
         start(&cluster, "mailer", "s").await
     });
 }

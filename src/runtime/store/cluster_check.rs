@@ -1,11 +1,16 @@
 //! Keeps a node with a new or mistyped cluster name from starting with empty data.
 //!
-//! A store keeps everything under the name of the cluster. So before a node's first request, a back end looks whether the node's cluster is
-//! new to the store while another cluster has a scope of the same name. Another scope without children or states does not make a cluster
-//! known, because the misnamed node itself may just have joined that scope.
+//! A store keeps everything under the name of the cluster. So before a node's first request, a back end looks whether the node's cluster
+//! lacks the scope while another cluster has a scope of the same name. The node's cluster may then be that other cluster under a new name.
 //!
-//! - **M7** Each request of a node first checks that its cluster has this scope or any child or slot in the store, or that no other cluster
-//!   has this scope. The check ends when it has passed once. Without this rule, a node with another cluster name begins with empty data.
+//! Data in its other scopes does not rule that out, because the misnamed node itself may have written the data, in a scope that its release
+//! has added. But such a scope is younger than those of the old name. So only data in an *older* scope shows a cluster of its own. That
+//! lets clusters which share a store add the same scope one after the other, and lets the old name return after a refused start. Scopes are
+//! numbered in the order of their creation, and are never deleted.
+//!
+//! - **M7** Each request of a node first checks that its cluster has this scope, or that no other cluster has this scope, or that its
+//!   cluster has a child or a slot in a scope that is older than all scopes of this name. The check ends when it has passed once. Without
+//!   this rule, a node with another cluster name begins with empty data.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -39,7 +44,8 @@ impl ScopeName {
         self.check.0.load(Ordering::Relaxed)
     }
 
-    /// Judges what the store has: this cluster if it has this scope or any data, or else another cluster that has this scope.
+    /// Judges the cluster that the back end has found. That is this cluster if it has this scope. Otherwise it is the cluster of the oldest
+    /// scope that either has this name, or belongs to this cluster and has data.
     pub(crate) fn check_cluster(&self, found: Option<&[u8]>) -> Result<(), StoreError> {
         if let Some(other) = found.filter(|found| *found != self.cluster.as_bytes()) {
             let other = String::from_utf8_lossy(other).into();

@@ -72,6 +72,8 @@ pub(crate) struct Database {
     /// How far its clock is ahead of virtual time, in microseconds.
     pub(crate) skipped: Mutex<u64>,
     clusters: Mutex<BTreeMap<Box<str>, Tables>>,
+    /// The cluster and the name of each scope, in the order of their creation.
+    scopes_by_age: Mutex<Vec<(Box<str>, Box<str>)>>,
     rng: Rng,
     latency_max: u64,
 }
@@ -84,6 +86,7 @@ impl Database {
             armed: Mutex::default(),
             skipped: Mutex::default(),
             clusters: Mutex::default(),
+            scopes_by_age: Mutex::default(),
             latency_max: rng.within(1..6),
             rng,
         })
@@ -292,19 +295,21 @@ impl Database {
         None
     }
 
-    /// Fails if the store has this scope for another cluster, and nothing for this one.
+    /// Fails if the store has this scope only for another cluster, and this cluster has no data in an older scope (M7).
     fn check_cluster(&self, name: &ScopeName) -> Result<(), StoreError> {
         let mut clusters = lock(&self.clusters);
-        if let Some((store, scopes)) = clusters.get_mut(&name.cluster) {
-            for scope in scopes.iter() {
-                let tables = store.scope(ScopeId::of(scope));
-                if *scope == name.scope || !tables.rows.is_empty() || !tables.slots.is_empty() {
-                    return name.check_cluster(Some(name.cluster.as_bytes()));
-                }
+        if clusters.get(&name.cluster).is_some_and(|(_, scopes)| scopes.contains(&name.scope)) {
+            return name.check_cluster(Some(name.cluster.as_bytes()));
+        }
+        for (cluster, scope) in lock(&self.scopes_by_age).iter() {
+            let Some((store, _)) = clusters.get_mut(cluster) else { continue };
+            let tables = store.scope(ScopeId::of(scope));
+            let has_data = !tables.rows.is_empty() || !tables.slots.is_empty();
+            if *scope == name.scope || (*cluster == name.cluster && has_data) {
+                return name.check_cluster(Some(cluster.as_bytes()));
             }
         }
-        let other = clusters.iter().find(|(_, (_, scopes))| scopes.contains(&name.scope));
-        name.check_cluster(other.map(|(cluster, _)| cluster.as_bytes()))
+        name.check_cluster(None)
     }
 
     fn execute(&self, now: u64, name: &ScopeName, operation: &Operation) -> Answer {
@@ -313,8 +318,9 @@ impl Database {
         if let Operation::Scopes = operation {
             return Answer::Scopes(scopes.iter().map(ToString::to_string).collect());
         }
-        if operation.creates_scope() {
+        if operation.creates_scope() && !scopes.contains(&name.scope) {
             scopes.insert(name.scope.clone());
+            lock(&self.scopes_by_age).push((name.cluster.clone(), name.scope.clone()));
         }
         store.id = STORE_ID;
         store.execute(ScopeId::of(&name.scope), self.clock(now) - TOKEN_EPOCH, Rules::default(), operation)
