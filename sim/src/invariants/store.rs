@@ -10,6 +10,7 @@ pub(super) mod exclusive;
 pub(super) mod half_working;
 pub(crate) mod liveness;
 pub(super) mod lost_commits;
+pub(super) mod other_servers;
 pub(super) mod outdated_runs;
 pub(super) mod saved_state;
 

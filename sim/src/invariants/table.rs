@@ -10,7 +10,9 @@ use super::children::{
 use super::commands::{desired_state, ordering, sets, startup_lists};
 use super::nodes::{admission, healing, membership, pauses, resources};
 use super::on_demand::{calls, dormancy, jobs, runs, streams};
-use super::store::{backfill, durability, exclusive, half_working, liveness, lost_commits, outdated_runs, saved_state};
+use super::store::{
+    backfill, durability, exclusive, half_working, liveness, lost_commits, other_servers, outdated_runs, saved_state,
+};
 use super::{Checked, Evidence, Invariant, balance, messages, operators, overrides};
 use crate::checker::verdict::Class::{Liveness, Safety};
 
@@ -633,6 +635,13 @@ pub(super) const ROWS: &[Row] = &[
         "reported-losses-are-real",
         lost_commits::reported_losses_are_real,
         "a node reports lost commits only after a restore, or for a state that was deleted around a restart of the database",
+    ),
+    row!(
+        Safety,
+        "store",
+        "other-servers-are-real",
+        other_servers::other_servers_are_real,
+        "a node reports a member on another database server only if some node has reached a copy of the store",
     ),
     row!(
         Safety,

@@ -31,6 +31,8 @@ pub(super) struct Databases {
     /// A second server with a copy of the cluster's store, and the instances that reach it. What it commits is not in the log.
     copy: MemoryStore,
     on_copy: BTreeSet<InstanceId>,
+    /// Whether any instance has ever reached the copy.
+    has_used_copy: bool,
 }
 
 /// A copy of the store.
@@ -77,12 +79,17 @@ impl Cluster {
     /// Sets whether the running process of a node reaches the [copy](Self::copy_store) in place of the original.
     pub fn use_copy_of_store(&mut self, node: NodeIdx, uses_copy: bool) {
         let instance = self.instance(node).expect("the node is running");
+        self.stores.databases.has_used_copy |= uses_copy;
         let on_copy = &mut self.stores.databases.on_copy;
         if uses_copy {
             on_copy.insert(instance);
         } else {
             on_copy.remove(&instance);
         }
+    }
+
+    pub(crate) fn has_used_copy_of_store(&self) -> bool {
+        self.stores.databases.has_used_copy
     }
 
     /// Steps the clock of the database, from which it takes its tokens.

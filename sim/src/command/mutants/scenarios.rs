@@ -27,6 +27,7 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "concurrent-version-is-too-large-for-its-ask.toml",
     "crash-is-noticed-after-the-failover.toml",
     "crashed-node-had-asked-for-another-suspect.toml",
+    "cut-off-member-has-a-long-lease.toml",
     "drained-node-keeps-restarting.toml",
     "erased-account-has-a-reminder.toml",
     "exclusive-actors-are-idle-in-a-leave.toml",

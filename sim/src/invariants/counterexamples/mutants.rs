@@ -69,6 +69,7 @@ const STORE: &[Mutant] = &[
     ("old-children-are-stored", Rule::DurableAwaitsBackfill, "store-is-added-before-a-full-stop"),
     ("temporaries-run-once", Rule::TemporaryRunsAreRecorded, "store-writes-are-lost-before-a-full-stop"),
     ("saves-are-kept", Rule::SavesAreFenced, "store-is-reached-from-both-sides"),
+    ("other-servers-are-real", Rule::OldLeasesAreNoOtherServer, "cut-off-member-has-a-long-lease"),
     ("one-authorised-run", Rule::LockIsExclusive, "store-is-reached-from-both-sides"),
     ("tokens-rise", Rule::TokensHaveFloor, "store-is-restored-with-its-clock-set-back"),
     ("jobs-are-granted-once", Rule::ReleaseAwaitsCommit, "store-job-ends-while-writes-fail"),

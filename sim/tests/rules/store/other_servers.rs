@@ -4,13 +4,16 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use haulout::proto::store::Operation;
+use haulout::proto::store::{Operation, StoreSetup};
 use haulout::proto::{Rule, Rules};
 use haulout::{Event, StoreStatus};
-use haulout_sim::{Cluster, NodeIdx, Passage, SAVES, StorePath, Treatment};
+use haulout_sim::{Cluster, NodeIdx, Passage, SAVES, STORE, StorePath, Treatment};
 
-use super::support::cluster;
-use crate::support::{A, B, C, Guarantee, id_owned, needs, run_child, secs, spec};
+use super::support::{cluster, empty};
+use crate::support::{A, B, C, Guarantee, RECOVERY, id_owned, needs, run_child, secs, spec};
+
+/// The ways in which a member goes.
+const ENDS: [fn(&mut Cluster, NodeIdx); 2] = [|cluster, node| _ = cluster.leave(node), Cluster::crash];
 
 /// Returns a cluster whose children keep saving. Whatever its members are, each of them owns some.
 fn saving_cluster(rules: Rules, names: &[&str]) -> Cluster {
@@ -54,6 +57,17 @@ fn has_reported_other_server(cluster: &Cluster, node: NodeIdx) -> bool {
     has_event(cluster, node, |event| matches!(event, Event::Store(StoreStatus::OtherServer { .. })))
 }
 
+/// Whether the last status that a node has reported is that of another server.
+fn reports_other_server(cluster: &Cluster, node: NodeIdx) -> bool {
+    let last = cluster.events(node).iter().rfind(|(_, _, event)| matches!(event, Event::Store(_)));
+    matches!(last, Some((_, _, Event::Store(StoreStatus::OtherServer { .. }))))
+}
+
+/// Sets the lease of the nodes that start from now on.
+fn use_lease(cluster: &mut Cluster, seconds: u64) {
+    cluster.use_store(Some(StoreSetup { lease: secs(seconds), ..STORE }));
+}
+
 fn has_settled(cluster: &Cluster, node: NodeIdx) -> bool {
     has_event(cluster, node, |event| matches!(event, Event::Settled))
 }
@@ -74,7 +88,7 @@ fn a_new_node_on_a_copy_commits_nothing() {
     });
 }
 
-/// Goal: a node that was refused does not take over when the members lose their store, or leave.
+/// Goal: a node that was refused does not take over while its witness is a member, even if that member loses its store.
 #[test]
 fn a_node_that_has_found_itself_on_a_copy_stays_refused() {
     let mut cluster = saving_cluster(Rules::default(), &["a"]);
@@ -85,9 +99,122 @@ fn a_node_that_has_found_itself_on_a_copy_stays_refused() {
     cluster.set_store_path(A, StorePath::with(Passage::Refused, Passage::Refused));
     assert!(!writers_during(&mut cluster, secs(30)).contains(&B));
     cluster.set_store_path(A, StorePath::default());
-    let _ = cluster.leave(A);
-    assert!(!writers_during(&mut cluster, secs(60)).contains(&B));
+    assert_eq!(writers_during(&mut cluster, secs(60)), [A]);
     assert!(!has_settled(&cluster, B));
+}
+
+/// Goal: the node commits nothing while any member uses the original, and takes over afterwards. Method: the members go one by one, in
+/// either order, because only one of them is named in the refusal.
+#[test]
+fn the_refusal_of_a_new_node_ends_with_the_last_witness() {
+    needs(Rule::RefusalsEndWithWitness, |rules| {
+        for ([first, last], end) in [[A, B], [B, A]].into_iter().zip(ENDS) {
+            let mut cluster = saving_cluster(rules, &["a", "b"]);
+            cluster.copy_store();
+            cluster.add_node("c");
+            cluster.use_copy_of_store(C, true);
+            cluster.run_for(secs(15));
+            assert!(reports_other_server(&cluster, C));
+
+            end(&mut cluster, first);
+            assert!(!writers_during(&mut cluster, secs(30)).contains(&C));
+            assert!(reports_other_server(&cluster, C));
+
+            end(&mut cluster, last);
+            cluster.run_for(secs(30));
+            only(&writers_during(&mut cluster, secs(10)), &[C])?;
+            assert!(!reports_other_server(&cluster, C));
+        }
+        Ok(())
+    });
+}
+
+/// Goal: members that have stopped committing go on when no member uses the other server any more, and not before.
+#[test]
+fn running_members_go_on_when_the_other_side_is_gone() {
+    needs(Rule::RefusalsEndWithWitness, |rules| {
+        for end in ENDS {
+            let mut cluster = saving_cluster(rules, &["a", "b"]);
+            cluster.add_node("c");
+            cluster.run_for(secs(5));
+            cluster.copy_store();
+            cluster.use_copy_of_store(C, true);
+            cluster.run_for(secs(25));
+            assert!(reports_other_server(&cluster, C));
+
+            end(&mut cluster, A);
+            assert!(!writers_during(&mut cluster, secs(30)).contains(&C));
+            end(&mut cluster, B);
+            cluster.run_for(secs(30));
+            only(&writers_during(&mut cluster, secs(10)), &[C])?;
+        }
+        Ok(())
+    });
+}
+
+/// Goal: a new node is not refused because of a lease that its holder can no longer renew, and takes over. Method: the leases differ too,
+/// as in the deploy that changes them.
+#[test]
+fn a_cut_off_member_with_a_long_lease_is_on_no_other_server() {
+    needs(Rule::OldLeasesAreNoOtherServer, |rules| {
+        for (old_lease, new_lease) in [(10, 10), (30, 30), (60, 60), (120, 120), (240, 10), (10, 240)] {
+            let mut cluster = empty(rules);
+            use_lease(&mut cluster, old_lease);
+            cluster.add_node("a");
+            cluster.converge(RECOVERY);
+            cluster.set_store_path(A, StorePath::with(Passage::Cut, Passage::Cut));
+            use_lease(&mut cluster, new_lease);
+            cluster.add_node("b");
+            cluster.run_for(secs(old_lease));
+            if has_reported_other_server(&cluster, B) {
+                return Err(format!("another server is reported with leases of {old_lease} s and {new_lease} s"));
+            }
+            assert!(has_settled(&cluster, B), "with leases of {old_lease} s and {new_lease} s");
+        }
+        Ok(())
+    });
+}
+
+/// Goal: the same holds if a restore has removed the session of that member, both for a running member and for a new one.
+#[test]
+fn a_restore_makes_no_other_server_of_a_cut_off_member() {
+    needs(Rule::OldLeasesAreNoOtherServer, |rules| {
+        let mut cluster = empty(rules);
+        use_lease(&mut cluster, 120);
+        let without_sessions = cluster.back_up_store();
+        for name in ["a", "b"] {
+            cluster.add_node(name);
+            cluster.converge(RECOVERY);
+        }
+        cluster.set_store_path(A, StorePath::with(Passage::Cut, Passage::Cut));
+        cluster.restore_store(without_sessions);
+        cluster.add_node("c");
+        cluster.run_for(secs(120));
+        if [B, C].iter().any(|node| has_reported_other_server(&cluster, *node)) {
+            return Err("another server is reported".into());
+        }
+        assert!(has_settled(&cluster, C));
+        Ok(())
+    });
+}
+
+/// Goal: a long lease delays only the report. Method: the copy is from before or after the session of the witness.
+#[test]
+fn a_new_node_on_a_copy_is_refused_with_a_long_lease_too() {
+    for has_session in [false, true] {
+        let mut cluster = empty(Rules::default());
+        use_lease(&mut cluster, 60);
+        cluster.copy_store();
+        cluster.add_node("a");
+        cluster.converge(RECOVERY);
+        if has_session {
+            cluster.copy_store();
+        }
+        cluster.add_node("b");
+        cluster.use_copy_of_store(B, true);
+        assert!(!writers_during(&mut cluster, secs(65)).contains(&B));
+        assert!(!has_settled(&cluster, B) && reports_other_server(&cluster, B));
+    }
 }
 
 /// Goal: a new node on a copy commits nothing, even if it has settled without its store.

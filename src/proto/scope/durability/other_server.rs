@@ -4,26 +4,27 @@
 //! that says that it has a lease and that its store works.
 //!
 //! A new node commits nothing until it has a proof that it shares its server with a witness. It asks a witness to look for its new session,
-//! which no earlier copy can have. It is also enough to see a witness renew its session, but that takes about a second. A node
-//! that has long had no proof is on another server, and stays refused even if the witnesses go.
+//! which no earlier copy can have. It is also enough to see a witness renew its session, but that takes about a second.
 //!
 //! Running members may come apart later. A witness whose session stays missing is then on another server. The server of the witness that
 //! has settled first is the scope's, and the nodes on other servers stop committing.
 //!
-//! A node that is cut off or was paused may still count nodes as members that have left meanwhile, and whose sessions are rightly gone. So
-//! the time in which members are silent does not count.
+//! What a witness says may be out of date, in two ways. A member that has lost its database still has its lease for a while, so only a
+//! lease that outlasts its length shows renewals on another server. And a node that is cut off or was paused may still count nodes as
+//! members that have left meanwhile, so the time in which members are silent does not count.
 //!
 //! - **M5** A node reports a settled member that says it has a lease, and whose session its renewals have not returned for 10 s, or for
-//!   twice the longest suspicion. The time in which a member is silent does not count, because the missing one may have left unnoticed. If
-//!   the missing member is the one that settled first among those with a working store, the node stops using its store and publishes that
-//!   it has no lease. It keeps renewing, and goes on only when it sees that member renew. A member that commits on any server
-//!   (`previous::commits_on_any_server`) counts as the first, because it never stops. Without this rule, nodes keep writing to a database
-//!   and to its copy.
+//!   twice the longest suspicion. The time in which a member is silent does not count, because the missing one may have left unnoticed. The
+//!   node's own session must also be a lease old, because a restore may have removed the session of a member that is cut off. If the
+//!   missing member is the one that settled first among those with a working store, the node stops using its store and publishes that it
+//!   has no lease. It keeps renewing, and goes on when it sees the first witness renew. If the missing member goes, the node needs a proof
+//!   like a new node. Without this rule, nodes keep writing to a database and to its copy.
 //! - **M6** While a settled member has a lease and a working store, a new node sends only probes and the requests of its session until it
 //!   has a proof. After each answer or timeout of its session, it asks one such member to look for its session. That member renews at once,
 //!   and answers if it finds the session. Seeing such a member renew is a proof too. Without a proof the node publishes no lease, and
-//!   settles only if its own store fails. After 10 s without a silent member it reports that member as on another server, and from then on
-//!   only a proof ends its refusal. Without this rule, a node that reaches a copy of the database acknowledges writes there.
+//!   settles only if its own store fails. When no member has been silent for that member's lease, and at least for the time of M5, the node
+//!   reports that member as on another server. That refusal ends with a proof, or when the member is gone. Without this rule, a node that
+//!   reaches a copy of the database acknowledges writes there.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,19 +34,32 @@ use crate::base::ordered::{OrdMap, OrdSet};
 use crate::base::store_gate::store_only;
 use crate::proto::context::Context;
 use crate::proto::scope::roster::{Member, Roster};
+use crate::proto::scope::store_client::StoreState;
 use crate::proto::wire::ScopeMessage;
-use crate::proto::{InstanceId, Rule, Time, previous};
+use crate::proto::{InstanceId, Rule, Time};
 
 /// How long a session must be missing. A member needs some seconds to follow a failover, or to tell the others that it has lost its lease.
 const MISSING_MIN: Duration = Duration::from_secs(10);
 /// For how long a pulled state is recent enough to settle with when the proof comes. After that, the next pull settles the node.
 const PULL_AGE_MAX: Duration = Duration::from_secs(1);
 
+/// A witness that seems to use another server than this node.
+#[derive(Clone, Debug)]
+struct Witness {
+    instance: InstanceId,
+    name: Arc<str>,
+}
+
+impl Witness {
+    fn new(instance: InstanceId, member: &Member) -> Self {
+        Witness { instance, name: member.record.name.clone() }
+    }
+}
+
 /// A witness whose session was missing in each of the last renewals.
 #[derive(Debug)]
 struct Missing {
-    instance: InstanceId,
-    name: Arc<str>,
+    witness: Witness,
     /// For how long it has been missing while no member was silent.
     lasted: Duration,
     last_checked: Time,
@@ -61,8 +75,8 @@ impl Missing {
     }
 }
 
-/// What a new node has done to get its proof.
-#[derive(Debug, Default)]
+/// What a node has done to get its proof.
+#[derive(Clone, Copy, Debug, Default)]
 struct Search {
     /// Whether its store may have written its session since it last asked a witness.
     is_worth_asking: bool,
@@ -72,51 +86,110 @@ struct Search {
     held_at: Option<Time>,
 }
 
+/// Whether this node shares its server with the witnesses.
+#[derive(Debug)]
+enum State {
+    /// It has no proof yet, and holds its requests back while there is a witness (M6).
+    Seeking(Search),
+    /// It has had no proof while this witness renewed its lease. It refuses its requests, and goes on seeking (M6).
+    Refused(Search, Witness),
+    /// It has had its proof, or has found no witness. It watches the first witness whose session is missing, if there is one (M5).
+    Committing(Option<Missing>),
+    /// It has stopped committing, because this witness had settled first and uses another server (M5).
+    Yielding(Witness),
+}
+
+impl State {
+    fn search_mut(&mut self) -> Option<&mut Search> {
+        match self {
+            State::Seeking(search) | State::Refused(search, _) => Some(search),
+            State::Committing(_) | State::Yielding(_) => None,
+        }
+    }
+
+    fn lacks_proof(&self) -> bool {
+        matches!(self, State::Seeking(_) | State::Refused(..))
+    }
+
+    /// Returns the witness because of which this node refuses its requests.
+    fn refused_for(&self) -> Option<&Witness> {
+        match self {
+            State::Refused(_, witness) | State::Yielding(witness) => Some(witness),
+            State::Seeking(_) | State::Committing(_) => None,
+        }
+    }
+}
+
 /// What this node knows of the servers that it and its members use.
 #[derive(Debug)]
 pub(super) struct OtherServer {
-    /// `None` once this node has its proof, or has found that there is no witness.
-    search: Option<Search>,
-    /// The first of the witnesses whose sessions are missing. One is enough for the report.
-    missing: Option<Missing>,
-    /// A witness on the scope's server, if this node uses another server.
-    yields_to: Option<Arc<str>>,
+    state: State,
+    /// Until when a member may have a lease from before this node's session. A restore may have removed the session of such a lease.
+    earlier_leases_end: Time,
     /// The members whose sessions this node is to look for, and when they have asked.
     seekers: OrdMap<InstanceId, Time>,
 }
 
 impl OtherServer {
     pub(super) fn new() -> Self {
-        OtherServer { search: Some(Search::default()), missing: None, yields_to: None, seekers: OrdMap::new() }
+        OtherServer { state: State::Seeking(Search::default()), earlier_leases_end: Time::ZERO, seekers: OrdMap::new() }
+    }
+
+    /// Notes that this node has opened a session with a lease of this length. The members are taken to have the same length.
+    pub(super) fn note_new_session(&mut self, now: Time, lease: Duration) {
+        self.earlier_leases_end = now + lease;
     }
 
     /// Notes that the store has answered a request of the session, or that the request has timed out. A slow store has committed it then.
     pub(super) fn note_session_request(&mut self) {
-        if let Some(search) = &mut self.search {
+        if let Some(search) = self.state.search_mut() {
             search.is_worth_asking = true;
         }
     }
 
     /// Returns a member on the scope's server, if this node must not commit because it uses another server.
     pub(super) fn yields_to(&self) -> Option<&Arc<str>> {
-        self.yields_to.as_ref()
+        self.state.refused_for().map(|witness| &witness.name)
     }
 
     /// Returns a member whose session has long been missing on this node's server.
     pub(super) fn missing_member(&self, cx: &Context) -> Option<&Arc<str>> {
-        let missing = self.missing.as_ref()?;
-        (missing.lasted >= missing_min(cx)).then_some(&missing.name)
+        self.missing_witness(cx).map(|witness| &witness.name)
+    }
+
+    fn missing_witness(&self, cx: &Context) -> Option<&Witness> {
+        let State::Committing(Some(missing)) = &self.state else { return None };
+        let may_have_earlier_lease = missing.last_checked < self.earlier_leases_end;
+        if may_have_earlier_lease && cx.obeys(Rule::OldLeasesAreNoOtherServer) {
+            return None;
+        }
+        (missing.lasted >= missing_min(cx)).then_some(&missing.witness)
     }
 
     /// Whether this node may say that it has a lease, which makes it a witness for others.
     pub(super) fn is_on_server_of_scope(&self, cx: &Context) -> bool {
-        (self.search.is_none() || cx.lacks(Rule::NewNodesProveTheirServer)) && self.yields_to.is_none()
+        match self.state {
+            State::Committing(_) => true,
+            State::Seeking(_) => cx.lacks(Rule::NewNodesProveTheirServer),
+            State::Refused(..) | State::Yielding(_) => false,
+        }
     }
 }
 
 fn missing_min(cx: &Context) -> Duration {
     // The session of a member that has crashed can expire before that member is declared down.
     MISSING_MIN.max(2 * cx.membership().suspicion_max())
+}
+
+/// Whether a witness that still has its lease after this time must have renewed it meanwhile.
+fn must_have_renewed(cx: &Context, store: &StoreState, witness: InstanceId, waited: Duration) -> bool {
+    if waited < missing_min(cx) {
+        return false;
+    }
+    // Only the session has the length of the witness's lease. Without the session, this node's own length is the best guess.
+    let session = store.lease.sessions().find(|session| session.instance == witness);
+    let lease = session.map_or(store.lease.length(), |session| session.lease);
+    waited >= lease || cx.lacks(Rule::OldLeasesAreNoOtherServer)
 }
 
 /// Whether a member must have a session in its store, by what it says of itself.
@@ -131,16 +204,14 @@ fn other_witnesses(roster: &Roster) -> impl Iterator<Item = (InstanceId, &Member
 
 /// Returns the witness whose server counts before those of the others.
 fn first_of<'a>(witnesses: impl Iterator<Item = (InstanceId, &'a Member)>) -> Option<(InstanceId, &'a Member)> {
-    witnesses.min_by_key(|(instance, member)| {
-        (!previous::commits_on_any_server(member.protocol), member.record.joined, *instance)
-    })
+    witnesses.min_by_key(|(instance, member)| (member.record.joined, *instance))
 }
 
 // The proof of a new node (M6).
 impl Durability<'_> {
     /// Whether this node has to wait for its proof before it sends anything but probes and the requests of its session.
     pub(super) fn awaits_proof(&self, cx: &Context) -> bool {
-        self.state.status.other_server.search.is_some()
+        self.state.status.other_server.state.lacks_proof()
             && other_witnesses(self.roster).next().is_some()
             && cx.obeys(Rule::NewNodesProveTheirServer)
     }
@@ -150,8 +221,9 @@ impl Durability<'_> {
     pub(super) fn is_held_for_proof(&mut self, cx: &mut Context) -> bool {
         self.seek_proof(cx, true);
         let is_waiting = self.awaits_proof(cx) && self.store.lease.channel.failing(cx.now()).is_none();
-        let is_held = is_waiting || self.state.status.other_server.yields_to.is_some();
-        if let Some(search) = &mut self.state.status.other_server.search {
+        let state = &mut self.state.status.other_server.state;
+        let is_held = is_waiting || state.refused_for().is_some();
+        if let Some(search) = state.search_mut() {
             search.held_at = is_held.then_some(cx.now());
         }
         is_held
@@ -159,50 +231,73 @@ impl Durability<'_> {
 
     /// Takes the next step towards the proof. `knows_members` says whether this node has the state of the scope.
     pub(super) fn seek_proof(&mut self, cx: &mut Context, knows_members: bool) {
-        let state = &mut self.state.status.other_server;
-        let Some(search) = &mut state.search else { return };
+        self.end_refusal_without_witness(cx);
+        let state = &self.state.status.other_server.state;
+        if !state.lacks_proof() {
+            return;
+        }
+
         let lease = &self.store.lease;
-        let witnesses = Vec::from_iter(other_witnesses(self.roster));
-        let is_fresh = lease.is_fresh(cx.now());
-        let is_first = witnesses.is_empty() && knows_members && is_fresh && state.yields_to.is_none();
-        if is_first || witnesses.iter().any(|(instance, _)| lease.last_renewal_of(*instance).is_some()) {
+        let witnesses = Vec::from_iter(other_witnesses(self.roster).map(|(instance, _)| instance));
+        let may_be_first = knows_members && lease.is_fresh(cx.now()) && state.refused_for().is_none();
+        let is_first = witnesses.is_empty() && may_be_first;
+        if is_first || witnesses.iter().any(|witness| lease.last_renewal_of(*witness).is_some()) {
             self.end_search(cx);
-            return;
+        } else if cx.obeys(Rule::NewNodesProveTheirServer) {
+            self.refuse_if_overdue(cx);
+            self.ask_witness(cx, &witnesses);
         }
+    }
 
-        if cx.lacks(Rule::NewNodesProveTheirServer) {
-            return;
+    /// Begins a new search if the witness of a refusal is no longer a member. Any remaining witness still holds this node back.
+    ///
+    /// A witness whose store only fails is not gone. It may commit again at any time, and this node would have gone on from a state that
+    /// lacks the witness's commits.
+    fn end_refusal_without_witness(&mut self, cx: &Context) {
+        let state = &mut self.state.status.other_server.state;
+        let Some(witness) = state.refused_for() else { return };
+        let is_gone = self.roster.get(witness.instance).is_none_or(|member| member.record.left);
+        if is_gone && cx.obeys(Rule::RefusalsEndWithWitness) {
+            *state = State::Seeking(Search::default());
         }
-        match witnesses.first() {
-            Some((_, witness)) if is_fresh && !cx.membership().has_silent_member(cx.now()) => {
-                let since = *search.since.get_or_insert(cx.now());
-                if cx.now().since(since) >= missing_min(cx) {
-                    state.yields_to = Some(witness.record.name.clone());
-                }
-            }
-            _ => search.since = None,
-        }
+    }
 
-        let able = witnesses.iter().filter(|(_, member)| previous::looks_for_sessions(member.protocol));
-        let able = Vec::from_iter(able.filter_map(|(instance, _)| cx.membership().identity_of(*instance)));
-        if search.is_worth_asking && !able.is_empty() {
+    /// Refuses this node's requests if a witness has renewed its lease, although this node's server has shown no renewal.
+    fn refuse_if_overdue(&mut self, cx: &Context) {
+        let state = &mut self.state.status.other_server.state;
+        let State::Seeking(search) = state else { return };
+        let can_tell = self.store.lease.is_fresh(cx.now()) && !cx.membership().has_silent_member(cx.now());
+        let witness = if can_tell { other_witnesses(self.roster).next() } else { None };
+        let Some((instance, member)) = witness else {
+            search.since = None;
+            return;
+        };
+        let since = *search.since.get_or_insert(cx.now());
+        if must_have_renewed(cx, self.store, instance, cx.now().since(since)) {
+            *state = State::Refused(*search, Witness::new(instance, member));
+        }
+    }
+
+    /// Asks one of the witnesses to look for this node's session, unless the store can't have written the session since the last time.
+    fn ask_witness(&mut self, cx: &mut Context, witnesses: &[InstanceId]) {
+        let Some(search) = self.state.status.other_server.state.search_mut() else { return };
+        let active = Vec::from_iter(witnesses.iter().filter_map(|witness| cx.membership().identity_of(*witness)));
+        if search.is_worth_asking && !active.is_empty() {
             search.is_worth_asking = false;
-            let chosen = (cx.fraction() * able.len() as f64) as usize;
-            cx.send_scoped(able[chosen], self.table.scope(), ScopeMessage::FindSession);
+            let chosen = (cx.fraction() * active.len() as f64) as usize;
+            cx.send_scoped(active[chosen], self.table.scope(), ScopeMessage::FindSession);
         }
     }
 
     fn end_search(&mut self, cx: &mut Context) {
-        let state = &mut self.state.status.other_server;
-        state.search = None;
-        state.yields_to = None;
+        self.state.status.other_server.state = State::Committing(None);
         self.check_lease(cx);
     }
 
     /// Takes the proof that a witness has sent. Returns whether this node has only waited for that to settle.
     pub(crate) fn handle_session_found(&mut self, cx: &mut Context) -> bool {
         store_only!();
-        let Some(search) = &self.state.status.other_server.search else { return false };
+        let Some(search) = self.state.status.other_server.state.search_mut() else { return false };
         let is_waiting = search.held_at.is_some_and(|held_at| cx.now().since(held_at) < PULL_AGE_MAX);
         self.end_search(cx);
         is_waiting
@@ -237,7 +332,7 @@ impl Durability<'_> {
     /// Compares the members with the sessions that have just come in the answer to a request, which was sent at this time.
     pub(super) fn check_sessions(&mut self, cx: &mut Context, sent: Time) {
         self.answer_seekers(cx, sent);
-        if self.state.status.other_server.search.is_some() {
+        if self.state.status.other_server.state.lacks_proof() {
             self.state.status.other_server.note_session_request();
             self.seek_proof(cx, self.sync.is_settled());
         } else if self.sync.is_settled() {
@@ -246,32 +341,33 @@ impl Durability<'_> {
         }
     }
 
+    /// Watches the first of the witnesses whose sessions are missing. One is enough for the report.
     fn watch_missing(&mut self, cx: &Context) {
         let now = cx.now();
-        let state = &mut self.state.status.other_server;
+        let State::Committing(missing) = &mut self.state.status.other_server.state else { return };
         let with_session = OrdSet::from_iter(self.store.lease.sessions().map(|session| session.instance));
         let first = first_of(other_witnesses(self.roster).filter(|(instance, _)| !with_session.contains(instance)));
         // After a gap in this node's renewals, nothing is known of the time in between.
-        let earlier = state.missing.take().filter(|earlier| now.since(earlier.last_checked) < MISSING_MIN);
+        let earlier = missing.take().filter(|earlier| now.since(earlier.last_checked) < MISSING_MIN);
         let Some((instance, member)) = first else { return };
-        let watched = earlier.filter(|earlier| earlier.instance == instance);
+        let watched = earlier.filter(|earlier| earlier.witness.instance == instance);
         let lasted = watched.map_or(Duration::ZERO, |watched| watched.lasted_by_now(cx));
-        state.missing = Some(Missing { instance, name: member.record.name.clone(), lasted, last_checked: now });
+        *missing = Some(Missing { witness: Witness::new(instance, member), lasted, last_checked: now });
     }
 
-    /// Stops committing if the first witness is on another server. That ends only when this node sees the first witness renew. If it also
-    /// ended when the other side fails or goes, this node would go on from a state that lacks the other side's commits.
+    /// Stops committing if the first witness is on another server, and goes on when this node sees the first witness renew.
     fn review_yielding(&mut self, cx: &Context) {
-        let state = &mut self.state.status.other_server;
+        let servers = &mut self.state.status.other_server;
         let Some((first, _)) = first_of(self.roster.iter().filter(|(_, member)| is_witness(member))) else { return };
-        let is_first_missing = state.missing.as_ref().is_some_and(|missing| missing.instance == first);
-        if self.store.lease.last_renewal_of(first) == Some(cx.now()) {
-            state.yields_to = None;
-        } else if is_first_missing
+        if matches!(servers.state, State::Yielding(_)) {
+            if self.store.lease.last_renewal_of(first) == Some(cx.now()) {
+                servers.state = State::Committing(None);
+            }
+        } else if let Some(witness) = servers.missing_witness(cx)
+            && witness.instance == first
             && cx.obeys(Rule::OtherServersYield)
-            && let Some(name) = state.missing_member(cx)
         {
-            state.yields_to = Some(name.clone());
+            servers.state = State::Yielding(witness.clone());
         }
     }
 }

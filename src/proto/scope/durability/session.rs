@@ -207,6 +207,7 @@ impl Durability<'_> {
         match self.store.lease.channel.finish(cx, result) {
             Some((sent, Answer::Opened { id, sessions })) => {
                 self.store.lease.open(id);
+                self.state.status.other_server.note_new_session(cx.now(), self.store.lease.length());
                 self.extend_lease(cx, sent, 0, sessions);
             }
             // The store may have lost grants too, and given those locks to others. The old session is not deleted but left to expire,

@@ -627,4 +627,29 @@ subject! {
     /// - Profile: `store`
     /// - Part of: M6
     NewNodesProveTheirServer,
+
+    /// A member counts as on another database server only if it still has its lease when a lease from before would have ended.
+    ///
+    /// Without it: With a long lease, a member that has lost its database is reported as on another server, and the nodes that reach the
+    /// only server commit nothing.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/durability/other_server.rs` `must_have_renewed`, `missing_witness`
+    /// - Test: `sim/tests/rules/store/other_servers.rs` `a_cut_off_member_with_a_long_lease_is_on_no_other_server`
+    /// - Scenario: `sim/regressions/cut-off-member-has-a-long-lease.toml`
+    /// - Invariant: `other-servers-are-real`
+    /// - Profile: `store`
+    /// - Part of: M6
+    OldLeasesAreNoOtherServer,
+
+    /// A node that commits nothing because of a member on another database server seeks a new proof when that member is gone.
+    ///
+    /// Without it: The node stays down for good, although no member uses the other server any more.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/durability/other_server.rs` `end_refusal_without_witness`
+    /// - Test: `sim/tests/rules/store/other_servers.rs` `the_refusal_of_a_new_node_ends_with_the_last_witness`
+    /// - Profile: `store`
+    /// - Part of: M6
+    RefusalsEndWithWitness,
 }
