@@ -382,7 +382,7 @@ impl<K, V> Iterator for IntoIter<K, V> {
 }
 
 /// An iterator that yields a part `T` of each item of `I`.
-type Parts<I, T> = iter::Map<I, fn(<I as Iterator>::Item) -> T>;
+pub(crate) type Parts<I, T> = iter::Map<I, fn(<I as Iterator>::Item) -> T>;
 
 impl<K, V> IntoIterator for OrdMap<K, V> {
     type Item = (K, V);

@@ -2,6 +2,7 @@
 //!
 //! Their replies go to the parent command and not to the user.
 
+use super::Context;
 use crate::proto::{Reply, RequestId};
 
 /// The bit that marks the request id of a subcommand. The ids of users' requests are smaller.
@@ -54,6 +55,13 @@ impl Subcommands {
     pub(crate) fn take(&mut self, is_one: impl Fn(u32) -> bool) -> Vec<(u32, Reply)> {
         let taken = self.answered.extract_if(.., |(subcommand, _)| is_one(subcommand.parent()));
         taken.map(|(subcommand, reply)| (subcommand.parent(), reply)).collect()
+    }
+}
+
+impl Context {
+    /// Whether a reply waits whose parent matches the predicate.
+    pub(crate) fn has_subcommand_reply(&self, is_one: impl Fn(u32) -> bool) -> bool {
+        self.subcommands.answered.iter().any(|(subcommand, _)| is_one(subcommand.parent()))
     }
 }
 

@@ -40,19 +40,15 @@ impl Node {
         }
 
         let cx = &mut self.cx;
-        for scope in self.scopes.values_mut() {
-            scope.reconcile_dirty(cx);
-        }
-        for scope in self.scopes.values_mut() {
-            scope.advance_store(cx);
-        }
+        self.scopes.step_active(cx, Scope::reconcile_dirty);
+        self.scopes.step_active(cx, Scope::advance_store);
+        self.scopes.note_advanced(cx);
         self.slots.grant(cx, &mut self.scopes);
         if cx.subcommands().is_any_answered() {
-            for scope in self.scopes.values_mut() {
-                scope.api().collect_apply_replies(cx);
-            }
+            self.scopes.step_active(cx, |scope, cx| scope.api().collect_apply_replies(cx));
         }
         self.status.update(cx);
+        debug_assert!(self.scopes.are_others_idle(cx), "a scope has work left, and is not advanced");
     }
 
     /// Sets the clock, and returns whether the process was paused: this call comes long after the requested deadline. A turn of the event
@@ -101,9 +97,7 @@ impl Node {
     /// Packs everything that is waiting to be sent.
     pub(super) fn flush(&mut self) {
         self.cx.update_members(|members, now, _| members.forget_old(now));
-        for scope in self.scopes.values_mut() {
-            scope.flush(&mut self.cx);
-        }
+        self.scopes.flush(&mut self.cx);
         self.packer.flush(&mut self.cx, &self.scopes);
     }
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::base::ordered::{OrdMap, OrdSet};
+use crate::base::ordered::OrdSet;
 use crate::base::store_gate::CAN_HAVE_STORE;
 use crate::error::{JoinScopeError, SpecError, StoreError, Unavailable};
 use crate::proto::context::Context;
@@ -17,8 +17,11 @@ use crate::proto::{Identity, InstanceId, ScopeId, ScopeSetup};
 use crate::spec::{NAME_BYTES_MAX, group_conflict};
 use crate::status::{Event, MemberInfo, Standing};
 
-/// The scopes that a node has joined. None is ever removed.
-pub(super) type Scopes = OrdMap<ScopeId, Scope>;
+mod map;
+#[cfg(test)]
+mod tests;
+
+pub(super) use map::Scopes;
 
 /// Validates a setup and adds its scope.
 pub(super) fn join(
@@ -74,7 +77,7 @@ pub(super) fn join(
     if store.is_some() {
         cx.admission_mut().do_without_seeds();
     }
-    scopes.insert(id, scope);
+    scopes.insert(scope);
     cx.add_scope(id);
     if cx.size() == 1
         && let Some(refusal) = cx.last_refusal().cloned()

@@ -1,10 +1,10 @@
 //! Shares the start slots of a node among its scopes.
 
 use std::cmp::Reverse;
-use std::ops::Bound;
 
 use super::scopes::Scopes;
 use crate::proto::context::{Context, Timer};
+use crate::proto::scope::Scope;
 use crate::proto::{ScopeId, Time, Wakeup};
 
 /// Grants free slots to the scopes, round robin.
@@ -46,13 +46,12 @@ impl StartSlots {
             cx.set_timer(due.since(cx.now()), Wakeup::Ask, Timer::Slots);
         }
 
-        let is_contested = scopes.values().any(|scope| scope.runner_state().rounds_len().0 > 0);
+        // A scope with queued rounds is always active.
+        let is_contested = scopes.active().any(|scope| scope.runner_state().rounds_len().0 > 0);
         let Some(attempt) = cx.budget_mut().next_turn(is_contested) else { return false };
         let last = &mut self.last_served[attempt as usize];
-        let later = scopes.range((Bound::Excluded(*last), Bound::Unbounded));
-        let Some((&id, _)) = later.chain(&*scopes).find(|(_, scope)| scope.runner_state().has_held(attempt)) else {
-            return false;
-        };
+        let next = scopes.round_after(*last).find(|scope| scope.runner_state().has_held(attempt));
+        let Some(id) = next.map(Scope::id) else { return false };
 
         *last = id;
         if let Some(scope) = scopes.get_mut(&id) {
@@ -65,12 +64,14 @@ impl StartSlots {
 
 /// Grants one extra slot to the child with the highest level. Returns `false` if no such slot is free or no child waits.
 fn grant_extra_slot(cx: &mut Context, scopes: &mut Scopes) -> bool {
+    // A scope with a child that waits for such a slot is always active.
     let waiting =
-        scopes.values_mut().filter_map(|scope| Some((scope.waiters().demand().next_for_extra_slot()?, scope)));
-    let Some(((Reverse(level), _), scope)) = waiting.min_by_key(|(next, _)| *next) else { return false };
+        scopes.active().filter_map(|scope| Some((scope.waiters().demand().next_for_extra_slot()?, scope.id())));
+    let Some(((Reverse(level), _), id)) = waiting.min() else { return false };
     if !cx.budget().has_extra_slot(level) {
         return false;
     }
+    let Some(scope) = scopes.get_mut(&id) else { return false };
     scope.runner().grant_extra_slot(cx);
     scope.reconcile_dirty(cx);
     true

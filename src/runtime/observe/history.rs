@@ -17,7 +17,7 @@ use std::time::SystemTime;
 use self::bursts::Bursts;
 pub(crate) use self::notes::Note;
 use crate::admin::{HistoryEntry, HistoryEvent};
-use crate::base::ordered::OrdMap;
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::base::sort::sort_by;
 use crate::logging::line;
 use crate::proto::{InstanceId, ScopeId, Time};
@@ -149,11 +149,23 @@ pub(crate) struct Histories {
     /// The position of the last entry.
     position: u64,
     scopes: OrdMap<ScopeId, ScopeHistory>,
+    /// The scopes that have bursts. Each turn of the protocol loop looks at these, and must not pay for the idle ones.
+    with_bursts: OrdSet<ScopeId>,
+    /// Whether this node has begun to pass a history on.
+    has_heirs: bool,
 }
 
 impl Histories {
     pub(crate) fn new(node: Arc<str>, instance: InstanceId, wall_at_zero: SystemTime) -> Self {
-        Histories { node, instance, wall_at_zero, position: 0, scopes: OrdMap::new() }
+        Histories {
+            node,
+            instance,
+            wall_at_zero,
+            position: 0,
+            scopes: OrdMap::new(),
+            with_bursts: OrdSet::new(),
+            has_heirs: false,
+        }
     }
 
     pub(crate) fn add_scope(&mut self, name: Arc<str>) {
@@ -189,6 +201,9 @@ impl Histories {
         if entry.child.is_none() {
             history.publish(entry, is_routine);
             return;
+        }
+        if history.bursts.is_empty() {
+            self.with_bursts.insert(scope);
         }
         if history.bursts.admit(now, &entry, is_routine) {
             history.publish(entry.clone(), is_routine);
@@ -226,18 +241,20 @@ impl Histories {
 
     /// Returns when [`end_bursts`](Self::end_bursts) is due.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
-        self.scopes.values().filter_map(|history| history.bursts.poll_timeout()).min()
+        self.with_bursts.iter().filter_map(|scope| self.scopes.get(scope)?.bursts.poll_timeout()).min()
     }
 
     /// Adds the summaries of the bursts that have ended by this time, or of all.
     pub(crate) fn end_bursts(&mut self, by: Option<Time>) {
-        for history in self.scopes.values_mut() {
+        for scope in &self.with_bursts {
+            let Some(history) = self.scopes.get_mut(scope) else { continue };
             for (mut summary, is_routine) in history.bursts.take_ended(by) {
                 self.position += 1;
                 summary.origin = (self.instance, self.position);
                 history.publish(summary, is_routine);
             }
         }
+        self.with_bursts.retain(|scope| self.scopes.get(scope).is_some_and(|history| !history.bursts.is_empty()));
     }
 
     /// Returns the timeline after a position, and the current position.
@@ -269,6 +286,7 @@ impl Histories {
         self.end_bursts(None);
         let Some(history) = self.scopes.get_mut(&scope) else { return Legacy::default() };
         history.heir = Some((self.position, send_rest));
+        self.has_heirs = true;
         history.legacy(0)
     }
 
@@ -282,6 +300,9 @@ impl Histories {
 
     /// Does so at once where the timeline has a new lost state, because a leave that has timed out waits for no call at its end.
     pub(crate) fn pass_losses_on(&mut self) {
+        if !self.has_heirs {
+            return;
+        }
         for history in self.scopes.values_mut().filter(|history| history.has_new_loss) {
             history.send_rest(self.position);
         }

@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
-use super::Durability;
 use super::commands::COMMAND_TIMEOUT;
+use super::{Durability, DurabilityState};
 use crate::error::DurabilityError;
 use crate::proto::context::Context;
 use crate::proto::{Command, Reply, RequestId, Rule, Time};
@@ -45,6 +45,13 @@ struct Apply {
 /// The applies in progress, in order of arrival.
 #[derive(Debug, Default)]
 pub(super) struct Applies(Vec<Apply>);
+
+impl DurabilityState {
+    /// Whether an apply or a backfill is in progress. Their next step can become possible after they have been advanced.
+    pub(in crate::proto::scope) fn has_steps_left(&self) -> bool {
+        !self.applies.0.is_empty() || self.backfill.is_pending()
+    }
+}
 
 impl Applies {
     pub(super) fn next_check(&self, now: Time) -> Option<Time> {

@@ -127,6 +127,10 @@ impl FitnessState {
         std::mem::take(&mut self.has_blame_changed)
     }
 
+    pub(crate) fn has_blame_changed(&self) -> bool {
+        self.has_blame_changed
+    }
+
     /// Whether this node may yet take a child back to test whether it has recovered, given that nothing has changed since `calm_since`.
     pub(crate) fn has_pending_test(&self, calm_since: Time) -> bool {
         // A child is fit for a test only when it has worked for a while, so an earlier search that found none says nothing.

@@ -118,6 +118,11 @@ impl Table {
         self.changes.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
+    /// Whether [`take_changes`](Self::take_changes) would return any.
+    pub(crate) fn has_changes(&self) -> bool {
+        self.changes.as_ref().is_some_and(|changes| !changes.is_empty())
+    }
+
     /// Logs that this node is about to change the record of a child.
     fn log_change(&mut self, key: &ChildKey) {
         if let Some(changes) = &mut self.changes {

@@ -103,6 +103,10 @@ impl Bursts {
         false
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns when the next summary is due.
     pub(super) fn poll_timeout(&self) -> Option<Time> {
         self.0.values().filter(|burst| burst.summary.is_some()).map(Burst::end).min()
