@@ -1,5 +1,5 @@
-//! An idle scope finds a message from SQL at once, for a cost that does not grow with its nodes. A backlog is moved in large steps while
-//! that delays no other kind.
+//! An idle scope finds a message from SQL at once, for a cost that grows neither with its nodes nor with the node's scopes, and falls
+//! after a minute. A backlog is moved in large steps while that delays no other kind.
 
 use std::time::Duration;
 
@@ -132,6 +132,94 @@ fn with_a_long_interval_the_polls_find_the_messages() {
         cluster.start(1, service).await?;
         assert!(matches!(idle_requests(&cluster).await?[..], [0..10]));
         assert!((millis(100)..millis(1_100)).contains(&longest_delay(&cluster).await?));
+        Ok(())
+    });
+}
+
+/// Joins the scope `shop`, and 15 more at different moments.
+async fn many_scopes(host: Host) -> Result<Supervisor, BoxError> {
+    let shop = service(host.clone()).await?;
+    for number in 0..15 {
+        tokio::time::sleep(millis(7)).await;
+        let scope = shop.node().scope(&*format!("tenant-{number}")).store(host.store());
+        scope.actor::<Order>().outside_messages().join().await?;
+    }
+    Ok(shop)
+}
+
+/// What the renewals and the polls of one scope add to [`idle_requests`].
+const BESIDE_CHECKS: u64 = 4;
+
+#[test]
+fn one_check_serves_all_scopes_of_a_node() {
+    for delay in [0, 20] {
+        seeds(1, async |cluster| {
+            cluster.start(1, many_scopes).await?;
+            cluster.store().slow(millis(delay));
+            let checks = idle_requests(&cluster).await?[0] - 16 * BESIDE_CHECKS;
+            assert!((25..=80).contains(&checks), "{checks}");
+            assert!(longest_delay(&cluster).await? <= millis(50 + 6 * delay));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn quiet_scopes_share_the_checks_of_one_that_has_messages() {
+    seeds(1, async |cluster| {
+        cluster.start(1, many_scopes).await?;
+        cluster.advance(secs(62)).await;
+        let checks = idle_requests(&cluster).await?[0] - 16 * BESIDE_CHECKS;
+        assert!((7..=9).contains(&checks), "{checks}");
+
+        assert!(longest_delay(&cluster).await? <= millis(50));
+        let checks = idle_requests(&cluster).await?[0] - 16 * BESIDE_CHECKS;
+        assert!((50..=80).contains(&checks), "{checks}");
+        Ok(())
+    });
+}
+
+#[test]
+fn checks_slow_down_after_a_minute_until_the_next_message() {
+    seeds(1, async |cluster| {
+        cluster.start(1, service).await?;
+        for _ in 0..2 {
+            cluster.advance(secs(48)).await;
+            assert!(idle_requests(&cluster).await?[0] > 50);
+            cluster.advance(secs(8)).await;
+            assert!(matches!(idle_requests(&cluster).await?[0] - BESIDE_CHECKS, 7..=9));
+            // It does not count the first message.
+            assert!(longest_delay(&cluster).await? <= millis(50));
+        }
+        Ok(())
+    });
+}
+
+/// Method: a node that sends a message moves it at once, so a slow check seldom sees it wait.
+#[test]
+fn a_message_that_another_node_moves_ends_the_slow_checks() {
+    seeds(3, async |cluster| {
+        cluster.start(2, service).await?;
+        let first = checker(&cluster).await?;
+        cluster.advance(secs(60)).await;
+        assert!(idle_requests(&cluster).await?[first] < 15);
+
+        cluster.nodes()[1 - first].supervisor().actor::<Order>("42").send(Paid {}).await?;
+        assert_eq!(checker(&cluster).await?, first);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_explicit_interval_never_slows_down() {
+    seeds(1, async |cluster| {
+        let service = async |host: Host| {
+            let scope = host.scope("shop").await?.actor::<Order>();
+            Ok(scope.outside_messages().outside_check_interval(millis(25)).join().await?)
+        };
+        cluster.start(1, service).await?;
+        cluster.advance(secs(70)).await;
+        assert!(idle_requests(&cluster).await?[0] > 50);
         Ok(())
     });
 }

@@ -73,6 +73,7 @@ mod store {
     pub(crate) mod outdated_runs;
     pub(crate) mod saved_state;
     mod support;
+    pub(crate) mod timeouts;
 }
 
 /// When an owner may start a child.

@@ -58,6 +58,10 @@ impl MemoryStore {
 
     /// Carries out an operation while the store's clock shows `clock` microseconds since 2020.
     pub fn execute(&mut self, scope: ScopeId, clock: u64, rules: Rules, operation: &Operation) -> Answer {
+        if let Operation::CheckScopes(names) = operation {
+            let check = |name: &str| Ok(self.execute(ScopeId::of(name), clock, rules, &Operation::CheckOutside));
+            return transactions::check_each(names, check).expect("tables in memory never fail");
+        }
         let scope = self.scopes.entry(scope).or_default();
         let mut tables =
             Transaction { id: self.id, generation: self.generation, scope, counter: &mut self.counter, clock };

@@ -23,8 +23,6 @@ pub const MOVED_BYTES_TARGET: usize = 4 << 20;
 /// The most receivers in the answer to a move. A node has no room for more wake calls, and PostgreSQL would keep its locks until the node
 /// had read a larger answer.
 pub const MOVED_RECEIVERS_MAX: usize = 1_000;
-/// With this time between two checks, an idle scope handles a message within 30 ms, for about 1 % of a core of the database.
-pub const CHECK_INTERVAL_DEFAULT: Duration = Duration::from_millis(25);
 /// A message that has waited this long to be moved is reported.
 pub const UNMOVED_TOO_LONG: Duration = Duration::from_secs(10);
 
@@ -74,8 +72,9 @@ pub struct OutsideSetup {
     pub kinds: Vec<AcceptedKind>,
     /// How long the keys of the messages that it moves are kept.
     pub retention: Duration,
-    /// The time between two checks for messages, if it is the node that makes them (O12).
-    pub check_interval: Duration,
+    /// The time between two checks for messages, if it is the node that makes them (O12). With `None`, the checks slow down while no
+    /// message comes.
+    pub check_interval: Option<Duration>,
 }
 
 /// What a send needs of its scope.
@@ -111,6 +110,15 @@ pub enum OutsideStatus {
     Empty,
     /// Some do, or only a move can find out.
     Waiting,
+}
+
+/// What a check has found in one scope. The default is the answer of a back end that had no connection to spare for the check.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Checked {
+    /// Whether messages wait to be moved.
+    pub is_waiting: bool,
+    /// The number of the latest message, even if that has been moved. A database counts the messages of all its scopes together.
+    pub last_number: Option<u64>,
 }
 
 /// The messages that wait to be moved.

@@ -196,10 +196,26 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::DeleteKeys { of, keys } => transaction.delete_named_keys(of, keys),
         Operation::Accept(kinds) => transaction.accept(kinds),
         Operation::Send { messages, admission } => transaction.send(messages, admission),
-        Operation::CheckOutside => Ok(Answer::Checked(transaction.has_outside()?)),
+        Operation::CheckOutside => transaction.check_outside().map(Answer::Checked),
+        Operation::CheckScopes(_) => Err(StoreError::Corrupt("a check of several scopes has reached only one".into())),
         Operation::Move { retention, count_max } => transaction.move_outside(*retention, *count_max),
         Operation::ListOutside(after) => transaction.list_outside(*after).map(Answer::Outside),
     }
+}
+
+/// Answers [`Operation::CheckScopes`] for a back end whose transactions have one scope. `check` carries out [`Operation::CheckOutside`].
+///
+/// # Errors
+/// Those of `check`.
+pub fn check_each(names: &[Box<str>], mut check: impl FnMut(&str) -> Result<Answer>) -> Result<Answer> {
+    let mut all = Vec::new();
+    for name in names {
+        match check(name)? {
+            Answer::Checked(checked) => all.push(checked),
+            _ => return Err(StoreError::Corrupt("an answer does not fit its request".into())),
+        }
+    }
+    Ok(Answer::CheckedScopes(all))
 }
 
 /// Returns the first row of a visit.

@@ -17,7 +17,7 @@ use crate::base::ordered::OrdMap;
 use crate::error::{BoxError, JoinScopeError, StoreError};
 use crate::proto::crdt::records::{RECORD_BYTES_MAX, record_bytes};
 use crate::proto::crdt::reserved_labels::BYTES_FOR_STORE;
-use crate::proto::store::outside_messages::{AcceptedKind, CHECK_INTERVAL_DEFAULT, OutsideSetup};
+use crate::proto::store::outside_messages::{AcceptedKind, OutsideSetup};
 use crate::proto::store::request_keys::RETENTION_DEFAULT;
 use crate::proto::{Reply, ScopeId, ScopeSetup};
 use crate::runtime::actor_tasks::TaskKind;
@@ -56,7 +56,7 @@ pub struct ScopeBuilder {
     paces: Vec<Arc<Pace>>,
     actor_kinds: Vec<AcceptedKind>,
     has_outside: bool,
-    outside_check_interval: Duration,
+    outside_check_interval: Option<Duration>,
     key_retention: Duration,
     jobs: DeclaredJobs,
     /// `None` unless the node has actors in this scope.
@@ -99,7 +99,7 @@ impl ScopeBuilder {
             paces: Vec::new(),
             actor_kinds: Vec::new(),
             has_outside: false,
-            outside_check_interval: CHECK_INTERVAL_DEFAULT,
+            outside_check_interval: None,
             key_retention: RETENTION_DEFAULT,
             jobs: DeclaredJobs::default(),
             release: None,
@@ -420,8 +420,8 @@ impl ScopeBuilder {
     /// [durable messages](Self::durable_messages) on.
     ///
     /// Before the node is [ready](Supervisor::ready), it records its kinds of actors and their requests in the store. From then on, SQL can
-    /// send those requests. In an idle scope, one node checks for such messages with about 40 small statements a second, which
-    /// [`outside_check_interval`](Self::outside_check_interval) changes.
+    /// send those requests. In an idle scope, one node checks for such messages with about 40 small statements a second, and
+    /// with 4 after a minute without a message. [`outside_check_interval`](Self::outside_check_interval) changes that.
     ///
     /// # Errors
     /// [`join`](Self::join) fails if the scope has no [store](Self::store).
@@ -438,12 +438,16 @@ impl ScopeBuilder {
         self.durable_messages()
     }
 
-    /// Sets how often an idle scope checks for [messages from outside](Self::outside_messages). Default: every 25 ms.
+    /// Sets how often an idle scope checks for [messages from outside](Self::outside_messages). Default: every 25 ms, and every 250 ms
+    /// from a minute after the last message until the next one.
     ///
-    /// A message from SQL waits for half of this time on average. Each check is one statement that only reads, and only one node of the
-    /// scope makes the checks. Choose a longer time if your database is billed by use. Each node also finds the messages with its usual
-    /// poll once a second, so a longer time than that only saves the checks. A time below 1 ms counts as 1 ms, and one above an hour as
-    /// an hour. Use the same value on every node.
+    /// A message from SQL waits for half of this time on average. An interval that you set never changes, so set 25 ms if the first
+    /// message after a pause must be as fast as the others. Choose a longer time if your database is billed by use. Each node also finds
+    /// the messages with its usual poll once a second, so a longer time than that only saves the checks.
+    ///
+    /// Only one node of the scope makes the checks. Each is one statement that only reads, and serves all scopes of that node which have
+    /// the same interval and a clone of the same [`Store`]. A time below 1 ms counts as 1 ms, and one above an hour as an hour. Use the
+    /// same value on every node.
     ///
     /// # Example
     /// ```no_run
@@ -453,7 +457,7 @@ impl ScopeBuilder {
     /// ```
     #[doc(alias = "poll_interval", alias = "latency")]
     pub fn outside_check_interval(mut self, interval: Duration) -> Self {
-        self.outside_check_interval = interval.clamp(Duration::from_millis(1), Duration::from_secs(3_600));
+        self.outside_check_interval = Some(interval.clamp(Duration::from_millis(1), Duration::from_secs(3_600)));
         self
     }
 

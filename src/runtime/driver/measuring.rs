@@ -48,6 +48,7 @@ impl Driver {
             stats.scopes.add(scope);
         }
         stats.add(&self.counted);
+        stats.store_requests -= self.stores.shared_checks();
         self.dispatcher.measure(&mut stats);
         self.dispatcher.tasks.measure(&mut stats);
         stats.log_lines_left_out += self.observers.log_writer.left_out();

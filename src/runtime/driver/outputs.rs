@@ -53,6 +53,7 @@ impl Driver {
                 self.exit.drains_calls = false;
                 self.node.write().calls_drained(now);
             } else if idle {
+                self.stores.submit_checks();
                 let until = self.node.read().requests_allowed_until();
                 self.dispatcher.allow_requests_until(until);
                 self.runs.wake_batches.end_turn(now);

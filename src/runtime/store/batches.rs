@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use super::{Request, ScopeName, Store, thread_ended};
 use crate::base::store_gate::store_only;
 use crate::error::StoreError;
-use crate::proto::store::{Answer, Operation};
+use crate::proto::store::{Answer, Operation, Scale};
 use crate::runtime::sync::lock;
 use merging::Batch;
 
@@ -38,6 +38,8 @@ struct Queue {
     waiting: VecDeque<Waiting>,
     /// The number of statements that are under way.
     statements: usize,
+    /// The share of its limits that the next batch may use (T6).
+    scale: Scale,
 }
 
 /// The requests that wait for a statement.
@@ -51,6 +53,13 @@ pub(super) struct Batches {
 struct Statement {
     batches: Arc<Batches>,
     store: Store,
+}
+
+impl Statement {
+    fn rescale(&self, result: &Result<Answer, StoreError>) {
+        let mut queue = lock(&self.batches.queue);
+        queue.scale = queue.scale.after(result);
+    }
 }
 
 impl Drop for Statement {
@@ -105,28 +114,33 @@ impl Batches {
         if queue.statements == STATEMENTS_MAX {
             return;
         }
-        let Some((scope, batch, callers)) = take_batch(&mut queue.waiting) else { return };
+        let scale = queue.scale;
+        let Some((scope, batch, callers)) = take_batch(&mut queue.waiting, scale) else { return };
         queue.statements += 1;
         drop(queue);
 
         let statement = Statement { batches: self.clone(), store: store.clone() };
         let done = Box::new(move |result| {
+            statement.rescale(&result);
             answer_callers(callers, result);
             drop(statement);
         });
         let operation = batch.into_operation();
-        store.submit(Request { scope, operation, timeout: self.timeout, progress: Box::new(|| {}), done });
+        store.submit(Request { scope, operation, timeout: self.timeout, scale, progress: Box::new(|| {}), done });
     }
 }
 
 /// Removes the oldest request, and those that can share its statement.
-fn take_batch(waiting: &mut VecDeque<Waiting>) -> Option<(Arc<ScopeName>, Batch, Vec<oneshot::Sender<Outcome>>)> {
+fn take_batch(
+    waiting: &mut VecDeque<Waiting>,
+    scale: Scale,
+) -> Option<(Arc<ScopeName>, Batch, Vec<oneshot::Sender<Outcome>>)> {
     let mut live = std::iter::from_fn(|| waiting.pop_front()).filter(|request| !request.caller.is_closed());
     let Waiting { scope, operation, caller } = live.next()?;
     let mut batch = Batch::new(operation);
     let mut callers = vec![caller];
     let mut skipped = Vec::new();
-    while !batch.is_full()
+    while !batch.is_full(scale)
         && skipped.len() < SKIPPED_MAX
         && let Some(request) = live.next()
     {

@@ -18,7 +18,7 @@ use crate::error::StoreError;
 pub(super) const VERSION: u32 = 1;
 
 /// The number of the last addition that this release knows.
-pub(super) const ADDITIONS: u32 = 8;
+pub(super) const ADDITIONS: u32 = 9;
 
 /// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
 const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
@@ -66,6 +66,7 @@ const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
         include_str!("postgres/sql/actors/row-ranges.sql"),
         include_str!("postgres/sql/messages/commit-uncounted.sql")
     ),
+    include_str!("postgres/sql/actors/bounded-moves.sql"),
 ];
 
 /// A part of the body of the function `probe`.

@@ -2,7 +2,8 @@
 //!
 //! A request may never be answered, and a fixed timeout would fail every request to a slow database. So a channel adapts its timeout to the
 //! recent ones that expired and to the last latency, and backs off after failures. It does not keep the request: its owner builds a new one
-//! from what is still to be done. Each request has a new ticket, so a late answer is never taken for that of a retry.
+//! from what is still to be done, and a smaller one after a timeout (T6). Each request has a new ticket, so a late answer is never taken
+//! for that of a retry.
 //!
 //! - **T1** A back end reports progress every 100 ms during a transfer, a login, or a wait behind requests that make progress. Each report
 //!   restarts the request's timeout. Without this rule, a large state never loads.
@@ -15,7 +16,7 @@ use std::time::Duration;
 use crate::base::backoff::Backoff;
 use crate::error::StoreError;
 use crate::proto::context::Context;
-use crate::proto::store::{Operation, StoreRequest};
+use crate::proto::store::{Operation, Scale, StoreRequest};
 use crate::proto::{Output, Rule, ScopeId, Time};
 
 /// The timeout of an ordinary request.
@@ -30,6 +31,11 @@ const FAILURE_AGE_MAX: Duration = Duration::from_secs(1);
 /// The error for an answer that does not fit its request.
 pub(crate) fn unexpected() -> StoreError {
     StoreError::Corrupt("an answer does not fit its request".into())
+}
+
+/// Returns the scale for the request after one with this result (T6).
+pub(super) fn rescaled<T>(cx: &Context, scale: Scale, result: &Result<T, StoreError>) -> Scale {
+    if cx.obeys(Rule::TimeoutsShrinkRequests) { scale.after(result) } else { scale }
 }
 
 /// A request that has no result yet.
@@ -64,6 +70,8 @@ pub(crate) struct Channel {
     failing: Option<(Time, StoreError)>,
     /// When a request last succeeded.
     succeeded: Time,
+    /// The share of its limits that the next request may use.
+    scale: Scale,
 }
 
 impl Channel {
@@ -85,6 +93,15 @@ impl Channel {
 
     pub(crate) fn latency(&self) -> Duration {
         self.latency
+    }
+
+    pub(crate) fn scale(&self) -> Scale {
+        self.scale
+    }
+
+    /// Sets the scale of the next request, for an owner that judges its results by itself.
+    pub(super) fn set_scale(&mut self, scale: Scale) {
+        self.scale = scale;
     }
 
     /// Lengthens a timeout if earlier ones have expired or the last answer was slow. Otherwise a slow database would answer nothing in time
@@ -111,7 +128,8 @@ impl Channel {
     ) {
         let ticket = cx.next_store_ticket();
         self.in_flight = Some(InFlight { ticket, sent: cx.now(), progressed: cx.now(), timeout });
-        cx.output(Output::Store(Box::new(StoreRequest { scope, ticket, timeout: lifetime, operation })));
+        let request = StoreRequest { scope, ticket, timeout: lifetime, scale: self.scale, operation };
+        cx.output(Output::Store(Box::new(request)));
     }
 
     /// Restarts the timeout of the request in flight, if it has this ticket.
@@ -136,12 +154,13 @@ impl Channel {
     /// Ends the request in flight. If it has succeeded, returns when it was sent, and its answer.
     pub(crate) fn finish<T>(&mut self, cx: &mut Context, result: Result<T, StoreError>) -> Option<(Time, T)> {
         let InFlight { sent, progressed, timeout, .. } = self.in_flight.take()?;
+        self.scale = rescaled(cx, self.scale, &result);
         match result {
             Ok(answer) => {
                 // An answer is handled after its timeout only if this process was paused, which says nothing about the store.
                 let silence = cx.now().since(progressed);
                 let latency = if silence <= timeout { silence } else { self.latency };
-                *self = Channel { succeeded: cx.now(), latency, ..Channel::default() };
+                *self = Channel { succeeded: cx.now(), latency, scale: self.scale, ..Channel::default() };
                 Some((sent, answer))
             }
             Err(error) => {
@@ -156,6 +175,19 @@ impl Channel {
                 None
             }
         }
+    }
+
+    /// Like [`finish`](Self::finish), for background work whose size depends on a backlog.
+    ///
+    /// Its timeout may only mean that the request was too large for a slow database. So that is not reported as a failure of the store
+    /// until the smallest request has timed out too. The renewals report an outage meanwhile.
+    pub(super) fn finish_sized<T>(&mut self, cx: &mut Context, result: Result<T, StoreError>) -> Option<(Time, T)> {
+        let may_be_too_large = matches!(result, Err(StoreError::Timeout)) && !self.scale.is_smallest();
+        let finished = self.finish(cx, result);
+        if may_be_too_large {
+            self.failing = None;
+        }
+        finished
     }
 
     /// Ends the request in flight without a result. Its answer is ignored.

@@ -170,8 +170,9 @@ impl Journal {
         self.first_sent = self.order.keys().next().copied();
         let mut changes = Vec::new();
         let mut bytes = 0;
-        while changes.len() < CHANGES_MAX
-            && bytes < BYTES_TARGET
+        let scale = self.channel.scale();
+        while changes.len() < scale.of(CHANGES_MAX)
+            && bytes < scale.of(BYTES_TARGET)
             && let Some((_, key)) = self.order.pop_first()
         {
             let mut entry = self.queued.remove(&key).unwrap_or_default();

@@ -32,8 +32,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 const POLL_TIME: Duration = Duration::from_millis(1_200);
 /// A move of this many messages is followed by the next at once.
 const BACKLOG: usize = 32;
-/// How long moves stay small after one has failed, or has had several kinds. A database that is too slow for a large move then spends most
-/// of its time on small ones, and a kind with only a few messages a minute does not wait for large ones.
+/// How long moves stay small after one has had several kinds, or has failed for another reason than a timeout. A kind with only a few
+/// messages a minute then does not wait for large moves, and a database that lacks the memory for those spends its time on small ones.
 const SMALL_MOVES_TIME: Duration = Duration::from_secs(60);
 /// The wait after the store has refused the opt-in.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
@@ -132,14 +132,14 @@ impl Outside {
             None => {
                 self.move_at = None;
                 let count_max = if cx.now() < self.small_moves_until { MOVED_MAX } else { MOVED_ALONE_MAX };
-                Operation::Move { retention: micros(self.retention), count_max }
+                Operation::Move { retention: micros(self.retention), count_max: self.channel.scale().of(count_max) }
             }
         };
         self.channel.send(cx, table.scope(), self.channel.stretched(REQUEST_TIMEOUT), operation);
     }
 
-    /// Handles the result of a request. For a move, returns when it was sent and what it has moved. A failed move is not retried here,
-    /// because the next poll reports its messages again.
+    /// Handles the result of a request. For a move, returns when it was sent and what it has moved. A move that has timed out is
+    /// followed by a smaller one (T6). After any other failure, the next poll reports the messages again.
     pub(crate) fn handle(
         &mut self,
         cx: &mut Context,
@@ -155,12 +155,16 @@ impl Outside {
             self.note_refusal(cx, table, error);
         }
 
-        // A large move may take a slow database longer than any timeout.
-        if result.is_err() {
-            self.small_moves_until = cx.now() + SMALL_MOVES_TIME;
+        let is_move = self.accept_at.is_none();
+        match &result {
+            Ok(_) => {}
+            Err(StoreError::Timeout) if is_move => self.move_at = Some(cx.now()),
+            Err(StoreError::Timeout) => {}
+            Err(_) => self.small_moves_until = cx.now() + SMALL_MOVES_TIME,
         }
 
-        let (sent, moved) = self.channel.finish(cx, result)?;
+        let finished = if is_move { self.channel.finish_sized(cx, result) } else { self.channel.finish(cx, result) };
+        let (sent, moved) = finished?;
         // An answer without a move is that to the opt-in.
         let Some(moved) = moved else {
             self.accept_at = None;
@@ -169,6 +173,9 @@ impl Outside {
         };
 
         let count = moved.count + moved.repeats;
+        if count > 0 {
+            self.checks.note_message(cx.now());
+        }
         // If another node is moving, messages are arriving too.
         if count > 0 || moved.is_busy {
             self.polls_until = cx.now() + POLL_TIME;

@@ -88,7 +88,7 @@ impl Reads {
         for (channel, batch) in &mut self.lanes {
             let mut reads = Vec::new();
             while channel.is_ready(cx.now())
-                && reads.len() < QUERIES_TARGET
+                && reads.len() < channel.scale().of(QUERIES_TARGET)
                 && let Some(pending) = self.queue.pop_front()
             {
                 // A run that has ended or has not loaded has no token with which to read.

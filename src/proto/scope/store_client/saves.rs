@@ -30,7 +30,7 @@ use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::table::Table;
 use crate::proto::store::messages::{Commit, Committed, Exchange, Fetched};
-use crate::proto::store::{Basis, Load, Operation, Save};
+use crate::proto::store::{Basis, Load, Operation, Save, Scale};
 use crate::proto::{Output, Rule, RunId, Time};
 use crate::spec::Kind;
 
@@ -203,6 +203,29 @@ struct Tier {
     lanes: [Lane; 2],
     /// Counts the turns of loads, saves, unused slots and probes, so that none of them starves the others.
     turn: usize,
+    scales: Scales,
+}
+
+/// The share of its limits that the next request of each sort may use (T6). A lane carries all sorts, so with a scale for each lane, loads
+/// that succeed would undo the shrinking of saves that time out.
+#[derive(Debug, Default)]
+struct Scales {
+    loads: Scale,
+    saves: Scale,
+    unused_slots: Scale,
+    probes: Scale,
+}
+
+impl Scales {
+    /// Returns the scale for the requests of a [lane's class](Lane::class).
+    fn of(&mut self, class: Option<Class>) -> &mut Scale {
+        match class {
+            Some(Class::Load) => &mut self.loads,
+            Some(Class::Save) => &mut self.saves,
+            Some(Class::Probe) => &mut self.probes,
+            None => &mut self.unused_slots,
+        }
+    }
 }
 
 /// The positions of the tiers. Unused slots and probes go with the small requests.
@@ -577,7 +600,8 @@ impl Saves {
         };
         let Some(operation) = operation else { return };
 
-        let lane = &mut self.tiers[tier].lanes[lane];
+        let Tier { lanes, scales, .. } = &mut self.tiers[tier];
+        let lane = &mut lanes[lane];
         let bytes: usize =
             lane.batch.iter().filter(|pending| pending.class() == Class::Save).map(|pending| pending.bytes).sum();
         // A channel lengthens its timeout only after its own have expired, but the last attempt may have timed out on the other lane.
@@ -586,16 +610,17 @@ impl Saves {
         // The server shows no progress while it writes the states, so it gets a second more for each megabyte.
         let timeout = lane.channel.stretched(REQUEST_TIMEOUT).max(least) + Duration::from_micros(bytes as u64);
         lane.class = class;
+        lane.channel.set_scale(*scales.of(class));
         lane.channel.send(cx, table.scope(), timeout, operation);
     }
 
     /// Moves a batch of loads to a lane, and returns their request, or the verification that has to precede it.
     fn next_loads(&mut self, cx: &Context, tier: usize, lane: usize, table: &Table, floor: u64) -> Option<Operation> {
-        let Tier { loads: queue, lanes, .. } = &mut self.tiers[tier];
+        let Tier { loads: queue, lanes, scales, .. } = &mut self.tiers[tier];
         let mut loads = Vec::new();
         let mut bytes = 0;
-        while loads.len() < BATCH_MAX
-            && bytes < LOAD_BYTES_TARGET
+        while loads.len() < scales.loads.of(BATCH_MAX)
+            && bytes < scales.loads.of(LOAD_BYTES_TARGET)
             && let Some(pending) = queue.pop()
         {
             // `end_run` does not search the queues, so the load of a run that has ended is dropped here.
@@ -632,11 +657,11 @@ impl Saves {
 
     /// Moves a batch of saves to a lane, and returns their request.
     fn next_saves(&mut self, tier: usize, lane: usize, table: &Table, wakes: Option<&Wakes>) -> Option<Operation> {
-        let Tier { saves: queue, lanes, .. } = &mut self.tiers[tier];
+        let Tier { saves: queue, lanes, scales, .. } = &mut self.tiers[tier];
         let mut saves = Vec::new();
         let mut bytes = 0;
-        while saves.len() < BATCH_MAX
-            && bytes < BYTES_TARGET
+        while saves.len() < scales.saves.of(BATCH_MAX)
+            && bytes < scales.saves.of(BYTES_TARGET)
             && let Some(pending) = queue.pop()
         {
             // The save of a run that has ended is dropped.
@@ -695,7 +720,7 @@ impl Saves {
     /// Moves a batch of unused slots to a lane, and returns the request that deletes them.
     fn next_unused(&mut self, lane: usize) -> Option<Operation> {
         let mut slots = Vec::new();
-        while slots.len() < BATCH_MAX
+        while slots.len() < self.tiers[SMALL].scales.unused_slots.of(BATCH_MAX)
             && let Some(slot) = self.unused.pop_first()
         {
             slots.push(slot);

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use super::channel::rescaled;
 use super::{Channel, REQUEST_TIMEOUT};
 use crate::error::StoreError;
 use crate::proto::context::Context;
@@ -32,11 +33,13 @@ pub(crate) struct Sweeps {
     due: Option<Time>,
     /// From when the next sweep also scans for tables whose actor was deleted without them. At most one in each [`INTERVAL`] does.
     scan_at: Time,
+    /// Whether the last sweep that was sent scans.
+    is_scanning: bool,
 }
 
 impl Sweeps {
     pub(crate) fn new(now: Time) -> Self {
-        Sweeps { channel: Channel::default(), due: Some(now + FIRST_AFTER), scan_at: now }
+        Sweeps { channel: Channel::default(), due: Some(now + FIRST_AFTER), scan_at: now, is_scanning: false }
     }
 
     fn sweep_by(&mut self, at: Time) {
@@ -57,6 +60,7 @@ impl Sweeps {
         if self.channel.is_ready(cx.now()) && self.due.is_some_and(|due| due <= cx.now()) {
             self.due = None;
             let scans = self.scan_at <= cx.now();
+            self.is_scanning = scans;
             if scans {
                 self.scan_at = cx.now() + INTERVAL;
             }
@@ -67,7 +71,16 @@ impl Sweeps {
     /// Nothing waits for a sweep, so its failure does not count as one of the store.
     pub(crate) fn handle(&mut self, cx: &Context, result: Result<Answer, StoreError>) {
         self.channel.abandon();
+        let scale = self.channel.scale();
+        self.channel.set_scale(rescaled(cx, scale, &result));
         match result {
+            // The step may have been too large, so a smaller one repeats it (T6).
+            Err(StoreError::Timeout) if !scale.is_smallest() => {
+                if self.is_scanning {
+                    self.scan_at = cx.now();
+                }
+                self.sweep_by(cx.now() + STEP_PAUSE);
+            }
             Ok(Answer::Swept(Swept { has_more: true, .. })) => self.sweep_by(cx.now() + STEP_PAUSE),
             // The next write resumes the sweeps. A scope that uses neither tables nor keys needs no rights on them, so a refusal is not
             // retried.

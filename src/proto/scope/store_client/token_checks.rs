@@ -103,7 +103,7 @@ impl TokenChecks {
         if self.waiting.is_empty() || !self.channel.is_ready(cx.now()) {
             return;
         }
-        self.sent = self.waiting.len().min(BATCH_MAX);
+        self.sent = self.waiting.len().min(self.channel.scale().of(BATCH_MAX));
         let keys = self.waiting.range(..self.sent).map(|pending| pending.key.clone()).collect();
         self.channel.send(cx, scope, self.channel.stretched(REQUEST_TIMEOUT), Operation::ReadSlots(keys));
     }

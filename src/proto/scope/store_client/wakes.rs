@@ -263,6 +263,7 @@ impl Wakes {
         };
 
         let (count_max, scan) = self.begin_scan(cx);
+        let count_max = self.channel.scale().of(count_max);
         let counts_overdue = self.count_at <= cx.now();
         let reports_outside = self.reports_outside;
         let poll = Operation::Poll { count_max, counts_overdue, reports_outside, scan };
@@ -341,7 +342,15 @@ impl Wakes {
         if let Err(error @ StoreError::Permission(_)) = &result {
             self.note_refusal(cx, table, error);
         }
-        let Some((sent, polled)) = self.channel.finish(cx, result) else {
+        // The counts pass all dead rows at the start of their tables, however small their limit is. If that takes too long, the next polls
+        // must do without them, or no child would be woken.
+        if matches!(result, Err(StoreError::Timeout)) && self.channel.scale().is_smallest() {
+            self.count_at = cx.now() + COUNT_INTERVAL;
+        }
+        // Loads wait for the first poll, so each of its failures counts.
+        let finished =
+            if self.awaits_clock() { self.channel.finish(cx, result) } else { self.channel.finish_sized(cx, result) };
+        let Some((sent, polled)) = finished else {
             // The poll is repeated as soon as the channel's backoff allows.
             self.poll_at = cx.now();
             return None;

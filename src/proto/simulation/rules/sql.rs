@@ -113,6 +113,17 @@ subject! {
     /// - Part of: O9
     KindsAreMovedApart,
 
+    /// After a timeout, the next request of the same sort is smaller.
+    ///
+    /// Without it: A request that takes longer than the database allows is repeated for ever, and its backlog never shrinks.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/scope/store_client/channel.rs` `rescaled`
+    /// - Test: `sim/tests/rules/store/timeouts.rs` `backlogs_shrink_under_a_statement_timeout`
+    /// - Unnoticed in random runs: the time that their store takes does not depend on the size of a request
+    /// - Part of: T6
+    TimeoutsShrinkRequests,
+
     /// A delete with keys leaves the generated ones, and those of the messages that are still pending.
     ///
     /// Without it: A retry that follows the delete doubles a message, or erases the next actor with that key.

@@ -206,6 +206,10 @@ impl OutsideTables for Transaction<'_> {
         Ok(Unmoved { count: counted.len() as u64, oldest: counted.filter_map(|row| row.sent).min() })
     }
 
+    fn last_outside_number(&mut self) -> Result<u64> {
+        Ok(self.scope.actors.last_outside)
+    }
+
     fn remove_outside(&mut self, number: u64) -> Result<()> {
         let all = &mut self.scope.actors;
         if let Some(row) = all.outside.remove(&number)

@@ -9,8 +9,8 @@
 //!   deadline, after which the store refuses it. A key stays for 10 minutes after it expires, and while a message waits that repeats it.
 //!   Otherwise a retry would double a message.
 //! - **O9** Each kind that has messages gets an equal share of a move, so that one bulk send does not delay every payment. A move takes up
-//!   to 10,000 messages instead, unless one of the node's moves had several kinds or failed in the last minute. With only small moves, a
-//!   backlog for many receivers would cost twice as much, because each fetch would find one message.
+//!   to 10,000 messages instead, unless one of the node's moves had several kinds in the last minute, or failed for another reason than
+//!   a timeout (T6). With only small moves, a backlog for many receivers would cost twice as much, because each fetch would find one message.
 
 use std::sync::Arc;
 
@@ -24,8 +24,8 @@ use crate::proto::crdt::ChildKey;
 use crate::proto::store::Answer;
 use crate::proto::store::messages::{Content, MessageId, MessageRow, TIME_MAX};
 use crate::proto::store::outside_messages::{
-    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX, Moved, OutsideRow, OutsideStatus,
-    Sent, Unmoved,
+    AcceptedKind, Admission, Checked, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX, Moved, OutsideRow,
+    OutsideStatus, Sent, Unmoved,
 };
 use crate::proto::store::request_keys::{KeyLink, KeyRow, RecordedCall, RequestKey};
 use crate::spec::Spec;
@@ -47,6 +47,8 @@ pub trait OutsideTables {
     fn outside_rows_of(&mut self, kind: &[u8], visit: Visit<'_, (u64, OutsideRow)>) -> Result<()>;
     /// Counts the messages.
     fn count_outside(&mut self) -> Result<Unmoved>;
+    /// Returns a number that changes with each appended message, and stays when the message is removed.
+    fn last_outside_number(&mut self) -> Result<u64>;
     /// Removes a message.
     fn remove_outside(&mut self, number: u64) -> Result<()>;
 }
@@ -71,7 +73,13 @@ impl<T: Tables> Transaction<'_, T> {
         Ok(if self.has_outside()? { OutsideStatus::Waiting } else { OutsideStatus::Empty })
     }
 
-    pub(super) fn has_outside(&mut self) -> Result<bool> {
+    pub(super) fn check_outside(&mut self) -> Result<Checked> {
+        let is_waiting = self.has_outside()?;
+        let last_number = self.tables.last_outside_number()?;
+        Ok(Checked { is_waiting, last_number: Some(last_number) })
+    }
+
+    fn has_outside(&mut self) -> Result<bool> {
         let waiting = first(|visit| self.tables.outside_rows(0, visit))?;
         Ok(waiting.is_some() && self.rules.obeys(Rule::PollsReportOutsideMessages))
     }

@@ -4,7 +4,7 @@ use crate::base::ordered::OrdSet;
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Commit, Committed};
-use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Loaded, Operation, Save};
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, Loaded, Operation, Save, Scale};
 use crate::runtime::store::saved_states::unexpected_answer;
 
 /// The most requests in one statement, and the size of their data at which it ends.
@@ -29,8 +29,8 @@ impl Batch {
         Batch { count: 1, bytes: size(&first), changed, operation: first }
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.count >= COUNT_MAX || self.bytes >= BYTES_TARGET
+    pub(super) fn is_full(&self, scale: Scale) -> bool {
+        self.count >= scale.of(COUNT_MAX) || self.bytes >= scale.of(BYTES_TARGET)
     }
 
     /// Adds an operation if it can share the statement, and returns whether it has.

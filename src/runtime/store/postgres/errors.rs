@@ -50,8 +50,8 @@ fn classify_reply(error: &DbError) -> StoreError {
         "42501" => StoreError::Permission(text),
         "53100" => StoreError::DiskFull(text),
         "25006" => StoreError::ReadOnly(text),
-        // A lock timeout or a statement timeout.
-        "55P03" | "57014" => StoreError::Timeout,
+        // A lock timeout, a statement timeout or a transaction timeout.
+        "55P03" | "57014" | "25P04" => StoreError::Timeout,
         "XX001" | "XX002" => StoreError::Corrupt(text),
         // PgBouncer has one code for all its errors.
         "08P01"
@@ -62,6 +62,7 @@ fn classify_reply(error: &DbError) -> StoreError {
         "08P01" if text.contains("authentication failed") || text.contains("no such user") => {
             StoreError::Authentication(text)
         }
+        "08P01" if matches!(&*text, "query timeout" | "query_timeout") => StoreError::Timeout,
         "08P01" if text.contains("SSL required") => StoreError::Tls(text),
         "08P01" if text.contains("unsupported startup parameter") => StoreError::Config(text),
         "08P01" if text.contains("no more connections allowed") || text.contains("too many") => {

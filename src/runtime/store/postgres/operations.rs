@@ -9,6 +9,7 @@ mod commit_results;
 mod commits;
 mod keys;
 mod message_queries;
+mod open_senders;
 mod outside_queries;
 mod row_queries;
 pub(super) mod sessions;
@@ -93,8 +94,9 @@ async fn dispatch(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> 
         Operation::DeleteKeys { of, keys } => keys::delete(caller, of, keys).await,
         Operation::Accept(kinds) => outside_queries::accept(caller, kinds).await,
         Operation::Send { messages, admission } => outside_queries::send(caller, messages, admission).await,
-        Operation::CheckOutside => outside_queries::check(caller).await,
-        Operation::Move { retention, count_max } => outside_queries::move_all(caller, *retention, *count_max).await,
+        Operation::CheckOutside => outside_queries::check_own(caller).await,
+        Operation::CheckScopes(names) => outside_queries::check(caller, names).await.map(Answer::CheckedScopes),
+        Operation::Move { retention, count_max } => outside_queries::move_next(caller, *retention, *count_max).await,
         Operation::ListOutside(after) => outside_queries::list(caller, *after).await,
     }
 }

@@ -13,6 +13,7 @@
 //! | [`stall`], [`silence`], [`failover`] | why nothing is committed, and when to move to another server |
 //! | [`inspection`] | which backends are waiting, unused or gone |
 //! | [`execution`] | when the tables are checked, and a request is sent again |
+//! | [`message_checks`] | when a check for messages is sent or skipped |
 //! | [`renewals`] | how several renewals share a statement |
 
 mod connections;
@@ -20,6 +21,7 @@ mod execution;
 mod failover;
 mod inspection;
 mod logins;
+mod message_checks;
 mod queues;
 mod renewals;
 mod silence;
@@ -45,7 +47,7 @@ use connections::{Connections, Purpose, close_soon};
 use execution::Executed;
 use inspection::{Checked, DoubtedConnection};
 use logins::{Login, Logins, Reason};
-use queues::{Lane, Queues};
+use queues::{Group, Lane, Queues};
 use silence::Silence;
 use stall::Stall;
 use waiter::Waiter;
@@ -182,7 +184,7 @@ impl Pool {
     }
 
     /// When the requests that wait in each class last had progress ahead of them.
-    fn queue_progress(&self, now: Instant) -> [Instant; 3] {
+    fn queue_progress(&self, now: Instant) -> [Instant; queues::CLASSES.len()] {
         queues::CLASSES.map(|class| {
             let is_logging_in = self.logins.is_answered(self.login_lane(class.lane()));
             if is_logging_in { now } else { self.connections.moved_at(class) }
@@ -233,6 +235,7 @@ impl Pool {
                 self.start_login(Reason::Inspection, None, now);
             }
         }
+        self.dispatch_message_checks(now);
     }
 
     fn start_login(&mut self, reason: Reason, replaces: Option<Connection>, now: Instant) {
@@ -261,20 +264,24 @@ impl Pool {
             let keeps_one = lane == Lane::Data && self.sessions_need_one(now);
             let Some(schema) = self.schema.clone() else { return Need::Connection };
             let Some(connection) = self.connections.take_idle(keeps_one) else { return Need::Connection };
-
-            let progress = self.queue_progress(now)[group.class() as usize];
-            let mut waiters = self.queues.take(group, self.connections.busy());
-            // Timeouts are checked only at intervals. A request that its node has given up on is not worth a connection.
-            waiters.retain_mut(|waiter| waiter.is_in_time(progress, now));
-            if waiters.is_empty() {
-                self.connections.put_back(connection);
-                continue;
-            }
-
-            let payloads = waiters.iter().map(|waiter| waiter.payload.clone()).collect();
-            let task = self.tasks.spawn(execution::run(connection.clone(), schema, payloads));
-            self.connections.note_busy(connection, task, Purpose::Requests(group), waiters, now);
+            self.send(group, connection, schema, now);
         }
+    }
+
+    /// Sends the next transaction of a group.
+    fn send(&mut self, group: Group, connection: Arc<Connection>, schema: Arc<Schema>, now: Instant) {
+        let progress = self.queue_progress(now)[group.class() as usize];
+        let mut waiters = self.queues.take(group, self.connections.busy());
+        // Timeouts are checked only at intervals. A request that its node has given up on is not worth a connection.
+        waiters.retain_mut(|waiter| waiter.is_in_time(progress, now));
+        if waiters.is_empty() {
+            self.connections.put_back(connection);
+            return;
+        }
+
+        let payloads = waiters.iter().map(|waiter| waiter.payload.clone()).collect();
+        let task = self.tasks.spawn(execution::run(connection.clone(), schema, payloads));
+        self.connections.note_busy(connection, task, Purpose::Requests(group), waiters, now);
     }
 
     /// Whether the last idle connection is kept for sessions, whose lease must not depend on a login.
@@ -383,6 +390,9 @@ impl Pool {
                     close_soon(connection);
                     return;
                 }
+                if reason == Reason::Requests(Lane::Checks) {
+                    self.connections.set_aside(&connection);
+                }
                 self.connections.put_back(connection);
                 // A search repeats for as long as a stall lasts, so it must not count as progress.
                 match reason {
@@ -396,6 +406,8 @@ impl Pool {
                 self.queues.finish_where(&Ok(Answer::Identity(schema.id.cast_unsigned())), asks_for_id);
                 self.schema = Some(schema);
             }
+            // No request waits for this login.
+            Err(_) if reason == Reason::Requests(Lane::Checks) => {}
             Err(error) => {
                 for lane in [Lane::Sessions, Lane::Data] {
                     if !self.logins.is_under_way(Some(lane)) && self.next_need(lane, now) != Need::Nothing {

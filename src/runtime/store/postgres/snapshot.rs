@@ -17,7 +17,7 @@ use super::statement::{Caller, REPEATS_MAX};
 use super::survey::Survey;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
-use crate::proto::store::{Answer, Operation};
+use crate::proto::store::{Answer, Operation, Scale};
 use crate::runtime::store::ScopeName;
 use crate::runtime::store::opening::Opening;
 use crate::runtime::store::saved_states::TIMEOUT;
@@ -89,6 +89,7 @@ impl Transaction {
             schema: &self.schema,
             store_table: self.store_table,
             scope,
+            scale: Scale::WHOLE,
             sets_isolation: false,
             repeats_max: REPEATS_MAX,
             last_receipt: None,

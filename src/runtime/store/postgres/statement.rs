@@ -20,6 +20,7 @@ use super::restores::TableId;
 use super::results::{get, malformed};
 use crate::proto::Dot;
 use crate::proto::crdt::ChildKey;
+use crate::proto::store::Scale;
 use crate::proto::store::messages::Commit;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::dot_columns;
@@ -78,6 +79,8 @@ pub(super) struct Caller<'a> {
     /// The table `store`, when the schema was found to be complete.
     pub(super) store_table: TableId,
     pub(super) scope: &'a ScopeName,
+    /// The share of their limits that the statements may use (T6).
+    pub(super) scale: Scale,
     /// Whether each statement has to ask for READ COMMITTED, because the connection has another default.
     pub(super) sets_isolation: bool,
     /// How often a statement is sent again at once after a conflict. After that it has failed, and its node backs off.
@@ -87,6 +90,11 @@ pub(super) struct Caller<'a> {
 }
 
 impl Caller<'_> {
+    /// Returns the argument for a limit on the work of a statement. It is lower after a timeout.
+    pub(super) fn limit(&self, usual: usize) -> i64 {
+        self.scale.of(usual) as i64
+    }
+
     /// See [`store_argument`].
     pub(super) fn store_argument(&self, id: &str) -> String {
         store_argument(&self.schema.name, self.store_table, id)

@@ -3,6 +3,7 @@
 mod connections;
 mod credentials;
 mod locks;
+mod message_checks;
 mod outages;
 mod progress;
 mod proxy;
@@ -24,7 +25,7 @@ use tokio_postgres::{Client, NoTls};
 
 use super::settings::Settings;
 use crate::error::StoreError;
-use crate::proto::store::{Answer, Operation};
+use crate::proto::store::{Answer, Operation, Scale};
 use crate::runtime::store::tests::support::*;
 use crate::runtime::store::{Request, Store, variable};
 use proxy::Proxy;
@@ -151,9 +152,14 @@ impl Watched {
 
     /// Opens three connections for data.
     async fn warm_up(&self) {
+        self.use_three("true").await;
+    }
+
+    /// Makes three requests for data at once, and waits until they are on backends for which this condition holds.
+    async fn use_three(&self, condition: &str) {
         let blocker = self.hold("LOCK @.slots").await;
         let requests = [(); 3].map(|()| submit(&self.scope, Operation::List(None), PATIENCE));
-        self.await_backends("wait_event_type = 'Lock'", 3).await;
+        self.await_backends(&format!("wait_event_type = 'Lock' AND {condition}"), 3).await;
         drop(blocker);
         for request in requests {
             request.result().await.unwrap();
@@ -185,7 +191,7 @@ fn submit(scope: &Scope, operation: Operation, timeout: Duration) -> Submitted {
     let counter = reports.clone();
     let progress = Box::new(move || _ = counter.fetch_add(1, Relaxed));
     let done = Box::new(|result| _ = sender.send(result));
-    scope.store.submit(Request { scope: scope.name.clone(), operation, timeout, progress, done });
+    scope.store.submit(Request { scope: scope.name.clone(), operation, timeout, scale: Scale::WHOLE, progress, done });
     Submitted { answer, reports }
 }
 

@@ -74,7 +74,8 @@ impl Queue {
         }
     }
 
-    /// Returns the next request with its position: the oldest of a session, or else the oldest. Reads overtake a blocked write.
+    /// Returns the next request with its position: the oldest of a session, or else the oldest. Reads overtake a blocked write, and
+    /// everything overtakes a check for messages.
     pub(super) fn choose(&self) -> Option<(usize, &Request)> {
         let requests = || self.waiting.iter().map(|waiting| &waiting.request).enumerate();
         if self.is_turn_of_reads
@@ -85,7 +86,8 @@ impl Queue {
         if let Some(of_session) = requests().find(|(_, request)| request.operation.is_for_session()) {
             return Some(of_session);
         }
-        requests().find(|(_, request)| !self.is_blocked || !is_read(&request.operation))
+        let possible = requests().filter(|(_, request)| !self.is_blocked || !is_read(&request.operation));
+        possible.min_by_key(|(_, request)| request.operation.is_check())
     }
 
     /// Notes that the request at this position has found a lock taken. It keeps its place.
@@ -110,7 +112,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::proto::store::Operation;
+    use crate::proto::store::{Operation, Scale};
     use crate::runtime::store::tests::support::renewal;
     use crate::runtime::store::{export, now};
 
@@ -138,7 +140,14 @@ mod tests {
                 };
                 same.lock().unwrap().push(format!("{name} {outcome}"));
             });
-            let request = Request { scope: export::name("shop", "bank"), operation, timeout, progress, done };
+            let request = Request {
+                scope: export::name("shop", "bank"),
+                operation,
+                timeout,
+                scale: Scale::WHOLE,
+                progress,
+                done,
+            };
             self.queue.push((request, self.now));
         }
 
@@ -201,6 +210,18 @@ mod tests {
             fixture.step(true);
         }
         assert_eq!(fixture.lines("write")[10..], ["write Err(Timeout)"]);
+    }
+
+    #[test]
+    fn a_check_for_messages_lets_later_requests_go_first() {
+        let mut fixture = Fixture::new();
+        fixture.push("check", Operation::CheckOutside);
+        fixture.push("probe", Operation::Probe);
+        fixture.push("read", Operation::Scopes);
+        for _ in 0..3 {
+            fixture.step(false);
+        }
+        assert_eq!(fixture.lines("Ok"), ["probe Ok(Done)", "read Ok(Done)", "check Ok(Done)"]);
     }
 
     #[test]

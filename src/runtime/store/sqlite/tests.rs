@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
-use crate::proto::store::{Answer, Operation, Saved, transactions};
+use crate::proto::store::{Answer, Operation, Saved, Scale, transactions};
 use crate::runtime::store::tests::logs::output_of_connecting;
 use crate::runtime::store::tests::support::*;
 use crate::runtime::store::{Request, ScopeName, Store, variable};
@@ -108,6 +108,7 @@ async fn a_long_queue_times_no_request_out() {
             scope: scope.name.clone(),
             operation: save("a", token, number, b""),
             timeout: if number == 299 { Duration::from_millis(200) } else { PATIENCE },
+            scale: Scale::WHOLE,
             progress: Box::new(move || _ = reports.fetch_add(1, Ordering::Relaxed)),
             done: Box::new(move |result| {
                 sleep(Duration::from_millis(2));

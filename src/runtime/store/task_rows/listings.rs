@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::{Part, StoredHead};
 use crate::admin::{TaskInfo, TaskWait};
 use crate::error::StoreError;
-use crate::proto::store::LISTED_MAX;
 use crate::proto::store::messages::{MessageId, MessageQuery};
+use crate::proto::store::{LISTED_MAX, Scale};
 use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::{PendingMessage, PendingMessages};
 use crate::spec::ChildId;
@@ -80,18 +80,19 @@ pub(crate) struct HeadScan {
     after: Option<Position>,
     last_second: u64,
     count_max: usize,
+    scale: Scale,
 }
 
 impl HeadScan {
     /// Reads the tasks that wait for no time, and then those that wait for one up to the end of this second.
     pub(crate) fn all_until(last_second: u64) -> Self {
-        HeadScan { after: Some(before(Part::Head)), last_second, count_max: FIRST_PAGE_MAX }
+        HeadScan { after: Some(before(Part::Head)), last_second, count_max: FIRST_PAGE_MAX, scale: Scale::WHOLE }
     }
 
     /// Reads only the tasks that wait for a time within these seconds.
     pub(crate) fn deferred(first_second: u64, last_second: u64) -> Self {
         let first = (Part::Head.due(), MessageId::deferred(first_second, 0, 0, 0));
-        HeadScan { after: Some(first), last_second, count_max: FIRST_PAGE_MAX }
+        HeadScan { after: Some(first), last_second, count_max: FIRST_PAGE_MAX, scale: Scale::WHOLE }
     }
 
     /// Returns the next heads, or `None` at the end.
@@ -99,8 +100,15 @@ impl HeadScan {
         if self.after.is_none() {
             return Ok(None);
         }
-        let query = MessageQuery { to: Vec::new(), after: self.after, count_max: self.count_max };
-        let page = messages.list(query.clone()).await?;
+        // A scan that fails begins again, and would never get beyond a page that is too large. So smaller ones are tried first (T6).
+        let (query, page) = loop {
+            let query = MessageQuery { to: Vec::new(), after: self.after, count_max: self.scale.of(self.count_max) };
+            let result = messages.list(query.clone()).await;
+            self.scale = self.scale.after(&result);
+            if !matches!(result, Err(StoreError::Timeout)) || query.count_max <= FIRST_PAGE_MAX {
+                break (query, result?);
+            }
+        };
 
         let is_in_range = |id: MessageId| id.deferred_second().is_none_or(|second| second <= self.last_second);
         let in_range = page.iter().filter(|message| is_in_range(message.id()));

@@ -13,6 +13,7 @@ use super::{Part, RATE_LABEL, RateRecord, RowKey, StoredHead, Value};
 use crate::base::store_gate::store_only;
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
+use crate::proto::store::Scale;
 use crate::proto::store::messages::{AlarmQuery, AlarmRange, Content, MessageRow, second_of};
 use crate::runtime::codec::values;
 use crate::runtime::store::PendingMessages;
@@ -100,6 +101,7 @@ pub(crate) struct TaskPages {
     pub(crate) left_out: Option<LeftOut>,
     /// The store's time at the last page.
     now: u64,
+    scale: Scale,
 }
 
 impl TaskPages {
@@ -109,19 +111,29 @@ impl TaskPages {
     }
 
     pub(crate) fn all_in(range: AlarmRange) -> Self {
-        TaskPages { range: Some(range), tasks: StoredTasks::new(), last_near_second: None, left_out: None, now: 0 }
+        TaskPages {
+            range: Some(range),
+            tasks: StoredTasks::new(),
+            last_near_second: None,
+            left_out: None,
+            now: 0,
+            scale: Scale::WHOLE,
+        }
     }
 
     pub(crate) fn is_complete(&self) -> bool {
         self.range.is_none()
     }
 
-    /// Adds the next page to `tasks`. After an error, it reads the same page again.
+    /// Adds the next page to `tasks`. After an error, it reads the same page again, and after a timeout a smaller one (T6).
     pub(crate) async fn read_next(&mut self, messages: &PendingMessages) -> Result<(), StoreError> {
         let Some(range) = self.range.clone() else { return Ok(()) };
         let last_scheduled_second = if self.left_out.is_some() { self.last_near_second } else { None };
-        let query = AlarmQuery { ranges: vec![range.clone()], count_max: PAGE_MAX, last_scheduled_second };
-        let (page, now) = messages.list_alarms(query.clone()).await?;
+        let query =
+            AlarmQuery { ranges: vec![range.clone()], count_max: self.scale.of(PAGE_MAX), last_scheduled_second };
+        let result = messages.list_alarms(query.clone()).await;
+        self.scale = self.scale.after(&result);
+        let (page, now) = result?;
         self.now = now;
         self.range = None;
         if is_full(&query, &page)
@@ -159,12 +171,31 @@ impl PendingMessages {
         Ok((pages.tasks.into_values().filter_map(|task| task.head).collect(), pages.now))
     }
 
+    /// Reads a page of each range. That takes one statement, or after a timeout several smaller ones (T6).
+    async fn list_ranges(&self, query: &AlarmQuery) -> Result<Vec<MessageRow>, StoreError> {
+        let mut rows = Vec::new();
+        let mut scale = Scale::WHOLE;
+        let mut left = &query.ranges[..];
+        while !left.is_empty() {
+            let (ranges, rest) = left.split_at(scale.of(query.ranges.len()).min(left.len()));
+            let result = self.list_alarms(AlarmQuery { ranges: ranges.to_vec(), ..*query }).await;
+            scale = scale.after(&result);
+            if matches!(result, Err(StoreError::Timeout)) && ranges.len() > 1 {
+                continue;
+            }
+            let (page, _) = result?;
+            rows.extend(page);
+            left = rest;
+        }
+        Ok(rows)
+    }
+
     /// Returns the tasks of each of 1 to [`ACTORS_PER_LISTING_MAX`] actors, in one statement. One that has too many for that gets `None`.
     pub(crate) async fn tasks_of_each(&self, actors: &[ChildId]) -> Result<Vec<Option<StoredTasks>>, StoreError> {
         let mut pages: BTreeMap<&ChildId, Vec<MessageRow>> = actors.iter().map(|id| (id, Vec::new())).collect();
         let ranges = pages.keys().map(|actor| rows_from(actor, Part::Input)).collect();
         let query = AlarmQuery { ranges, count_max: ROWS_PER_ACTOR_MAX, last_scheduled_second: None };
-        let (rows, _) = self.list_alarms(query.clone()).await?;
+        let rows = self.list_ranges(&query).await?;
         for row in rows {
             if let Some(page) = pages.get_mut(row.to.id()) {
                 page.push(row);
@@ -192,7 +223,7 @@ impl PendingMessages {
             let name = RowKey { task: key.name.clone(), part: Part::Input }.stored_name();
             ranges.push(AlarmRange { of: ChildKey::new(key.actor.clone()), first: name.clone(), last: name });
         }
-        let (rows, _) = self.list_alarms(AlarmQuery { ranges, count_max: 1, last_scheduled_second: None }).await?;
+        let rows = self.list_ranges(&AlarmQuery { ranges, count_max: 1, last_scheduled_second: None }).await?;
         let mut found = BTreeMap::new();
         for row in &rows {
             if let Some((Part::Input, name)) = Part::of(row.due, &row.content) {

@@ -10,6 +10,8 @@ mod postgres;
 mod random;
 #[cfg(feature = "postgres")]
 mod send_many;
+#[cfg(feature = "postgres")]
+mod timeouts;
 
 use std::sync::Arc;
 
@@ -17,7 +19,7 @@ use bytes::Bytes;
 
 use super::support::*;
 use crate::proto::store::messages::Changes;
-use crate::proto::store::outside_messages::{AcceptedKind, JSON_PREFIX, MOVED_MAX, Moved};
+use crate::proto::store::outside_messages::{AcceptedKind, Checked, JSON_PREFIX, MOVED_MAX, Moved};
 use crate::proto::store::rows::{COMMIT_WRITES_MAX, Found, Query, Range, RowChanges, RowRead, SWEPT_MAX, TableChanges};
 use crate::proto::store::{Answer, Operation, Saved, row_keys};
 use crate::spec::Spec;
@@ -87,10 +89,19 @@ impl Scope {
     }
 
     async fn check_outside(&self) -> bool {
-        match self.run(Operation::CheckOutside).await {
-            Ok(Answer::Checked(is_waiting)) => is_waiting,
-            other => panic!("{other:?}"),
+        self.check_scopes(&[&self.name.scope]).await[0].is_waiting
+    }
+
+    /// Makes one check for these scopes. PostgreSQL skips the checks until they have their connection.
+    pub(in crate::runtime::store) async fn check_scopes(&self, names: &[&str]) -> Vec<Checked> {
+        for _ in 0..6_000 {
+            match self.run(Operation::CheckScopes(names.iter().map(|name| (*name).into()).collect())).await {
+                Ok(Answer::CheckedScopes(all)) if all[0].last_number.is_some() => return all,
+                Ok(Answer::CheckedScopes(_)) => tokio::time::sleep(std::time::Duration::from_millis(10)).await,
+                other => panic!("{other:?}"),
+            }
         }
+        panic!("all checks were skipped");
     }
 
     /// Returns whether there is more to sweep.

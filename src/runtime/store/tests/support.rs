@@ -8,7 +8,8 @@ use bytes::Bytes;
 use crate::error::StoreError;
 use crate::proto::crdt::{ChildKey, Desired, Record};
 use crate::proto::store::{
-    Answer, Basis, Change, Erased, Grant, Load, Loaded, Operation, Renewal, Renewed, Save, Saved, Session, Snapshot,
+    Answer, Basis, Change, Erased, Grant, Load, Loaded, Operation, Renewal, Renewed, Save, Saved, Scale, Session,
+    Snapshot,
 };
 use crate::proto::{Dot, InstanceId, RunId};
 #[cfg(feature = "postgres")]
@@ -192,8 +193,24 @@ impl Scope {
 
     /// Queues an operation without waiting for it.
     pub(crate) fn queue(&self, operation: Operation, done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>) {
+        self.queue_scaled(operation, Scale::WHOLE, done);
+    }
+
+    /// Carries out an operation with a share of the back end's limits.
+    pub(crate) async fn run_scaled(&self, operation: Operation, scale: Scale) -> Result<Answer, StoreError> {
+        let (sender, answer) = tokio::sync::oneshot::channel();
+        self.queue_scaled(operation, scale, Box::new(|result| _ = sender.send(result)));
+        answer.await.unwrap()
+    }
+
+    fn queue_scaled(
+        &self,
+        operation: Operation,
+        scale: Scale,
+        done: Box<dyn FnOnce(Result<Answer, StoreError>) + Send>,
+    ) {
         let progress = Box::new(|| {});
-        self.store.submit(Request { scope: self.name.clone(), operation, timeout: PATIENCE, progress, done });
+        self.store.submit(Request { scope: self.name.clone(), operation, timeout: PATIENCE, scale, progress, done });
     }
 
     pub(crate) async fn open(&self) -> u64 {

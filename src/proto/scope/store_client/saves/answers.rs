@@ -14,10 +14,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::verification::{self, Slots};
-use super::{Action, DoneCommit, Findings, Pending, Saves};
+use super::{Action, DoneCommit, Findings, Pending, Saves, Tier};
 use crate::error::{LoadError, SaveError, StoreError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
+use crate::proto::scope::store_client::channel::rescaled;
 use crate::proto::scope::store_client::health::Class;
 use crate::proto::scope::store_client::unexpected;
 use crate::proto::scope::table::Table;
@@ -55,8 +56,11 @@ impl Saves {
         }
 
         let mut findings = Findings::default();
-        let mut lanes = self.tiers.iter_mut().flat_map(|tier| &mut tier.lanes);
-        let Some(lane) = lanes.find(|lane| lane.channel.awaits(ticket)) else { return findings };
+        let found = self.tiers.iter_mut().find_map(|Tier { lanes, scales, .. }| {
+            let lane = lanes.iter_mut().find(|lane| lane.channel.awaits(ticket))?;
+            Some((lane, scales))
+        });
+        let Some((lane, scales)) = found else { return findings };
         let batch = std::mem::take(&mut lane.batch);
         let unused_slots = std::mem::take(&mut lane.unused_slots);
         let class = lane.class.take();
@@ -69,6 +73,8 @@ impl Saves {
                 if verifying.is_empty() { fits(&batch, &answer) } else { verification::fits(&verifying, &answer) };
             if is_valid { Ok(answer) } else { Err(unexpected()) }
         });
+        let scale = scales.of(class);
+        *scale = rescaled(cx, *scale, &result);
         let Some((began, answer)) = lane.channel.finish(cx, result) else {
             let error = lane.channel.error(cx.now());
             for (key, token) in unused_slots {

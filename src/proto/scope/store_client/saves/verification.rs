@@ -103,7 +103,7 @@ impl Verification {
         if self.unverified.is_empty() || !self.channel.is_ready(cx.now()) {
             return;
         }
-        let first = self.unverified.iter().take(BATCH_MAX);
+        let first = self.unverified.iter().take(self.channel.scale().of(BATCH_MAX));
         self.sent = first.map(|(key, confirmed)| (key.clone(), *confirmed)).collect();
         let timeout = self.channel.stretched(REQUEST_TIMEOUT);
         self.channel.send(cx, scope, timeout, operation(&self.sent));

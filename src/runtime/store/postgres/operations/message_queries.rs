@@ -134,14 +134,15 @@ fn scanned(row: &Row) -> Result<Scanned> {
     Ok(Scanned::UpTo((columns::time(at), ChildId::new(target).ok())))
 }
 
-/// Reads whether messages from outside wait to be moved. The two flags of the result are true or NULL.
-fn outside_status(row: &Row, cursor: &MoveCursor) -> Result<OutsideStatus> {
+/// Reads whether messages from outside wait to be moved. The two flags of the function are true or NULL.
+fn outside_status(caller: &Caller<'_>, row: &Row, cursor: &MoveCursor) -> Result<OutsideStatus> {
     let is_open = get::<Option<bool>>(row, "_is_open")?.is_some();
     if !is_open {
         return Ok(OutsideStatus::Closed);
     }
-    // The poll has looked only above the cursor's head.
-    let is_waiting = get::<Option<bool>>(row, "_has_outside")?.is_some() || cursor.has_any_behind();
+    let has_new = get::<Option<bool>>(row, "_has_outside")?.is_some();
+    let has_late: bool = get(row, "has_late")?;
+    let is_waiting = has_new || has_late || cursor.has_any_behind() || caller.schema.move_cursors.can_advance(cursor);
     Ok(if is_waiting { OutsideStatus::Waiting } else { OutsideStatus::Empty })
 }
 
@@ -160,29 +161,36 @@ pub(super) async fn poll(
     scan: &Scan,
 ) -> Result<Answer> {
     let after = ordered(micros(OVERDUE_AFTER));
-    let overdue_max = if counts_overdue { ordered(OVERDUE_MAX) } else { 0 };
+    let overdue_max = if counts_overdue { caller.limit(OVERDUE_MAX as usize) } else { 0 };
     let count_max = count_max as i64;
     let bytes_target = FETCH_BYTES_TARGET as i64;
-    let scanned_max = SCANNED_MAX as i64;
+    let scanned_max = caller.limit(SCANNED_MAX);
     let (from_time, from_id) = &scan.from;
     let at = ordered(*from_time);
     let id = from_id.as_ref().map_or(&[][..], ChildId::as_bytes);
     let groups = Vec::from_iter(scan.groups.iter().map(group_column));
-    let cursor = caller.schema.move_cursors.get(caller.scope);
-    // Without a head, the function does not look for messages from outside.
-    let head = reports_outside.then_some(cursor.head);
+    let cursor = caller.schema.move_cursors.get(&caller.scope.cluster, &caller.scope.scope);
+    // The function looks for messages from outside above this number, and not at all without one.
+    let last = reports_outside.then_some(cursor.last);
     let arguments: [&dyn Parameter; 10] =
-        [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max, &head];
-    let rows = caller.call("claim_with_cursor", &arguments).await?;
+        [&count_max, &bytes_target, &after, &overdue_max, &at, &id, &groups, &scan.is_inverted, &scanned_max, &last];
+    // A message may also have been committed after the last move, with a number that was drawn before.
+    let columns = if reports_outside {
+        let store = caller.store_argument("$1");
+        format!("*, \"{}\".check_outside({store},$2,$3,$4,$15) AS has_late", caller.schema.name)
+    } else {
+        "*".to_owned()
+    };
+    let rows = caller.select(&columns, "claim_with_cursor", &arguments, &[&cursor.surveyed_after()]).await?;
     let row = first(&rows)?;
 
-    let mut outside = outside_status(row, &cursor)?;
-    // A restore or a failover can bring back a message that the cursor has passed. No move would ever find it, so the cursor starts again.
+    let mut outside = outside_status(caller, row, &cursor)?;
+    // A restore or a failover can bring back a message that the cursor has passed. No move would ever find it, so the cursors start again.
     if outside != OutsideStatus::Closed
         && let Some(lowest) = get(row, "_lowest_unmoved")?
         && cursor.has_passed(lowest)
     {
-        caller.schema.move_cursors.set(caller.scope, MoveCursor::default());
+        caller.schema.move_cursors.clear();
         outside = OutsideStatus::Waiting;
     }
 

@@ -1,4 +1,4 @@
-//! Messages from outside. Their SQL is in `outside-messages.sql`, `moves-by-kind.sql` and `large-moves.sql` of `sql/actors/`.
+//! Messages from outside. Their SQL is in `outside-messages.sql`, `large-moves.sql` and `bounded-moves.sql` of `sql/actors/`.
 //!
 //! An application sends these in its own transactions, which may stay open for long and must not hold a lock that an actor needs. So a
 //! sender only appends to the table `outside_messages`. A node later moves the messages to the queues of their receivers, and drops those
@@ -8,19 +8,24 @@ use bytes::Bytes;
 use tokio_postgres::Row;
 
 use super::message_queries::specs;
+use super::open_senders;
 use super::row_queries::call_listing;
 use crate::proto::store::Answer;
 use crate::proto::store::outside_messages::{
-    AcceptedKind, Admission, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX, Moved, OutsideRow, Sent,
+    AcceptedKind, Admission, Checked, MOVED_BYTES_TARGET, MOVED_MAX, MOVED_RECEIVERS_MAX, Moved, OutsideRow, Sent,
 };
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::columns::{self, OutsideColumns, RowDecoder, ordered};
-use crate::runtime::store::postgres::move_cursors::MoveCursor;
-use crate::runtime::store::postgres::results::{Column, array, array_or_empty, get, malformed};
+use crate::runtime::store::postgres::move_cursors::{Backlogs, Surveyed};
+use crate::runtime::store::postgres::results::{Column, array, array_or_empty, first, get, malformed};
 use crate::runtime::store::postgres::statement::{Caller, Parameter, ids};
 
-/// The most new messages whose kinds one move looks at. That takes a few tenths of a second, so no backlog makes a move time out.
-const SURVEYED_MAX: i64 = 500_000;
+/// The most new messages whose kinds one move looks at, and the most numbers among which it searches for those of one kind. Each takes a
+/// few tenths of a second. A message behind a larger backlog of another kind waits for a further move.
+const SURVEYED_MAX: usize = 500_000;
+
+/// The most statements for one move, while each has searched its ranges of numbers in vain.
+const SEARCHES_MAX: usize = 16;
 
 /// Records which requests senders may send to this scope, and the spec that starts each receiver.
 pub(super) async fn accept(caller: &Caller<'_>, accepted: &[AcceptedKind]) -> Result<Answer> {
@@ -66,36 +71,83 @@ pub(super) async fn send(caller: &Caller<'_>, rows: &[OutsideRow], admission: &A
     Ok(Answer::Sent { now: columns::time(get(&row, "_now")?), results: results.collect::<Result<_>>()? })
 }
 
-pub(super) async fn check(caller: &Caller<'_>) -> Result<Answer> {
-    let after = caller.schema.move_cursors.get(caller.scope).checked_after();
-    let row = caller.call_one("check_outside", &[&after]).await?;
-    Ok(Answer::Checked(get(&row, "_is_waiting")?))
+/// Checks these scopes of the caller's cluster in one statement. The result is in the order of the names.
+pub(super) async fn check(caller: &Caller<'_>, names: &[Box<str>]) -> Result<Vec<Checked>> {
+    let cursors = &caller.schema.move_cursors;
+    let afters = Vec::from_iter(names.iter().map(|name| cursors.get(&caller.scope.cluster, name).checked_after()));
+    let names = Vec::from_iter(names.iter().map(|name| name.as_bytes()));
+    let schema = &caller.schema.name;
+    let store = caller.store_argument("$1");
+    let columns = format!(
+        "\"{schema}\".last_outside_number() AS last, \
+         ARRAY(SELECT \"{schema}\".check_outside({store},$2,$3,name,after) FROM unnest($5,$6) u (name, after)) AS waiting"
+    );
+    let rows = caller.select_in_scope(&columns, "", &[&names, &afters]).await?;
+
+    let row = first(&rows)?;
+    let last_number = Some(columns::counter(get(row, "last")?, "a number")?);
+    let waiting: Vec<bool> = array(row, "waiting", names.len())?;
+    Ok(waiting.into_iter().map(|is_waiting| Checked { is_waiting, last_number }).collect())
+}
+
+/// Checks the caller's scope.
+pub(super) async fn check_own(caller: &Caller<'_>) -> Result<Answer> {
+    let mut all = check(caller, std::slice::from_ref(&caller.scope.scope)).await?;
+    all.pop().map(Answer::Checked).ok_or_else(malformed)
 }
 
 /// Moves the next messages to the queues of their receivers.
-pub(super) async fn move_all(caller: &Caller<'_>, retention: u64, count_max: usize) -> Result<Answer> {
-    let retention = ordered(retention);
-    let MoveCursor { head, senders, sender_floors, kinds, floors, lasts } =
-        caller.schema.move_cursors.get(caller.scope);
-    let limits: [&dyn Parameter; 5] =
-        [&retention, &(count_max as i64), &(MOVED_BYTES_TARGET as i64), &SURVEYED_MAX, &(MOVED_RECEIVERS_MAX as i32)];
-    let cursor: [&dyn Parameter; 6] = [&head, &senders, &sender_floors, &kinds, &floors, &lasts];
-    let arguments = [&limits[..], &cursor].concat();
-    let row = caller.call_one("move_many", &arguments).await?;
-
-    // The cursor advances only now that the move is committed. After a rollback, it would have passed messages that are still there.
-    caller.schema.move_cursors.set(caller.scope, next_cursor(&row)?);
-    moved(&row).map(Answer::Moved)
+pub(super) async fn move_next(caller: &Caller<'_>, retention: u64, count_max: usize) -> Result<Answer> {
+    let mut searches = 0;
+    loop {
+        let (moved, has_more) = move_once(caller, retention, count_max).await?;
+        searches += 1;
+        // The node takes an empty move for the end of the messages, and would go on only after its next poll.
+        if moved.count + moved.repeats > 0 || !has_more || searches == SEARCHES_MAX {
+            return Ok(Answer::Moved(moved));
+        }
+    }
 }
 
-fn next_cursor(row: &Row) -> Result<MoveCursor> {
-    Ok(MoveCursor {
-        head: get(row, "_head")?,
-        senders: get(row, "_senders")?,
-        sender_floors: get(row, "_sender_floors")?,
-        kinds: get(row, "_kinds")?,
-        floors: get(row, "_floors")?,
-        lasts: get(row, "_lasts")?,
+/// Also returns whether another move would search where this one has not.
+async fn move_once(caller: &Caller<'_>, retention: u64, count_max: usize) -> Result<(Moved, bool)> {
+    let cursors = &caller.schema.move_cursors;
+    let mut cursor = cursors.get(&caller.scope.cluster, &caller.scope.scope);
+    open_senders::list_if_due(caller, &cursor).await?;
+    cursors.update(&mut cursor);
+
+    let bytes_target = caller.limit(MOVED_BYTES_TARGET);
+    let surveyed_max = caller.limit(SURVEYED_MAX);
+    let (xids, sender_floors) = cursor.watched_senders();
+    let Backlogs { kinds, floors, lasts } = &cursor.backlogs;
+    let groups: [&[&dyn Parameter]; 2] = [
+        &[&ordered(retention), &(count_max as i64), &bytes_target, &surveyed_max, &(MOVED_RECEIVERS_MAX as i32)],
+        &[&cursor.surveyed_after(), &xids, &sender_floors, &cursor.last, kinds, floors, lasts],
+    ];
+    let row = caller.call_one("move_next", &groups.concat()).await?;
+    let moved = moved(&row)?;
+    if moved.is_busy {
+        return Ok((moved, false));
+    }
+    let last: i64 = get(&row, "_last")?;
+    if last < cursor.last {
+        cursors.clear();
+        return Ok((moved, true));
+    }
+
+    // The cursor advances only now that the move is committed. After a rollback, it would have passed messages that are still there.
+    cursor.advance(surveyed(&row)?);
+    let has_more = cursor.has_backlog();
+    cursors.set(caller.scope, cursor);
+    Ok((moved, has_more))
+}
+
+fn surveyed(row: &Row) -> Result<Surveyed> {
+    Ok(Surveyed {
+        last: get(row, "_last")?,
+        reached: get(row, "_reached")?,
+        ended: get(row, "_ended")?,
+        backlogs: Backlogs { kinds: get(row, "_kinds")?, floors: get(row, "_floors")?, lasts: get(row, "_lasts")? },
     })
 }
 

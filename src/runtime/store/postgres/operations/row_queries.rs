@@ -11,16 +11,16 @@ use super::carried::Carrying;
 use super::keys::Deletions;
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::messages::{Commit, micros};
+use crate::proto::store::messages::{Commit, TIME_MAX, micros};
 use crate::proto::store::request_keys::{Digest, EXPIRY_MARGIN, KeyRow, RecordedCall, RequestKey};
 use crate::proto::store::rows::{
     Found, ListedRow, PAGE_BYTES_TARGET, Query, RowChanges, RowPosition, RowRead, SWEPT_MAX, Swept, TableChanges,
 };
 use crate::proto::store::transactions::Result;
-use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX};
+use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Scale};
 use crate::runtime::store::columns::{self, KeyColumns, ordered};
 use crate::runtime::store::postgres::install::may_have_actor_data;
-use crate::runtime::store::postgres::results::{Column, count, get, malformed};
+use crate::runtime::store::postgres::results::{Column, count, first, get, malformed};
 use crate::runtime::store::postgres::statement::{
     BUSY, COMMON_ARGUMENTS, Caller, Parameter, SUPERSEDED, ids, numbered,
 };
@@ -351,10 +351,21 @@ fn recorded(digest: i64, reply: &[u8]) -> RecordedCall {
 }
 
 pub(super) async fn sweep(caller: &Caller<'_>, scans: bool) -> Result<Answer> {
-    let margin = ordered(micros(EXPIRY_MARGIN));
-    let arguments: [&dyn Parameter; 3] = [&scans, &(SWEPT_MAX as i64), &margin];
-    let row = caller.call_one("sweep_sparing_repeats", &arguments).await?;
+    let count_max = caller.limit(SWEPT_MAX);
+    // Before it removes a key, a sweep reads all messages that wait to be moved, whatever its limit is. So after a timeout, the keys stay
+    // until that backlog is small. With the longest margin, the function `sweep` removes only rows.
+    let keeps_keys = caller.scale != Scale::WHOLE && has_unmoved(caller, count_max).await?;
+    let (function, margin) =
+        if keeps_keys { ("sweep", TIME_MAX) } else { ("sweep_sparing_repeats", micros(EXPIRY_MARGIN)) };
+    let row = caller.call_one(function, &[&scans, &count_max, &ordered(margin)]).await?;
     Ok(Answer::Swept(Swept { has_more: get(&row, "_has_more")?, is_needed: get(&row, "_is_needed")? }))
+}
+
+/// Whether at least this many messages from outside wait to be moved.
+async fn has_unmoved(caller: &Caller<'_>, count: i64) -> Result<bool> {
+    let joined = format!(", \"{}\".count_outside(enter, $5)", caller.schema.name);
+    let rows = caller.select_in_scope("_count = $5 AS is_reached", &joined, &[&count]).await?;
+    get(first(&rows)?, "is_reached")
 }
 
 pub(super) async fn list_ids(caller: &Caller<'_>, after: &[u8], before: &[u8]) -> Result<Answer> {

@@ -5,8 +5,10 @@
 //!
 //! A connection is idle, busy or lost. A lost one is closed, but its backend may still exist, and so it counts until the server shows
 //! that the backend is gone. After a failover, the connections to the former server are closed and do not count.
+//!
+//! One connection is *set aside* for the checks for messages. The other requests use it only if they need it, and then keep it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::task::{AbortHandle, Id};
@@ -133,13 +135,15 @@ pub(super) struct Connections {
     idle: Vec<Arc<Connection>>,
     busy: Vec<Busy>,
     lost: Vec<Lost>,
+    /// The connection for the checks for messages, if it is still idle or busy.
+    set_aside: Weak<Connection>,
     /// How many backends requests leave free.
     free_min: usize,
     serial: u64,
     /// When a connection last broke.
     broke_at: Option<Instant>,
     /// When each class last had an answer or a new connection.
-    served_at: [Instant; 3],
+    served_at: [Instant; CLASSES.len()],
     /// The time of the last check, or of a faster request since.
     round_trip: Duration,
 }
@@ -151,10 +155,11 @@ impl Connections {
             idle: Vec::new(),
             busy: Vec::new(),
             lost: Vec::new(),
+            set_aside: Weak::new(),
             free_min: 1,
             serial: 0,
             broke_at: None,
-            served_at: [now; 3],
+            served_at: [now; CLASSES.len()],
             round_trip: Duration::ZERO,
         }
     }
@@ -231,7 +236,9 @@ impl Connections {
         }
         let lane = group.class().lane();
         let is_in_lane = |other: Group| other.class().lane() == lane;
-        if self.count_backends(is_in_lane) >= LANE_MAX {
+        // A check for messages that hangs takes a place from the data, or the sessions would no longer be sure of three.
+        let hanging_checks = if lane == Lane::Data && self.is_message_check_stuck(now) { 1 } else { 0 };
+        if self.count_backends(is_in_lane) + hanging_checks >= LANE_MAX {
             return false;
         }
         if group.is_routine() {
@@ -243,6 +250,11 @@ impl Connections {
                 let is_active = |busy: &&Busy| busy.is_in(Lane::Data) && !self.is_silent(busy, now);
                 self.busy.iter().filter(is_active).count() < DATA_ACTIVE_MAX
             }
+            // A check for messages does not take the last place in the budget.
+            Class::Checks => {
+                self.count_backends(is_in_lane) == 0
+                    && self.busy.len() + self.lost.len() + 1 < BACKENDS_MAX - self.free_min
+            }
             Class::Counter if self.count_backends(|other| other.class() == Class::Counter) >= COUNTER_MAX => false,
             // Requests of these classes may wait for a lock. They leave one backend of the lane to the routine renewals, or all leases
             // would wait with them.
@@ -250,6 +262,15 @@ impl Connections {
                 self.count_backends(|other| is_in_lane(other) && !other.is_routine()) < LANE_MAX - 1
             }
         }
+    }
+
+    /// Whether a check for messages is under way, and can be expected to end soon.
+    pub(super) fn is_checking_messages(&self, now: Instant) -> bool {
+        self.busy.iter().any(|busy| busy.is_in(Lane::Checks) && !self.is_silent(busy, now))
+    }
+
+    fn is_message_check_stuck(&self, now: Instant) -> bool {
+        self.count_backends(|group| group == Group::Checks) > 0 && !self.is_checking_messages(now)
     }
 
     /// Counts the busy and the lost connections whose requests belong to certain groups.
@@ -298,7 +319,41 @@ impl Connections {
 
     pub(super) fn take_idle(&mut self, keeps_one: bool) -> Option<Arc<Connection>> {
         let kept = if keeps_one { 1 } else { 0 };
-        if self.idle.len() > kept { self.idle.pop() } else { None }
+        if self.idle.len() <= kept {
+            return None;
+        }
+        // The request and the one that is kept need all idle connections, so the checks for messages have to find another.
+        if self.idle.len() == kept + 1 && self.idle_set_aside().is_some() {
+            self.set_aside = Weak::new();
+        }
+        let at = self.idle.iter().rposition(|connection| !self.is_set_aside(connection))?;
+        Some(self.idle.remove(at))
+    }
+
+    fn is_set_aside(&self, connection: &Arc<Connection>) -> bool {
+        std::ptr::eq(self.set_aside.as_ptr(), Arc::as_ptr(connection))
+    }
+
+    /// Returns the position of the connection for the checks for messages, if it is idle.
+    fn idle_set_aside(&self) -> Option<usize> {
+        self.idle.iter().position(|connection| self.is_set_aside(connection))
+    }
+
+    pub(super) fn has_one_set_aside(&self) -> bool {
+        self.idle_set_aside().is_some() || self.busy.iter().any(|busy| self.is_set_aside(&busy.connection))
+    }
+
+    pub(super) fn set_aside(&mut self, connection: &Arc<Connection>) {
+        self.set_aside = Arc::downgrade(connection);
+    }
+
+    /// Takes the connection for the checks for messages, if it is idle. If there is none, a spare that would be closed becomes that.
+    pub(super) fn take_set_aside(&mut self) -> Option<Arc<Connection>> {
+        if !self.has_one_set_aside() && self.idle.len() > KEPT_MAX {
+            self.set_aside = Arc::downgrade(&self.idle[0]);
+        }
+        let at = self.idle_set_aside()?;
+        Some(self.idle.remove(at))
     }
 
     pub(super) fn put_back(&mut self, connection: Arc<Connection>) {
@@ -330,7 +385,8 @@ impl Connections {
         }
         let is_stale =
             |connection: &Arc<Connection>| connection.traffic.heard_at().is_some_and(|at| now >= at + SPARE_IDLE_MAX);
-        if self.idle.len() > KEPT_MAX && is_stale(&self.idle[0]) {
+        let kept_max = KEPT_MAX + usize::from(self.idle_set_aside().is_some());
+        if self.idle.len() > kept_max && is_stale(&self.idle[0]) {
             self.close_idle(0, now);
         }
     }

@@ -62,6 +62,7 @@ async fn run_once(
         schema,
         store_table,
         scope: &first.scope,
+        scale: first.scale,
         sets_isolation: connection.has_other_isolation,
         repeats_max: REPEATS_MAX,
         last_receipt: connection.gives_receipts.then_some(&last_receipt),

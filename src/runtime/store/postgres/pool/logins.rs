@@ -35,12 +35,17 @@ const SEVERAL_HOSTS_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A login that the server has not answered for this long gets a further attempt. After an outage of 4 s, a lease of 10 s has 2 s left.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 
+/// The pause after the server has refused a further connection for the checks for messages. A limit on connections seldom changes soon.
+const CHECKS_PAUSE: Duration = Duration::from_secs(30);
+
 pub(super) struct Logins {
     connector: Connector,
     under_way: Vec<UnderWay>,
     /// The error of the last login, if it has failed, and the length of the pause after it.
     failure: Option<(StoreError, Duration)>,
     next_at: Instant,
+    /// When the checks for messages may log in again. Their failures pause no other login.
+    next_for_checks_at: Instant,
 }
 
 /// What a login is for.
@@ -71,7 +76,7 @@ pub(super) struct Login {
 
 impl Logins {
     pub(super) fn new(connector: Connector, now: Instant) -> Logins {
-        Logins { connector, under_way: Vec::new(), failure: None, next_at: now }
+        Logins { connector, under_way: Vec::new(), failure: None, next_at: now, next_for_checks_at: now }
     }
 
     /// Logs in and installs the schema, with one attempt at each address.
@@ -97,7 +102,11 @@ impl Logins {
     pub(super) fn note_end(&mut self, task: Id, error: Option<&StoreError>, now: Instant) -> Option<Reason> {
         let at = self.under_way.iter().position(|login| login.task.id() == task)?;
         let login = self.under_way.swap_remove(at);
-        if let Some(error) = error {
+        if login.reason == Reason::Requests(Lane::Checks) {
+            if error.is_some() {
+                self.next_for_checks_at = now + CHECKS_PAUSE;
+            }
+        } else if let Some(error) = error {
             let doubled = self.failure.as_ref().map_or(PAUSE_MIN, |(_, pause)| *pause * 2);
             let pause = doubled.min(self.pause_max(error));
             self.failure = Some((error.clone(), pause));
@@ -105,6 +114,7 @@ impl Logins {
         } else {
             self.failure = None;
             self.next_at = now;
+            self.next_for_checks_at = now;
         }
         Some(login.reason)
     }
@@ -128,9 +138,12 @@ impl Logins {
 
     /// Returns what each host has said to a login that hangs, or why the one before it has failed.
     pub(super) fn obstacle(&self, now: Instant) -> Option<StoreError> {
-        // No request waits for a search, so one explains nothing unless logins are failing.
-        let mut waiting =
-            self.under_way.iter().filter(|login| login.reason != Reason::Search || self.failure.is_some());
+        // No request waits for a search, so one explains nothing unless logins are failing. None waits for the login of checks either.
+        let explains = |login: &&UnderWay| match login.reason {
+            Reason::Search => self.failure.is_some(),
+            reason => reason != Reason::Requests(Lane::Checks),
+        };
+        let mut waiting = self.under_way.iter().filter(explains);
         let oldest = waiting.clone().min_by_key(|login| login.began)?;
         if waiting.any(|login| login.progress.is_answered()) {
             None
@@ -147,6 +160,11 @@ impl Logins {
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
         now >= self.next_at
+    }
+
+    /// Whether the checks for messages may log in. They don't while another login is under way, or in the pause after one has failed.
+    pub(super) fn allows_checks(&self, now: Instant) -> bool {
+        self.under_way.is_empty() && self.is_due(now) && now >= self.next_for_checks_at
     }
 
     /// Returns when the pause after a failed login ends, and that login's error.

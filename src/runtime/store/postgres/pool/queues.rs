@@ -2,7 +2,7 @@
 //!
 //! A renewal that waits behind a large save, or for a lock, can cost a lease. So requests for sessions have a [`Lane`] of their own, and
 //! are grouped by the locks that they may wait for. The renewals of one [`Group`] share a transaction, so that many scopes need only one
-//! commit.
+//! commit. The checks for messages have a lane too, so that they are never in the way of a commit.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -31,6 +31,7 @@ const RENEWALS_MAX: usize = 128;
 pub(super) enum Lane {
     Sessions,
     Data,
+    Checks,
 }
 
 /// Requests that the same things can hold up.
@@ -41,13 +42,18 @@ pub(super) enum Class {
     /// The other session requests, which may wait for the counter.
     Counter,
     Data,
+    Checks,
 }
 
-pub(super) const CLASSES: [Class; 3] = [Class::Plain, Class::Counter, Class::Data];
+pub(super) const CLASSES: [Class; 4] = [Class::Plain, Class::Counter, Class::Data, Class::Checks];
 
 impl Class {
     pub(super) fn lane(self) -> Lane {
-        if self == Class::Data { Lane::Data } else { Lane::Sessions }
+        match self {
+            Class::Plain | Class::Counter => Lane::Sessions,
+            Class::Data => Lane::Data,
+            Class::Checks => Lane::Checks,
+        }
     }
 }
 
@@ -61,6 +67,7 @@ pub(super) enum Group {
     },
     OpenOrClose,
     Data,
+    Checks,
 }
 
 impl Group {
@@ -69,6 +76,7 @@ impl Group {
             Group::Renewals { class, .. } => class,
             Group::OpenOrClose => Class::Counter,
             Group::Data => Class::Data,
+            Group::Checks => Class::Checks,
         }
     }
 
@@ -87,20 +95,28 @@ impl Group {
 pub(super) struct Queues {
     sessions: VecDeque<Waiter>,
     data: VecDeque<Waiter>,
+    checks: VecDeque<Waiter>,
     linger_until: Instant,
 }
 
 impl Queues {
     pub(super) fn new(now: Instant) -> Queues {
-        Queues { sessions: VecDeque::new(), data: VecDeque::new(), linger_until: now }
+        Queues { sessions: VecDeque::new(), data: VecDeque::new(), checks: VecDeque::new(), linger_until: now }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.sessions.is_empty() && self.data.is_empty()
+        self.sessions.is_empty() && self.data.is_empty() && self.checks.is_empty()
     }
 
     fn queue_of(&mut self, waiter: &Waiter) -> &mut VecDeque<Waiter> {
-        if waiter.payload.operation.is_for_session() { &mut self.sessions } else { &mut self.data }
+        let operation = &waiter.payload.operation;
+        if operation.is_for_session() {
+            &mut self.sessions
+        } else if operation.is_check() {
+            &mut self.checks
+        } else {
+            &mut self.data
+        }
     }
 
     pub(super) fn push(&mut self, waiter: Waiter) {
@@ -117,6 +133,7 @@ impl Queues {
             keep(waiter, class)
         });
         self.data.retain_mut(|waiter| keep(waiter, Class::Data));
+        self.checks.retain_mut(|waiter| keep(waiter, Class::Checks));
     }
 
     /// Ends the requests for which `is_due` holds with this result.
@@ -148,6 +165,10 @@ impl Queues {
             if !self.data.is_empty() {
                 groups.push(Group::Data);
             }
+        } else if lane == Lane::Checks {
+            if !self.checks.is_empty() {
+                groups.push(Group::Checks);
+            }
         } else if self.lingers_until(now).is_none() {
             for group in self.sessions.iter().map(|waiter| Group::of_session_request(waiter, busy)) {
                 // While a transaction of this group is under way, further requests gather for the next one.
@@ -165,6 +186,7 @@ impl Queues {
     pub(super) fn take(&mut self, group: Group, busy: &[Busy]) -> Vec<Waiter> {
         let count_max = match group {
             Group::Data => return Vec::from_iter(self.data.pop_front()),
+            Group::Checks => return Vec::from_iter(self.checks.pop_front()),
             Group::OpenOrClose => 1,
             Group::Renewals { .. } => RENEWALS_MAX,
         };

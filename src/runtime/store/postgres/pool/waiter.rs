@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
-use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL, Renewal};
+use crate::proto::store::{Answer, Operation, PROGRESS_INTERVAL, Renewal, Scale};
 use crate::runtime::store::{Queued, Request, ScopeName};
 
 /// A request whose cause of delay is known fails this long before its timeout, at which its node would give it up without a cause.
@@ -20,6 +20,7 @@ const CAUSE_LEAD: Duration = PROGRESS_INTERVAL.saturating_mul(2);
 pub(super) struct Payload {
     pub(super) scope: Arc<ScopeName>,
     pub(super) operation: Operation,
+    pub(super) scale: Scale,
 }
 
 impl Payload {
@@ -46,8 +47,8 @@ pub(super) struct Waiter {
 
 impl Waiter {
     pub(super) fn new(queued: Queued) -> Waiter {
-        let (Request { scope, operation, timeout, progress, done }, submitted) = queued;
-        let payload = Arc::new(Payload { scope, operation });
+        let (Request { scope, operation, timeout, scale, progress, done }, submitted) = queued;
+        let payload = Arc::new(Payload { scope, operation, scale });
         let at = Instant::from(submitted);
         Waiter { payload, timeout, progressed_at: at, reported_at: at, progress, done: Some(done), may_retry: true }
     }

@@ -242,6 +242,12 @@ impl OutsideTables for ScopeTables<'_> {
         Ok(counted.unwrap_or_default())
     }
 
+    fn last_outside_number(&mut self) -> Result<u64> {
+        let sql = "SELECT seq FROM sqlite_sequence WHERE name = 'haulout_outside_messages'";
+        let last = self.one(sql, [], |row| columns::counter(get(row, 0)?, "a number"))?;
+        Ok(last.unwrap_or(0))
+    }
+
     fn remove_outside(&mut self, number: u64) -> Result<()> {
         self.execute("DELETE FROM haulout_outside_messages WHERE number = ?", [ordered(number)])
     }

@@ -16,6 +16,7 @@ super::super::for_each_back_end!(
     a_move_ends_at_a_size,
     a_move_counts_the_conflicts_that_it_does_not_list,
     a_check_finds_a_message_until_it_is_moved,
+    one_check_answers_for_each_scope_and_shows_a_moved_message,
     a_waiting_message_keeps_only_the_key_that_it_repeats,
     a_message_for_an_existing_actor_has_its_mark,
 );
@@ -110,6 +111,22 @@ async fn a_check_finds_a_message_until_it_is_moved(place: Place) {
         assert!(scope.check_outside().await);
         scope.move_outside().await;
     }
+}
+
+/// Goal: O12.
+async fn one_check_answers_for_each_scope_and_shows_a_moved_message(place: Place) {
+    let scope = place.connect().await;
+    let other = Scope::of(&scope.store, "shop", "other");
+    scope.accept().await;
+    other.accept().await;
+    let check = async || other.check_scopes(&["other", "unknown", "bank"]).await;
+    let before = check().await;
+    place.sql(&place.sending(&[])).await;
+    assert!(check().await.iter().map(|checked| checked.is_waiting).eq([false, false, true]));
+
+    scope.move_outside().await;
+    let after = check().await;
+    assert!(!after[2].is_waiting && after[2].last_number != before[2].last_number, "{before:?}, {after:?}");
 }
 
 /// Goal: O3 and O5.

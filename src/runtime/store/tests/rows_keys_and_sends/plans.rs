@@ -8,12 +8,13 @@ use crate::runtime::store::tests::support::Place;
 const WRITE: &str = "SELECT @write_rows(1, '{1}', 'shop', 'bank', '{a}', '{1}', '{1}', '{shop,bank}', '{1}', '{old}', '{1}', '{t}', '{k}', '{a}',
                        '{1,1}', '{x,y}', '{1,2}', '{1,NULL}', '{1}', '{c}', '{0}', '{r}', '{1}')";
 const DELETE_RANGE: &str = "SELECT @delete_row_ranges('{1}', 'shop', 'bank', '{a}', '{1}', '{t}', '{x}', '{y}')";
-const CALLS: [(&str, &str); 16] = [
+const CALLS: [(&str, &str); 17] = [
     (
         "read_rows_or_keys",
         "'{a,a,a}', '{1,1,1}', '{0,0,0}', '{t,t,NULL}', '{0,0,c}', '{z,z,z}', '{f,t,f}', '{2,2,0}', '{f,t,f}', 99, 99",
     ),
     ("check_outside", "0"),
+    ("move_next", "1, 2, 999, 2, 1, 0, '{}', '{}', 0, '{}', '{}', '{}'"),
     ("move_many", "1, 2, 999, 2, 1, 0, '{}', '{}', '{}', '{}', '{}'"),
     ("read_rows", "'{a,a,a}', '{1,1,1}', '{0,0,0}', '{t,t,NULL}', '{0,0,c}', '{z,z,z}', '{f,t,f}', '{2,2,0}', 99, 99"),
     ("append_outside", "true, 'order', '{a}', '{s}', '{paid}', '{b}', '{1}', '{k}', '{0}', '{NULL}', '{NULL}'"),

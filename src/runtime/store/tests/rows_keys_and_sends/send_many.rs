@@ -77,7 +77,7 @@ async fn its_installation_gives_it_the_rights_of_send() {
     for (grant, may_send) in grants {
         let (place, _scope) = accepting().await;
         let functions = "@check_outside, @move_many, @send_many, @read_rows_or_keys, @delete_row_ranges, @fetch_due, @read_left_out, \
-                         @commit_and_fetch";
+                         @commit_and_fetch, @move_next";
         administer(&place, &format!("DROP FUNCTION {functions}; UPDATE @schema_additions SET last_addition = 7")).await;
         let user = client(&role(&place, grant).await).await;
         place.connect().await;

@@ -64,8 +64,11 @@ impl Cluster {
         let scope = self.scope();
         let spec = SpecPlan::default().spec("account").ok().and_then(|spec| spec.into_on_demand().ok());
         let kinds = Vec::from_iter(spec.map(|spec| AcceptedKind { spec: Arc::new(spec), requests: Vec::new() }));
-        let setup =
-            OutsideSetup { kinds, retention: self.accounts.retention, check_interval: Cluster::OUTSIDE_CHECK_INTERVAL };
+        let setup = OutsideSetup {
+            kinds,
+            retention: self.accounts.retention,
+            check_interval: Some(Cluster::OUTSIDE_CHECK_INTERVAL),
+        };
         self.with_node(at, |node, _| {
             node.use_sweeps(scope);
             if opts_in {
