@@ -1,9 +1,9 @@
 //! Everything that exists only because nodes and clients of the previous release, 0.2.0, may be in the cluster.
 //!
-//! After each release, empty this module and raise [`Protocol::CURRENT`]. The compiler then finds each use. Code that has to act
-//! differently beside the previous release asks [`Protocol::is_previous`] or `Roster::has_previous`, and keeps its decision here.
+//! After each release, empty this module and raise `Protocol::CURRENT`. The compiler then finds each use. Code that has to act
+//! differently beside the previous release asks `Protocol::is_previous` or `Roster::has_previous`, and keeps its decision here.
 
-use super::wire::{Message, Protocol};
+use super::wire::Message;
 
 /// The previous release, for messages.
 pub(crate) const RELEASE: &str = "0.2.0";
@@ -14,14 +14,4 @@ pub(crate) const OUTDATED_RELEASES: &str = "0.1.9 or earlier";
 /// its protocol number. Once that release is outdated, the content of the variant can become `Unused`.
 pub(crate) fn is_skipped_in_handshake(message: &Message) -> bool {
     matches!(message, Message::Capabilities(_))
-}
-
-/// Whether a member understands `FindSession`. 0.2.0 does.
-pub(crate) fn looks_for_sessions(protocol: Protocol) -> bool {
-    !protocol.is_outdated()
-}
-
-/// Whether a member goes on committing when it finds others on another database server. 0.2.0 does not.
-pub(crate) fn commits_on_any_server(_protocol: Protocol) -> bool {
-    false
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use base64ct::{Base64, Encoding};
 use serde_json::Value;
 
 use super::transfers::{Books, Results};
@@ -97,7 +98,7 @@ fn check_export(export: &str, results: &Results) -> Result<(), String> {
     for line in export.lines() {
         let entry = parse(line)?;
         last_type = entry["type"].clone();
-        let account = &entry["value"];
+        let account = &value_of(&entry)?;
         if entry["type"] == "state" && account["debits"].is_array() {
             cents += amount(account)?;
             debits.extend(list(&account["debits"])?.iter().map(text));
@@ -113,6 +114,16 @@ fn check_export(export: &str, results: &Results) -> Result<(), String> {
     }
     let books = Books::check(&format!("{cents};{};{}", debits.join(" "), credits.join(" ")), results);
     books.and_then(|books| books.check_balanced()).map_err(|violation| format!("in the export, {violation}"))
+}
+
+/// Returns the value in a line of an export. The program of 0.2.0 has only the bytes of a state with a stamp, as the changelog says.
+fn value_of(entry: &Value) -> Result<Value, String> {
+    if entry["type"] != "state" || entry.get("value").is_some() {
+        return Ok(entry["value"].clone());
+    }
+    let bytes =
+        Base64::decode_vec(&text(&entry["base64"])).map_err(|error| format!("{entry} has no bytes: {error}"))?;
+    rmp_serde::from_slice(&bytes).map_err(|error| format!("{entry} has no value: {error}"))
 }
 
 /// Returns the credit in a line of an export, if that line is a message or an alarm of a transfer.
