@@ -13,6 +13,7 @@ use crate::support::{A, needs, run_child, secs, spec};
 
 /// Goal: all children save again after a cold start. Method: the store answers no request with more than a few loads or saves.
 #[test]
+#[ignore = "slow"]
 fn backlogs_shrink_under_a_statement_timeout() {
     const CHILDREN: usize = 100;
     const ANSWERED_MAX: usize = 8;

@@ -197,6 +197,7 @@ impl Scope {
     }
 
     /// Carries out an operation with a share of the back end's limits.
+    #[cfg(feature = "postgres")]
     pub(crate) async fn run_scaled(&self, operation: Operation, scale: Scale) -> Result<Answer, StoreError> {
         let (sender, answer) = tokio::sync::oneshot::channel();
         self.queue_scaled(operation, scale, Box::new(|result| _ = sender.send(result)));
