@@ -120,6 +120,7 @@ subject! {
     /// - Protects: progress
     /// - Code: `src/proto/scope/store_client/channel.rs` `rescaled`
     /// - Test: `sim/tests/rules/store/timeouts.rs` `backlogs_shrink_under_a_statement_timeout`
+    /// - Profile: `store`
     /// - Unnoticed in random runs: the time that their store takes does not depend on the size of a request
     /// - Part of: T6
     TimeoutsShrinkRequests,
