@@ -42,7 +42,10 @@ async fn start_with_jobs(cluster: &Cluster, name: &'static str) -> Result<(), Bo
     let service = async move |host: Host| {
         let config = Config { cluster: name.into(), seeds: Vec::new(), ..host.config() };
         let node = Node::builder(config).start().await?;
-        let cleaner = async |ctx: ChildContext| Ok(_ = ctx.stopping().await);
+        let cleaner = async |ctx: ChildContext| {
+            ctx.stopping().await;
+            Ok(())
+        };
         node.scope("jobs").store(host.store()).singleton("cleaner", cleaner).join().await?.ready().await?;
         tokio::time::sleep(secs(2)).await;
         Ok(node.scope("s").store(host.store()).join().await?)

@@ -162,7 +162,10 @@ fn a_cut_off_member_with_a_long_lease_is_on_no_other_server() {
             use_lease(&mut cluster, old_lease);
             cluster.add_node("a");
             cluster.converge(RECOVERY);
+            // A request of the start that fails would show the fault at once. An idle node notices it only by its next renewal.
+            cluster.run_for(secs(10));
             cluster.set_store_path(A, StorePath::with(Passage::Cut, Passage::Cut));
+            cluster.run_for(secs(1));
             use_lease(&mut cluster, new_lease);
             cluster.add_node("b");
             cluster.run_for(secs(old_lease));
