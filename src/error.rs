@@ -262,7 +262,7 @@ pub enum Unavailable {
          upgrade them together. The log names the member"
     )]
     OutdatedMember,
-    /// The store has this scope for another cluster, and nothing for this node's cluster. See [`StoreError::OtherCluster`].
+    /// The store has this scope for another cluster, but not for this node's cluster. See [`StoreError::OtherCluster`].
     ///
     /// The node reports this with the store's first answer. It keeps trying, and settles when the store has data of its cluster.
     #[error("this node runs no children, because {}", store::other_cluster(own, other))]
