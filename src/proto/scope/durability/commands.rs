@@ -265,7 +265,7 @@ impl Durability<'_> {
         if commands.unread.is_empty() || !commands.channel.is_ready(cx.now()) {
             return;
         }
-        let reading = commands.unread.len().min(READS_MAX);
+        let reading = commands.unread.len().min(commands.channel.scale().of(READS_MAX));
         let asked: OrdMap<_, _> =
             commands.unread.range(..reading).map(|unread| (unread.key.clone(), self.held(&unread.key))).collect();
         // A call must not start a child on a state that another type has saved. Reading the kinds is needed only if the scope has such

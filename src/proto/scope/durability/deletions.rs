@@ -85,7 +85,7 @@ impl Durability<'_> {
 
         // A request deletes the keys of all its children or of none. The oldest command decides.
         let with_keys = first.deletion.with_keys;
-        let count_max = if with_keys { BATCH_WITH_KEYS_MAX } else { BATCH_MAX };
+        let count_max = channel.scale().of(if with_keys { BATCH_WITH_KEYS_MAX } else { BATCH_MAX });
         let mut slots = OrdMap::new();
         *sent_for = OrdSet::new();
         for erasure in erasing.iter().filter(|erasure| erasure.deletion.with_keys == with_keys).take(count_max) {

@@ -68,7 +68,7 @@ impl LockWaits {
             return;
         }
         for queue in [&mut self.unread, &mut self.held] {
-            let count = queue.len().min(BATCH_MAX / 2);
+            let count = queue.len().min(self.channel.scale().of(BATCH_MAX / 2));
             self.sent.extend(queue.drain(..count));
         }
         let keys = self.sent.iter().map(|wait| wait.deletion.key.clone()).collect();
