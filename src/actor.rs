@@ -91,8 +91,9 @@ pub use tasks::{Finish, Retry, Task, TaskContext, TaskError, TaskOptions};
 ///   [version](crate::ScopeBuilder::version) of the service has written it, or if it is null or an empty string, list or map. Otherwise the
 ///   field undoes the handler.
 ///
-/// A field that the type writes is never unknown, even with `skip_deserializing`. But an entry that your own `Deserialize` filters out of a
-/// map looks like the unknown field of a struct, so filter in a handler instead.
+/// A field that the type writes is not unknown, even with `skip_deserializing`. serde hides two cases, whose data counts as unknown: an
+/// entry that your own `Deserialize` filters out of a map, and a field with both `skip_deserializing` and `skip_serializing_if` in a struct
+/// that has or is under `flatten`.
 ///
 /// haulout sees only the state before and after a handler. So it takes a removal for a change in these cases:
 ///

@@ -33,9 +33,15 @@ impl ScopeStatus {
         let mut notices = Vec::new();
         for field in self.unknown_fields(|seen| &seen.unexplained_fields) {
             let UnknownField { kind, name, child, .. } = field;
+            // haulout gives such a name to data that it has set aside, which may be newer than what the actor has loaded.
+            let condition = if name.ends_with('~') {
+                "it was written while the field had another name, so merge it into that field, and then"
+            } else {
+                "if the service no longer needs the field,"
+            };
             notices.push(field.problem(format!(
-                "actors of the kind {kind} keep the unknown field {name:?} in {}, for example in {child}: if the service no longer \
-                 needs the field, declare it with #[serde(default, skip_serializing)], or call drop_unknown_fields in a handler",
+                "actors of the kind {kind} keep the unknown field {name:?} in {}, for example in {child}: {condition} declare it with \
+                 #[serde(default, skip_serializing)], or call drop_unknown_fields in a handler",
                 field.owner()
             )));
         }

@@ -44,6 +44,11 @@ impl ReadRows {
         self.tables.contains_key(table)
     }
 
+    /// Whether the handler has put this row over one with unknown fields. The row that it would read now may lack those fields.
+    pub(super) fn has_merged_put(&self, table: &'static str, key: &Bytes) -> bool {
+        !self.merged_puts.is_empty() && self.merged_puts.contains_key(&(table, key.clone()))
+    }
+
     pub(super) fn insert(&mut self, table: &'static str, key: Bytes, value: Bytes) {
         self.bytes += key.len() + value.len() + ROW_BYTES;
         self.tables.entry(table).or_default().insert(key, value);

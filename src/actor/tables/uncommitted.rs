@@ -118,6 +118,9 @@ impl Tables {
     pub(super) fn note_read(&self, table: &'static str, key: &Bytes, value: &Bytes, reread: Reread) {
         store_only!();
         let inner = self.lock();
+        if inner.read_rows.has_merged_put(table, key) {
+            return;
+        }
         let is_full = inner.read_rows.is_full();
         let is_first = !inner.read_rows.has_table(table);
         drop(inner);

@@ -272,6 +272,10 @@ fn a_row_that_is_read_and_put_keeps_its_unknown_fields() {
         }
         let error = cart.call(Op::RaiseInRow("get".into(), vec![VISITS.into(), QUANTITY.into()])).await.unwrap_err();
         assert!(error.to_string().contains("\"tax\""), "{error}");
+        // A second read sees the refused value, which lacks the unknown fields.
+        let change = Op::RaiseInRow("get".into(), vec![QUANTITY.into()]);
+        let error = cart.call(Op::All(vec![change.clone(), change])).await.unwrap_err();
+        assert!(error.to_string().contains("\"tax\""), "{error}");
         assert_eq!(cluster.store().rows(ID, ROWS), [(0, order(6, 1))]);
         assert!(problems(&client).await?[0].contains("a row of the table rows has the unknown field \"tax\""));
 

@@ -54,9 +54,9 @@ pub(super) async fn export(
     for scope in scopes {
         count += print_states(out, scope, &store.saved_states(cluster, scope)).await?;
         count += print_rows(out, scope, &store.rows(cluster, scope)).await?;
+        count += print_versions(out, scope, &store.messages(cluster, scope), with_messages).await?;
         if with_messages {
             count += print_messages(out, scope, Cursor::all(store.messages(cluster, scope))).await?;
-            count += print_versions(out, scope, &store.messages(cluster, scope)).await?;
             count += print_keys_and_outside(out, scope, &store.messages(cluster, scope)).await?;
         }
         for child in store.export_children(cluster, scope).await? {
@@ -153,9 +153,13 @@ async fn print_rows(out: &Output, scope: &str, rows: &StoredRows) -> Result<usiz
 }
 
 /// Prints the order of the service's versions, which is stored as keys. Without it, a rollback after the import would look like a deploy.
-async fn print_versions(out: &Output, scope: &str, messages: &PendingMessages) -> Result<usize> {
+async fn print_versions(out: &Output, scope: &str, messages: &PendingMessages, with_messages: bool) -> Result<usize> {
     let list = releases_key();
-    let mut keys = messages.keys_from(list.id()).await?;
+    let mut keys = match messages.keys_from(list.id()).await {
+        // An export without messages is for a role that may lack the rights on keys too.
+        Err(StoreError::Permission(_)) if !with_messages => Vec::new(),
+        keys => keys?,
+    };
     keys.retain(|key| key.to() == list.id());
     for key in &keys {
         out.json(&line("key", scope, key.to(), &key.to_bytes()))?;

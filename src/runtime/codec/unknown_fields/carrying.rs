@@ -27,7 +27,7 @@ pub(super) struct Unknown<'a> {
     /// A hash of the keys that lead to the field.
     pub(super) path: u64,
     /// 0 for a top-level field.
-    pub(super) depth: usize,
+    depth: usize,
 }
 
 /// What [`Versions`] consist of.

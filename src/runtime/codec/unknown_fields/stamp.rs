@@ -15,11 +15,10 @@ use serde::{Deserialize, Serialize};
 use super::carrying::Versions;
 use super::parts::{Format, hash};
 use crate::base::ordered::OrdMap;
-use crate::base::sort::sort_by;
 use crate::proto::store::releases::Release;
 use crate::proto::store::state_mark;
 
-/// The most kept fields that a stamp lists. They may be the keys of a large map.
+/// The most kept fields that a stamp lists by name. They may be the keys of a large map.
 const LISTED_MAX: usize = 64;
 /// The white space for the bits 0 and 1. A line break would show in the output of SQL tools.
 const BITS: [u8; 2] = *b" \t";
@@ -30,6 +29,8 @@ pub(super) struct Stamp {
     /// The origin of the fields that are not listed.
     writer: u32,
     listed: Vec<ListedField>,
+    /// All further kept fields as one, with the newest of their origins and without a name.
+    rest: Option<ListedField>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -49,30 +50,36 @@ struct Field {
     origin: u32,
     /// The sum of the hashes of their paths.
     places: u64,
-    is_nested: bool,
 }
 
 fn short(hash: u64) -> [u8; 4] {
     (hash as u32).to_le_bytes()
 }
 
-impl Origins {
-    fn new(format: Format, value: Versions<'_>, origin: &dyn Fn(&[u8], &Field) -> u32) -> Self {
-        let mut fields = OrdMap::<&[u8], Field>::new();
-        value.body().visit_unknown(format, &mut |unknown| {
-            if format.is_data(unknown.entry.value) {
-                let field = fields.entry(unknown.entry.key).or_default();
-                field.places = field.places.wrapping_add(unknown.path);
-                field.is_nested |= unknown.depth > 0;
-            }
-        });
-        let with_origin = |(key, field): (&[u8], Field)| (key.into(), Field { origin: origin(key, &field), ..field });
-        Origins(Some(Arc::new(fields.into_iter().map(with_origin).collect())))
-    }
+/// Returns the unknown fields of a value that hold data, without their origins.
+fn fields_of(format: Format, value: Versions<'_>) -> OrdMap<Box<[u8]>, Field> {
+    let mut fields = OrdMap::<&[u8], Field>::new();
+    value.body().visit_unknown(format, &mut |unknown| {
+        if format.is_data(unknown.entry.value) {
+            let field = fields.entry(unknown.entry.key).or_default();
+            field.places = field.places.wrapping_add(unknown.path);
+        }
+    });
+    fields.into_iter().map(|(key, field)| (key.into(), field)).collect()
+}
 
+fn sum_of_places<'a>(fields: impl Iterator<Item = &'a Field>) -> [u8; 4] {
+    short(fields.fold(0, |sum, field| sum.wrapping_add(field.places)))
+}
+
+impl Origins {
     /// Returns the origins of those fields that a changed value still has.
     pub(super) fn remaining_in(&self, format: Format, value: Versions<'_>) -> Self {
-        Origins::new(format, value, &|key, _| self.of(key))
+        let mut fields = fields_of(format, value);
+        for (key, field) in fields.iter_mut() {
+            field.origin = self.of(key);
+        }
+        Origins(Some(Arc::new(fields)))
     }
 
     fn iter(&self) -> impl Iterator<Item = (&[u8], &Field)> {
@@ -93,51 +100,63 @@ impl Origins {
 impl Stamp {
     /// Returns the origins of the fields that a reader of the stamped value does not know.
     pub(super) fn origins(&self, format: Format, value: Versions<'_>) -> Origins {
-        Origins::new(format, value, &|key, field| {
+        let mut fields = fields_of(format, value);
+        let mut unlisted = Vec::new();
+        for (key, field) in fields.iter_mut() {
             let name = short(hash(0, key));
             match self.listed.iter().find(|listed| listed.name == name) {
-                Some(listed) if listed.places == short(field.places) => listed.origin,
-                // Another struct has a field of that name, which the writer may have known.
-                Some(listed) => listed.origin.max(self.writer),
-                None => self.writer,
+                Some(listed) => field.origin = self.origin_of(listed, short(field.places)),
+                None => unlisted.push(field),
             }
-        })
+        }
+        let places = sum_of_places(unlisted.iter().map(|field| &**field));
+        let origin = self.rest.as_ref().map_or(self.writer, |rest| self.origin_of(rest, places));
+        for field in unlisted {
+            field.origin = origin;
+        }
+        Origins(Some(Arc::new(fields)))
+    }
+
+    /// If the reader finds a field at other places than the writer has kept it, the writer may have known it there. A field that looks
+    /// newer than it is may block a change, but is never lost.
+    fn origin_of(&self, listed: &ListedField, places: [u8; 4]) -> u32 {
+        if listed.places == places { listed.origin } else { listed.origin.max(self.writer) }
     }
 
     fn new(release: Release, kept: &Origins) -> Self {
-        let mut fields = Vec::from_iter(kept.iter().filter(|(_, field)| field.origin != release.number));
-        // Only nested fields can block a change, so they are listed first.
-        sort_by(&mut fields, |(_, a), (_, b)| b.is_nested.cmp(&a.is_nested));
-        let mut stamp = Stamp { writer: release.number, listed: Vec::new() };
-        for (key, field) in fields {
-            if stamp.listed.len() < LISTED_MAX {
-                let name = short(hash(0, key));
-                stamp.listed.push(ListedField { name, places: short(field.places), origin: field.origin });
-            } else {
-                // A field that looks newer than it is may block a change, but is never lost.
-                stamp.writer = stamp.writer.max(field.origin);
-            }
+        let fields = Vec::from_iter(kept.iter().filter(|(_, field)| field.origin != release.number));
+        let (named, further) = fields.split_at(fields.len().min(LISTED_MAX));
+        let mut listed = Vec::new();
+        for (key, field) in named {
+            listed.push(ListedField { name: short(hash(0, key)), places: short(field.places), origin: field.origin });
         }
-        stamp
+        let further = further.iter().map(|(_, field)| *field);
+        let newest = further.clone().map(|field| field.origin).max();
+        let rest = newest.map(|origin| ListedField { name: [0; 4], places: sum_of_places(further), origin });
+        Stamp { writer: release.number, listed, rest }
     }
 
     fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = postcard::to_vec(&self.writer).unwrap_or_default();
-        for field in &self.listed {
+        for field in self.listed.iter().chain(&self.rest) {
             bytes.extend(postcard::to_vec(field).unwrap_or_default());
         }
         bytes
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (writer, mut rest) = postcard::take_from_bytes(bytes).ok()?;
-        let mut listed = Vec::new();
-        while !rest.is_empty() && listed.len() < LISTED_MAX {
-            let (field, after) = postcard::take_from_bytes(rest).ok()?;
-            listed.push(field);
-            rest = after;
+        let (writer, mut unread) = postcard::take_from_bytes(bytes).ok()?;
+        let mut stamp = Stamp { writer, ..Stamp::default() };
+        while !unread.is_empty() && stamp.rest.is_none() {
+            let (field, after) = postcard::take_from_bytes(unread).ok()?;
+            if stamp.listed.len() < LISTED_MAX {
+                stamp.listed.push(field);
+            } else {
+                stamp.rest = Some(field);
+            }
+            unread = after;
         }
-        Some(Stamp { writer, listed })
+        Some(stamp)
     }
 }
 

@@ -3,21 +3,21 @@
 //! A release renames a field, and gives it an `alias`. After a rollback, the older release keeps the new name as an unknown field, and
 //! writes the old name beside it. The newer release reads both names as one field, and serde refuses that.
 //!
-//! serde does not say which two keys they are. So each key of a struct is hidden in turn: only hiding one of those two changes the error.
-//! The later of the two is the kept field, which holds what the newer release has saved. That value is read. The older release has not
-//! seen it, and has usually written a default. If it has written data, that stays in the value under another name.
+//! serde's error has only the field's current name. So the other keys of its struct are hidden in turn, until the error goes. The later of
+//! the two keys is the kept field, and its value is read. The release that has written the other key has not seen that value, and has
+//! usually written a default. If it has written data, that stays in the value under another name.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 
 use bytes::Bytes;
 
 use super::parts::{Entry, Format, Parts, body, hash_of_keys, whole};
 use crate::base::ordered::OrdSet;
-use crate::base::sort::sort_by;
 use crate::base::store_gate::store_only;
 
 /// The most readings of one value. Its keys may be those of a large map.
-const READINGS_MAX: usize = 4_096;
+const READINGS_MAX: usize = 1_024;
 /// Follows the name of a field whose data is set aside.
 const ASIDE: char = '~';
 
@@ -35,26 +35,35 @@ struct Shape {
     depth: usize,
 }
 
-/// Two keys of a struct that are names of one field.
-struct Pair<'a> {
+/// One struct of a shape.
+struct Struct<'a> {
     shape: Shape,
-    written: &'a [u8],
-    kept: &'a [u8],
+    entries: Vec<Entry<'a>>,
+}
+
+impl Struct<'_> {
+    fn has(&self, key: &[u8]) -> bool {
+        self.entries.iter().any(|entry| entry.key == key)
+    }
+}
+
+/// Two keys that are names of one field in the structs of these shapes.
+struct Pair {
+    shapes: Vec<Shape>,
+    keys: [Vec<u8>; 2],
 }
 
 /// Returns a value that the type reads, if two names of one field were the only cause of this error.
 pub(super) fn merge(format: Format, value: &[u8], error: &str, read: Read<'_>) -> Option<Bytes> {
     store_only!();
-    if !is_duplicate(error) {
-        return None;
-    }
+    duplicate_in(error)?;
     // An error in JSON has a column, which must not change because white space goes.
     let mut value = rewritten(format, value, &|_, _| {});
-    let mut search = Search { format, read, readings: 0 };
+    let readings = Cell::new(0);
     while let Err(error) = read(&value) {
-        let pair = search.find_pair(&value, &error)?;
+        let pair = Search { format, value: &value, error: &error, read, readings: &readings }.find_pair()?;
         value = rewritten(format, &value, &|shape, entries| {
-            if shape == pair.shape {
+            if pair.shapes.contains(&shape) {
                 merge_entries(format, entries, &pair);
             }
         });
@@ -62,66 +71,120 @@ pub(super) fn merge(format: Format, value: &[u8], error: &str, read: Read<'_>) -
     Some(value)
 }
 
-/// The formats offer this cause only as serde's text. It merely starts a search, whose result the type has to read.
-fn is_duplicate(error: &str) -> bool {
-    error.contains("duplicate field")
+/// Returns the field that an error calls a duplicate. The formats offer this cause only as serde's text. That text merely guides a search,
+/// whose result the type has to read.
+fn duplicate_in(error: &str) -> Option<&str> {
+    let (_, rest) = error.rsplit_once("duplicate field `")?;
+    rest.split('`').next()
 }
 
+/// The search for the two keys that cause one error.
 struct Search<'a> {
     format: Format,
+    value: &'a [u8],
+    error: &'a str,
     read: Read<'a>,
-    readings: usize,
+    readings: &'a Cell<usize>,
 }
 
 impl Search<'_> {
-    /// Returns the two keys that cause this error.
-    fn find_pair<'v>(&mut self, value: &'v [u8], error: &str) -> Option<Pair<'v>> {
-        if !is_duplicate(error) {
-            return None;
-        }
+    fn find_pair(&self) -> Option<Pair> {
+        let field = self.format.key(duplicate_in(self.error)?);
         let mut structs = Vec::new();
-        add_structs(self.format, body(value), 0, &mut OrdSet::new(), &mut structs);
-        // The largest are usually maps, which have no fields.
-        sort_by(&mut structs, |(_, a), (_, b)| a.len().cmp(&b.len()));
-        for (shape, entries) in structs {
-            self.readings += entries.len();
-            if self.readings > READINGS_MAX {
-                return None;
+        add_structs(self.format, body(self.value), 0, &mut OrdSet::new(), &mut structs);
+        // Otherwise both keys are aliases, and may be in any struct.
+        if structs.iter().any(|one| one.has(&field)) {
+            structs.retain(|one| one.has(&field));
+        }
+        self.find_in_all(&structs, &field).or_else(|| structs.iter().find_map(|one| self.find_in(one)))
+    }
+
+    /// Looks for one former name of the field in all its structs, whose shapes differ if they skip empty fields.
+    fn find_in_all(&self, structs: &[Struct<'_>], field: &[u8]) -> Option<Pair> {
+        let ends_error = |shapes: &[Shape], key: &[u8]| match self.read_without(shapes, key) {
+            Some(Ok(())) => true,
+            Some(Err(next)) => duplicate_in(&next).is_some_and(|name| self.format.key(name) != field),
+            None => false,
+        };
+        for key in self.siblings(structs, field).iter().copied() {
+            let with_both = structs.iter().filter(|one| one.has(field) && one.has(key));
+            let mut shapes = Vec::from_iter(with_both.map(|one| one.shape));
+            if !ends_error(&shapes, key) {
+                continue;
             }
-            let causes = entries.iter().filter(|entry| self.is_cause(value, error, shape, entry.key));
-            // A single key is the way to a struct further inside. No save of haulout has written one key twice.
-            if let [written, kept] = Vec::from_iter(causes)[..]
-                && written.key != kept.key
-            {
-                return Some(Pair { shape, written: written.key, kept: kept.key });
+            // Another type may have two fields with these names.
+            for shape in shapes.clone() {
+                let others = Vec::from_iter(shapes.iter().copied().filter(|other| *other != shape));
+                if !others.is_empty() && ends_error(&others, key) {
+                    shapes = others;
+                }
             }
+            let is_complete = self.readings.get() <= READINGS_MAX;
+            return is_complete.then(|| Pair { shapes, keys: [field.to_vec(), key.to_vec()] });
         }
         None
     }
 
-    /// Whether the type gets past the error if it does not see this key.
-    fn is_cause(&self, value: &[u8], error: &str, shape: Shape, key: &[u8]) -> bool {
+    /// Returns the other keys of the structs with this field. A key that leads to the field is left out, because hiding that key would
+    /// end the error too.
+    fn siblings<'s>(&self, structs: &[Struct<'s>], field: &[u8]) -> OrdSet<&'s [u8]> {
+        let mut siblings = OrdSet::new();
+        for one in structs.iter().filter(|one| one.has(field)) {
+            siblings.extend(one.entries.iter().map(|entry| entry.key).filter(|key| *key != field));
+        }
+        self.format.visit_entries(body(self.value), 0, 0, &mut |_, entry| {
+            if siblings.contains(entry.key) && self.has_inside(entry.value, field) {
+                siblings.remove(entry.key);
+            }
+        });
+        siblings
+    }
+
+    fn has_inside(&self, value: &[u8], key: &[u8]) -> bool {
+        let mut is_found = false;
+        self.format.visit_entries(value, 0, 0, &mut |_, entry| is_found |= entry.key == key);
+        is_found
+    }
+
+    /// Looks for the two keys in the structs of one shape. That needs an error which changes with its place in the value.
+    fn find_in(&self, one: &Struct<'_>) -> Option<Pair> {
+        let changes_error = |key: &&[u8]| match self.read_without(&[one.shape], key) {
+            Some(Ok(())) => true,
+            Some(Err(next)) => next != self.error && duplicate_in(&next).is_some(),
+            None => false,
+        };
+        // A single key is the way to a struct further inside. No save of haulout has written one key twice.
+        match Vec::from_iter(one.entries.iter().map(|entry| entry.key).filter(changes_error))[..] {
+            [first, second] if first != second => {
+                Some(Pair { shapes: vec![one.shape], keys: [first.to_vec(), second.to_vec()] })
+            }
+            _ => None,
+        }
+    }
+
+    /// Reads the value while a key is hidden in the structs of these shapes. Returns `None` if the search has taken too long.
+    fn read_without(&self, shapes: &[Shape], key: &[u8]) -> Option<Result<(), String>> {
+        self.readings.update(|readings| readings + 1);
+        if self.readings.get() > READINGS_MAX {
+            return None;
+        }
         // In JSON this key is as long as the real key with its quotes, so the column of an error stays the same.
         let hidden = self.format.key(&"?".repeat(key.len().saturating_sub(2)));
-        let without_key = rewritten(self.format, value, &|other, entries| {
-            if other == shape
+        let without_key = rewritten(self.format, self.value, &|shape, entries| {
+            if shapes.contains(&shape)
                 && let Some(entry) = entries.iter_mut().find(|(other, _)| **other == *key)
             {
                 entry.0 = hidden.clone().into();
             }
         });
-        match (self.read)(&without_key) {
-            Ok(()) => true,
-            Err(next) => next != error && is_duplicate(&next),
-        }
+        Some((self.read)(&without_key))
     }
 }
 
 /// Leaves one of the two names in a struct.
-fn merge_entries(format: Format, entries: &mut Entries<'_>, pair: &Pair<'_>) {
+fn merge_entries(format: Format, entries: &mut Entries<'_>, pair: &Pair) {
     let position = |key: &[u8]| entries.iter().position(|(other, _)| **other == *key);
-    let (Some(one), Some(other)) = (position(pair.written), position(pair.kept)) else { return };
-    // Another struct of this type may have the two in the other order.
+    let (Some(one), Some(other)) = (position(&pair.keys[0]), position(&pair.keys[1])) else { return };
     let written = one.min(other);
     let kept = one.max(other);
     if !format.is_data(&entries[kept].1) {
@@ -143,14 +206,14 @@ fn add_structs<'a>(
     value: &'a [u8],
     depth: usize,
     seen: &mut OrdSet<Shape>,
-    structs: &mut Vec<(Shape, Vec<Entry<'a>>)>,
+    structs: &mut Vec<Struct<'a>>,
 ) {
     let parts = match format.split(value, depth) {
         Parts::Map(entries) => {
             let values = entries.iter().map(|entry| entry.value).collect();
             let shape = Shape { keys: hash_of_keys(&entries), depth };
             if entries.len() > 1 && seen.insert(shape) {
-                structs.push((shape, entries));
+                structs.push(Struct { shape, entries });
             }
             values
         }

@@ -137,12 +137,16 @@ fn a_new_field_with_the_name_of_a_leftover_is_protected() {
 }
 
 #[test]
-fn more_kept_fields_than_a_stamp_lists_are_all_protected() {
+fn more_kept_fields_than_a_stamp_lists_keep_their_origin() {
     let inner = Value::from_iter((0..100).map(|n| (format!("x{n}"), 1)).chain([("q".into(), 1)]));
     for format in FORMATS {
         let stored = saved_by(NEWER, format, &holder(inner.clone()));
         let (stored, _) = change_as::<Holder<Line>>(OLDER, format, stored, &[&touch]).unwrap();
         assert_eq!(change_bytes(format, stored, &[&raise]).unwrap_err().len(), 100);
+
+        let stored = saved_by(OLDER, format, &holder(inner.clone()));
+        let (stored, _) = change_bytes::<Holder<Line>>(format, stored, &[&touch]).unwrap();
+        assert_eq!(outcome(change_bytes(format, stored, &[&raise])).unwrap().len(), 100);
     }
 }
 

@@ -102,3 +102,46 @@ fn another_error_is_reported_as_it_is() {
         assert_eq!(super::super::read::<New>(Format::Json, stored.as_bytes(), json::read), Err(error));
     }
 }
+
+/// Goal: the names are found although serde's error is the same for all items, as it is inside an enum with a tag.
+#[test]
+fn the_names_are_found_in_items_that_skip_different_fields() {
+    #[derive(Serialize, Deserialize)]
+    struct Item<T> {
+        #[serde(flatten)]
+        user: T,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        note: Option<u32>,
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "t")]
+    enum Tagged<T> {
+        A { items: Vec<Item<T>> },
+    }
+    let tagged = Tagged::A { items: Vec::from([None, Some(1)].map(|note| Item { user: new_user(), note })) };
+    assert_eq!(round_trip::<Tagged<Old>, _>(&tagged, |_| {}), serde_json::to_value(&tagged).unwrap());
+}
+
+#[test]
+fn many_other_maps_cost_no_readings() {
+    let days = Value::from_iter((0..2_000).map(|day| (day.to_string(), json!({format!("a{day}"): 1, "b": 2}))));
+    let stored = format!(r#"{{"days":{days},"nick":null,"visits":1,"nickname":"kept"}}"#);
+    let readings = std::cell::Cell::new(0);
+    let read = Saved::new(Format::Json, &stored.into()).read(|bytes| {
+        readings.update(|count| count + 1);
+        json::read::<New>(bytes)
+    });
+    assert_eq!(read.unwrap().nickname.as_deref(), Some("kept"));
+    assert!(readings.get() < 10, "{readings:?}");
+}
+
+#[test]
+fn both_names_may_be_aliases() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Third {
+        #[serde(alias = "nick", alias = "nickname")]
+        handle: Option<String>,
+    }
+    let read = super::super::read(Format::Json, br#"{"nick":null,"visits":1,"nickname":"kept"}"#, json::read);
+    assert_eq!(read, Ok(Third { handle: Some("kept".into()) }));
+}

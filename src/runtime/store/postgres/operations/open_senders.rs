@@ -24,7 +24,8 @@ pub(super) async fn list_if_due(caller: &Caller<'_>, cursor: &MoveCursor) -> Res
                 report_refusal(error);
             }
         }
-        Err(StoreError::Timeout) => cursors.cancel_listing(),
+        // Another try would probably time out too, and would delay each move by that time.
+        Err(StoreError::Timeout) => {}
         Err(error) => {
             cursors.cancel_listing();
             return Err(error);
