@@ -33,8 +33,14 @@ async fn an_export_has_the_versions_that_no_listing_shows() {
     cluster.run("haulout keys list").await.expect(0, &["No key was found."]);
 
     let copy = "haulout store export > all.jsonl && haulout store import all.jsonl --store sqlite:copy.db";
-    cluster.run(copy).await.expect(0, &["keys: 1"]);
-    let exports =
-        "haulout store export | tail -n +2 > a && haulout store export --store sqlite:copy.db | tail -n +2 | cmp - a";
-    cluster.run(&format!("{exports} && grep -c haulout:versions a")).await.expect(0, &["1"]);
+    cluster.run(copy).await.expect(0, &["rows: 1."]);
+    let exports = [
+        "haulout store export --store sqlite:copy.db | grep haulout:versions",
+        "haulout store export --without-messages | grep haulout:versions",
+    ];
+    let original = cluster.run("haulout store export | grep haulout:versions").await.text;
+    assert_eq!(original.lines().count(), 1);
+    for export in exports {
+        assert_eq!(cluster.run(export).await.text, original);
+    }
 }

@@ -16,6 +16,9 @@ use crate::for_actors::{StateType, read_request, write_with_skipped};
 use crate::messages::EncodedState;
 use crate::{BoxError, ChildSpec, LoadError, SpecError};
 
+/// A state, or why it does not deserialize.
+type Decoded = Result<Box<dyn AnyState>, String>;
+
 /// The constants and functions of an actor, without its type. See [`erased`].
 pub(in crate::actor) struct ActorType {
     pub(in crate::actor) kind: &'static str,
@@ -28,7 +31,7 @@ pub(in crate::actor) struct ActorType {
     pub(in crate::actor) default: fn() -> Box<dyn AnyState>,
     pub(in crate::actor) type_name: fn() -> &'static str,
     /// Deserializes an encoded value as the current type.
-    pub(in crate::actor) decode: fn(&[u8]) -> Result<Box<dyn AnyState>, String>,
+    pub(in crate::actor) decode: fn(&[u8]) -> Decoded,
     /// Calls [`write_with_skipped`].
     pub(in crate::actor) with_skipped: fn(&dyn Any) -> Option<Vec<u8>>,
     pub(in crate::actor) migrate: fn(&EncodedState) -> Result<Box<dyn AnyState>, BoxError>,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use haulout::messages::{MessageId, OutsideMessage, PendingMessage, PendingMessages, SendError, StoredKey};
+use haulout::proto::store::releases::RELEASES_ID;
 use haulout::{ChildId, Store, StoreError};
 use haulout_console::json::id_text;
 
@@ -251,6 +252,9 @@ impl ScopeMessages {
             journal.record(Stage::Messages { done: 0, has_all_states }, Vec::new()).await?;
         }
 
+        // The list of the service's versions is stored as keys, but no operator would count it among them.
+        let versions = self.keys.extract_if(.., |key| key.to().as_bytes() == RELEASES_ID.as_bytes());
+        messages.put_keys(versions.collect()).await?;
         let keys = self.keys.len();
         let new_keys = messages.put_keys(std::mem::take(&mut self.keys)).await?;
         tally.keys += new_keys;
