@@ -23,7 +23,7 @@ use crate::actor::execution::kind::KindState;
 use crate::for_actors::request_keys::{KeyDeletion, RecordedCall, RequestKey};
 use crate::for_actors::rows::{
     COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, Found, KEY_BYTES_MAX, PAGE_ROWS_MAX, Query, Range, RowChanges,
-    TableChanges, VALUE_BYTES_MAX, successor,
+    TableChanges, VALUE_BYTES_MAX, counted_length, successor,
 };
 use crate::for_actors::unknown_fields::{Format, Merged, Names};
 use crate::for_actors::{from_system_time, store_only};
@@ -472,13 +472,13 @@ impl Tables {
     }
 }
 
-/// Checks the size of a value to store. The white space at its end does not count, and goes if the value has no room for it.
+/// Checks the size of a value to store.
 fn limited(value: Bytes) -> Result<Bytes, String> {
-    let length = value.trim_ascii_end().len();
+    let length = counted_length(&value);
     if length > VALUE_BYTES_MAX {
         return Err(format!("its value has {length} bytes, and the limit is {VALUE_BYTES_MAX}"));
     }
-    Ok(if value.len() > VALUE_BYTES_MAX { value.slice(..length) } else { value })
+    Ok(value)
 }
 
 /// Merges the stored rows of a range, in its order, with the uncommitted ones.

@@ -20,6 +20,14 @@ pub const VALUE_BYTES_MAX: usize = 1 << 20;
 pub const COMMIT_WRITES_MAX: usize = 10_000;
 /// The most bytes of keys and values in one commit.
 pub const COMMIT_ROW_BYTES_MAX: usize = 16 << 20;
+/// An upper bound for the white space after a value, which holds its stamp.
+const STAMP_BYTES_MAX: usize = 8 << 10;
+
+/// Returns the length of a value that counts for [`VALUE_BYTES_MAX`]. The stamp does not count, because a value without its stamp would
+/// lose its newer fields after a rollback.
+pub fn counted_length(value: &[u8]) -> usize {
+    value.trim_ascii_end().len().max(value.len().saturating_sub(STAMP_BYTES_MAX))
+}
 
 /// The most rows on one page of a range.
 pub const PAGE_ROWS_MAX: usize = 1_000;

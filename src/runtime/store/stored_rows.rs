@@ -13,7 +13,7 @@ use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{Changes, Commit, Exchange};
 use crate::proto::store::rows::{
-    COMMIT_WRITES_MAX, KEY_BYTES_MAX, ListedRow, Range, RowChanges, RowPosition, VALUE_BYTES_MAX,
+    COMMIT_WRITES_MAX, KEY_BYTES_MAX, ListedRow, Range, RowChanges, RowPosition, VALUE_BYTES_MAX, counted_length,
 };
 use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Operation, Save, Saved, row_keys};
 use crate::runtime::codec::json;
@@ -221,7 +221,7 @@ impl StoredRow {
             && is_name(table)
             && sort_key.len() <= KEY_BYTES_MAX
             && row_keys::to_json(sort_key).is_some()
-            && value.len() <= VALUE_BYTES_MAX
+            && counted_length(value.as_bytes()) <= VALUE_BYTES_MAX
             && json::is_storable(value.as_bytes());
         if !is_valid {
             return None;

@@ -2,6 +2,22 @@
 
 use super::*;
 
+#[derive(Default, Serialize, Deserialize)]
+struct BeforeRename {
+    visits: u64,
+    nick: Option<String>,
+}
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Renamed {
+    visits: u64,
+    #[serde(alias = "nick")]
+    nickname: Option<String>,
+}
+
+impl Release for BeforeRename {}
+impl Release for Renamed {}
+
 /// Deploys a release with this version.
 async fn deploy<R: Release>(cluster: &Cluster, version: &'static str) -> Result<(), BoxError> {
     cluster.deploy(async move |host| versioned::<Cart<R>>(host, version).await).await?;
@@ -78,6 +94,48 @@ fn a_rollback_to_a_version_that_has_run_no_actor_loses_nothing() {
         let error = cart.call(raise(QUANTITY)).await.unwrap_err().to_string();
         assert!(error.contains("\"tax\"") && error.contains("ScopeBuilder::version"), "{error}");
         assert!(notices(&client).await?.is_empty());
+        Ok(())
+    });
+}
+
+/// Goal: the stamp does not need room within the limit of a value.
+#[test]
+fn the_largest_row_loses_nothing_in_a_rollback() {
+    seeds(1, async |cluster| {
+        cluster.start(1, async |host| versioned::<Cart<Old>>(host, "1").await).await?;
+        deploy::<Value>(&cluster, "2").await?;
+        let cart = cluster.client("s").await?.actor::<Cart<Old>>("a");
+        // JSON needs two bytes for each quote, so the request is far below its own limit.
+        let mut row = json!({"visits": 0, "lines": [{"quantity": 1, "note": ""}]});
+        let room = (1 << 20) - row.to_string().len();
+        row["lines"][0]["note"] = json!("\"".repeat(room / 2));
+        cart.call(Op::PutRow(row.clone())).await?;
+
+        deploy::<Old>(&cluster, "1").await?;
+        let error = cart.call(raise_in_row(QUANTITY)).await.unwrap_err().to_string();
+        assert!(error.contains("\"note\""), "{error}");
+        assert!(cluster.store().rows(ID, ROWS) == [(0, row)]);
+        Ok(())
+    });
+}
+
+/// Goal: data that was written under both names of a field is not lost, and the operator is told to merge it.
+#[test]
+fn the_status_names_the_data_of_a_former_name() {
+    seeds(1, async |cluster| {
+        cluster.start(1, async |host| versioned::<Cart<BeforeRename>>(host, "1").await).await?;
+        deploy::<Renamed>(&cluster, "2").await?;
+        let client = cluster.client("s").await?;
+        let cart = client.actor::<Cart<Old>>("a");
+        cart.call(Op::Set(json!({"visits": 0, "nickname": "ann"}))).await?;
+        deploy::<BeforeRename>(&cluster, "1").await?;
+        cart.call(Op::Set(json!({"visits": 0, "nick": "annie"}))).await?;
+
+        deploy::<Renamed>(&cluster, "3").await?;
+        cart.call(raise(VISITS)).await?;
+        assert_eq!(saved(&cluster), json!({"visits": 1, "nickname": "ann", "nick~": "annie"}));
+        let [notice] = &notices(&client).await?[..] else { panic!("there is not one notice") };
+        assert!(notice.contains("\"nick~\"") && notice.contains("merge it into that field"), "{notice}");
         Ok(())
     });
 }
@@ -194,29 +252,15 @@ fn a_field_that_is_only_written_blocks_nothing_after_an_idle_stop() {
 
 #[test]
 fn a_field_that_was_renamed_with_an_alias_loads_after_a_rollback_and_a_redeploy() {
-    #[derive(Default, Serialize, Deserialize)]
-    struct Before {
-        visits: u64,
-        nick: Option<String>,
-    }
-    #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
-    struct Renamed {
-        visits: u64,
-        #[serde(alias = "nick")]
-        nickname: Option<String>,
-    }
-    impl Release for Before {}
-    impl Release for Renamed {}
-
     seeds(1, async |cluster| {
-        cluster.start(1, async |host| versioned::<Cart<Before>>(host, "1").await).await?;
+        cluster.start(1, async |host| versioned::<Cart<BeforeRename>>(host, "1").await).await?;
         deploy::<Renamed>(&cluster, "2").await?;
-        let cart = cluster.client("s").await?.actor::<Cart<Before>>("a");
+        let cart = cluster.client("s").await?.actor::<Cart<BeforeRename>>("a");
         let user = |visits: u64| json!({"visits": visits, "nickname": "ann"});
         cart.call(Op::All(vec![Op::Set(user(0)), Op::PutRow(user(0))])).await?;
         let visit = Op::All(vec![raise(VISITS), raise_in_row(VISITS)]);
 
-        deploy::<Before>(&cluster, "1").await?;
+        deploy::<BeforeRename>(&cluster, "1").await?;
         cart.call(visit.clone()).await?;
         assert_eq!(saved(&cluster), json!({"visits": 1, "nick": null, "nickname": "ann"}));
         assert_eq!(cluster.store().saved(ID)?, Some(Renamed { visits: 1, nickname: Some("ann".into()) }));
