@@ -45,9 +45,11 @@ async fn children_are_found_and_shown_exactly() {
     has(browser.evaluate(FOLDED).await.as_str().unwrap(), "03:00:09 UTC602 children were taken over from c (over 9 s)")
         .unwrap();
 
-    let effects = "attention({ answer: { lost_scopes: [], incidents: [], problems: [{ text: 'b', other_scopes: [], is_effect: true }] } }, [])\
-        [0].querySelector('.effect').textContent";
-    assert_eq!(browser.evaluate(effects).await, "b");
+    let found = "{ lost_scopes: [], incidents: [], problems: [{ text: 'b', other_scopes: [], is_effect: true }], \
+        notices: [{ text: 'c', other_scopes: [] }] }";
+    let sections = format!("attention({{ answer: {found} }}, [])");
+    assert_eq!(browser.evaluate(&format!("{sections}[0].querySelector('.effect').textContent")).await, "b");
+    assert_eq!(browser.evaluate(&format!("{sections}[1].textContent")).await, "Noticesc");
 
     let inboxes = "loads({ busiest: { by_inbox: [{ id: 'a', node: 'b', inbox: 100, inbox_wait_seconds: 7 }], missing: [] } })[0].textContent";
     has(browser.evaluate(inboxes).await.as_str().unwrap(), "ab100 · 7 s").unwrap();
