@@ -105,6 +105,7 @@ fn the_largest_row_loses_nothing_in_a_rollback() {
         cluster.start(1, async |host| versioned::<Cart<Old>>(host, "1").await).await?;
         deploy::<Value>(&cluster, "2").await?;
         let cart = cluster.client("s").await?.actor::<Cart<Old>>("a");
+        cart.call(Op::Set(order(0, 1))).await?;
         // JSON needs two bytes for each quote, so the request is far below its own limit.
         let mut row = json!({"visits": 0, "lines": [{"quantity": 1, "note": ""}]});
         let room = (1 << 20) - row.to_string().len();
