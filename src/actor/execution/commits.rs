@@ -211,7 +211,9 @@ impl Commits {
         // An actor without tasks is spared reading the clock.
         let has_tasks = self.tasks.is_some();
         if has_tasks {
-            self.share.note_ready(inbox.now());
+            let now = inbox.now();
+            self.share.note_ready(now);
+            inbox.note_handled(now);
         }
         let next = loop {
             let found = if self.has_task_step() { self.choose(inbox).await? } else { self.wait(inbox).await? };

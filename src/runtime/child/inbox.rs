@@ -203,6 +203,12 @@ impl Inbox {
         self.turns.activity == Activity::Waiting
     }
 
+    /// Notes that the run has handled what it took last. A run that does other work before it calls [`next`](Self::next) again must call
+    /// this, or that work would use up the turn of the calls.
+    pub(crate) fn note_handled(&mut self, now: Time) {
+        self.turns.note_ready(now);
+    }
+
     /// Returns the time of the node's monotonic clock.
     pub(crate) fn now(&self) -> Time {
         self.ctx.dispatcher().clock.now()

@@ -140,6 +140,24 @@ fn slow_work_does_not_starve_cheap_calls() {
     }
 }
 
+/// Goal: the time of a task's handler does not count as that of the call before it. Method: a message leaves room for one call in the turn of
+/// the inbox, and a slightly slower result of a task follows.
+#[test]
+fn messages_beside_tasks_do_not_starve_cheap_calls() {
+    seeds(2, async |cluster| {
+        let clerk = clerk(&cluster).await?;
+        clerk.call(Fill(Chore { source: Source::Results, cost: 100 })).await?;
+        clerk.call(Fill(Chore { source: Source::Messages, cost: 98 })).await?;
+        let mut calls = JoinSet::new();
+        for _ in 0..BACKLOG * 4 {
+            calls.spawn(clerk.call(Count(3)).within(millis(400)).into_future());
+            sleep(millis(25)).await;
+        }
+        assert_eq!(calls.join_all().await.iter().filter(|result| result.is_err()).count(), 0);
+        Ok(())
+    });
+}
+
 /// Goal: cheap work is not held to the pace of slow calls. Method: a backlog with handlers of 2 ms, beside a queue of 12 calls of 200 ms.
 #[test]
 fn slow_calls_do_not_starve_cheap_work() {
