@@ -140,14 +140,15 @@ fn slow_work_does_not_starve_cheap_calls() {
     }
 }
 
-/// Goal: the time of a task's handler does not count as that of the call before it. Method: a message leaves room for one call in the turn of
-/// the inbox, and a slightly slower result of a task follows.
+/// Goal: the time of a task's handler does not count as that of the call before it. Method: a message leaves room for a few calls in the
+/// turn of the inbox, and a slightly slower result of a task follows.
 #[test]
 fn messages_beside_tasks_do_not_starve_cheap_calls() {
-    seeds(2, async |cluster| {
+    // Whether the calls would starve depends on the seed, so the quick tests run several too.
+    haulout::testing::seeds(4, async |cluster| {
         let clerk = clerk(&cluster).await?;
         clerk.call(Fill(Chore { source: Source::Results, cost: 100 })).await?;
-        clerk.call(Fill(Chore { source: Source::Messages, cost: 98 })).await?;
+        clerk.call(Fill(Chore { source: Source::Messages, cost: 85 })).await?;
         let mut calls = JoinSet::new();
         for _ in 0..BACKLOG * 4 {
             calls.spawn(clerk.call(Count(3)).within(millis(400)).into_future());
