@@ -140,8 +140,8 @@ impl Cluster {
         // `status` exits with 1 if it lists a problem, such as a node that has crashed.
         let lists_problem = arguments.starts_with("status") && output.status.code() == Some(1);
         if !output.status.success() && !lists_problem {
-            let error = String::from_utf8_lossy(&output.stderr);
-            return Err(format!("haulout {arguments} ({revision}) has failed with {}: {error}", output.status));
+            let [text, error] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+            return Err(format!("haulout {arguments} ({revision}) has failed with {}: {text}{error}", output.status));
         }
         Ok(String::from_utf8_lossy(&output.stdout).into())
     }
