@@ -137,8 +137,9 @@ impl Cluster {
             command.env("HAULOUT_STORE", &self.store);
         }
         let output = command.output().map_err(|error| format!("haulout ({revision}) can't be run: {error}"))?;
-        // `status` exits with 1 if it lists a problem, such as a node that has crashed.
-        let lists_problem = arguments.starts_with("status") && output.status.code() == Some(1);
+        // `status` and `jobs` exit with 1 if they list a problem, such as a node that has crashed, or a tick that a busy machine has delayed.
+        let may_list_problem = arguments.starts_with("status") || arguments.starts_with("jobs");
+        let lists_problem = may_list_problem && output.status.code() == Some(1);
         if !output.status.success() && !lists_problem {
             let [text, error] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
             return Err(format!("haulout {arguments} ({revision}) has failed with {}: {text}{error}", output.status));

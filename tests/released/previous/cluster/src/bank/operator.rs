@@ -74,6 +74,9 @@ impl Story<'_> {
         if ids != ["interest"] || !list(&scope["missing"])?.is_empty() {
             return Err(format!("jobs lacks the job or the answer of a member: {listing}"));
         }
+        if scope["jobs"][0]["periodic"]["is_failing"] != false {
+            return Err(format!("jobs shows a failed tick: {listing}"));
+        }
         Ok(())
     }
 
