@@ -64,10 +64,13 @@ impl<B: BufMut> Flavor for Limited<B> {
     type PushError = BufferFull;
     type FinalizeError = BufferFull;
 
+    #[inline]
     fn try_push(&mut self, byte: u8) -> Result<(), BufferFull> {
         self.try_extend(&[byte])
     }
 
+    /// Most writes have a constant length, for which an inlined copy needs no call of `memcpy`.
+    #[inline(always)]
     fn try_extend(&mut self, bytes: &[u8]) -> Result<(), BufferFull> {
         if self.0.remaining_mut() < bytes.len() {
             return Err(BufferFull);

@@ -111,6 +111,13 @@ impl Scopes {
         {
             self.steps += self.active.len();
         }
+        // An only scope is always active, and looking it up for each step would make an idle datagram cost several per cent more.
+        if self.active.len() == self.all.len() {
+            for scope in self.all.values_mut() {
+                step(scope, cx);
+            }
+            return;
+        }
         for id in &self.active {
             if let Some(scope) = self.all.get_mut(id) {
                 step(scope, cx);
