@@ -80,6 +80,7 @@ use permission::progress::Progress;
 use permission::skipping::Skipping;
 use permission::start_slots::SlotQueues;
 use permit_waits::PermitWaits;
+pub(super) use safety::clearance::Clearance;
 
 /// Marks a lookup that can't miss, because the caller has just seen the entry. A miss would silently drop a start, a removal or a timer,
 /// so it fails in tests and in the simulator. Lookups that may miss, such as those of a stale timer, don't use this.

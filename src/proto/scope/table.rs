@@ -29,7 +29,7 @@ use children::Counts;
 pub(crate) use children::{Activity, Child};
 pub(crate) use downtime::{Downtime, Downtimes};
 pub(crate) use local::{
-    Asker, Confirmation, Local, Permission, Phase, PreviousRun, PublishedWait, Run, RunEnd, Stall, WaitingStart,
+    Asker, Confirmation, Local, Phase, PreviousRun, PublishedWait, Run, RunEnd, Stall, WaitingStart,
 };
 pub(crate) use replication::{OwnChange, Replicas, is_unawaited};
 pub(crate) use round::{Attempts, Round, Skip, Slot};

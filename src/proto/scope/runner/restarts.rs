@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::start_reason::reason_after_wait;
-use super::{Runner, expected};
+use super::{Clearance, Runner, expected};
 use crate::base::backoff::Backoff;
 use crate::base::start_budget::Attempt;
 use crate::proto::context::{Context, ScopeTimer};
@@ -81,19 +81,23 @@ impl Runner<'_> {
         };
         if has_slot || self.waiters.demand().is_admitted(key) {
             // A start that has only waited for room or for the store is not a restart, and is not counted as one.
-            if let Some(wait) = run.waiting_start_mut() {
-                let permission = wait.permission.take();
+            if let Some(wait) = run.waiting_start() {
+                let clearance = wait.clearance.clone();
                 if let Some(reason) = reason_after_wait(self.table, self.roster, key) {
-                    self.launch(cx, key, reason, permission);
+                    self.launch(cx, key, reason, clearance);
                 }
                 return;
             }
 
+            let Some(clearance) = expected(Clearance::in_place(run.has_launched())) else {
+                self.ask_again(cx, key);
+                return;
+            };
             run.count_restart();
             cx.count().restarts += 1;
             let last_exit = run.past().and_then(|history| history.last_exit.clone());
             let reason = last_exit.map_or(StartReason::Unknown, |after| StartReason::Restarted { after });
-            self.launch(cx, key, reason, None);
+            self.launch(cx, key, reason, clearance);
             return;
         }
 

@@ -11,10 +11,13 @@
 //! the child at a time. `docs/internals/protocol.md` has that argument and what it assumes. The third decision is for the times when the
 //! members did not know each other, as in a partition, or the owner has made an exception for a member that was silent or slow.
 //!
+//! The first decision ends in a [`Clearance`](clearance::Clearance), without which no run is launched.
+//!
 //! These functions get facts and return a verdict. They read no clock and change nothing, so a test can pass them every combination of
 //! facts. `permission/asking.rs`, `permission/answering.rs` and `duplicates.rs` collect the facts and act on the verdicts. A branch on
 //! [`Rules`](crate::proto::Rules) is a mistake that the simulator can make on purpose, and is compiled out of all other builds.
 
 pub(super) mod answer;
+pub(super) mod clearance;
 pub(super) mod duplicate;
 pub(super) mod start;

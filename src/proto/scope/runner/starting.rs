@@ -3,12 +3,12 @@
 //! The round becomes a run (`start_run`), and the runtime is told to start the run's code (`launch`). A restart in place needs no round,
 //! and only takes the second step.
 
-use super::safety::start::{Grounds, StartPermit};
+use super::safety::start::StartPermit;
 use super::start_reason::{reason_after_wait, start_reason};
-use super::{Permissions, Runner, expected};
+use super::{Clearance, Permissions, Runner, expected};
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
-use crate::proto::scope::table::{Confirmation, Permission, Phase, PublishedWait, Run, StartWait};
+use crate::proto::scope::table::{Confirmation, Phase, PublishedWait, Run, StartWait};
 use crate::proto::{Epoch, InstanceId, Loss, Output, Rule, StartChild};
 use crate::spec::Restart;
 use crate::status::reasons::StartReason;
@@ -17,7 +17,7 @@ use crate::status::{Event, SilentMember};
 impl Runner<'_> {
     /// Turns the round of a child into a run. No run comes to a node in any other way.
     pub(super) fn start_run(&mut self, cx: &mut Context, key: &ChildKey, permit: StartPermit) {
-        let Grounds { until, missing, silent, .. } = permit.into_grounds();
+        let (clearance, missing) = permit.redeem();
         let Some(record) = expected(self.table.record(key)) else { return };
         let epoch = Epoch { birth: record.birth, run: record.value.run };
         // A temporary child gets one run. Its node may have crashed or stopped it, so it is the next owner that removes it.
@@ -38,31 +38,21 @@ impl Runner<'_> {
         // A start that has had to ask again continues as the same run, which may hold room or a lock already.
         let mut run = round.waiting_run.take().unwrap_or_else(|| Box::new(Run::new(spec, version, epoch, cx.now())));
         // The run remembers which member has sent its state. If that one is leaving, it waits for the claim of this run.
-        run.take_over(round, self.states.source(key), !silent.is_empty());
+        run.take_over(round, self.states.source(key), !clearance.silent().is_empty());
         run.confirm(Confirmation { at: cx.now(), last_epoch: epoch, missing: missing.into() });
         self.state.downtimes.begin(run.downtime_mut(), cx.now());
         self.table.set_run(key, run);
 
         let reason = reason_after_wait(self.table, self.roster, key).unwrap_or(reason);
-        self.launch(cx, key, reason, Some(Permission { until, silent }));
+        self.launch(cx, key, reason, clearance);
     }
 
-    /// Starts the next run of a child that is active here, unless it has to wait. A restart in place has no `permission`.
-    pub(super) fn launch(
-        &mut self,
-        cx: &mut Context,
-        key: &ChildKey,
-        reason: StartReason,
-        permission: Option<Permission>,
-    ) {
-        let arrival = permission.is_some().then_some(&reason);
+    /// Starts the next run of a child that is active here, unless it has to wait.
+    pub(super) fn launch(&mut self, cx: &mut Context, key: &ChildKey, reason: StartReason, clearance: Clearance) {
+        let arrival = clearance.is_arrival().then_some(&reason);
         let wait = self.pass_waits(cx, key, StartWait::BEFORE_LAUNCHING, arrival);
         if let Some(wait) = wait {
-            self.claims().begin_wait(cx, key, &reason, wait);
-            // The permission may expire during the wait, and the start then has to ask again.
-            if let Some(start) = self.table.run_mut(key).and_then(Run::waiting_start_mut) {
-                start.permission = permission;
-            }
+            self.claims().begin_wait(cx, key, reason, wait, clearance);
             return;
         }
 
@@ -99,9 +89,7 @@ impl Runner<'_> {
         let start = StartChild { scope, run, id, spec, epoch, reason, inherited, state_status, token, waited_for };
         cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.claims().write_claim(cx, key, ClaimState::Starting);
-        if let Some(permission) = &permission {
-            self.permissions().report_unconfirmed(cx, key, epoch, &permission.silent);
-        }
+        self.permissions().report_unconfirmed(cx, key, epoch, clearance.silent());
     }
 }
 

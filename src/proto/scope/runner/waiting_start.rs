@@ -6,29 +6,31 @@
 
 use super::permission::asking::tally;
 use super::safety::start::{Recorded, StartPermit};
-use super::{Claims, Decisions, Permissions, Runner, expected};
+use super::{Claims, Clearance, Decisions, Permissions, Runner, expected};
+use crate::proto::Rule;
 use crate::proto::context::Context;
 use crate::proto::crdt::{ChildKey, ClaimState};
 use crate::proto::scope::table::{Phase, PublishedWait, Run, StartWait, WaitingStart, has_run};
-use crate::proto::{Rule, Time};
 use crate::status::reasons::StartReason;
 
 impl Runner<'_> {
     /// Begins a new round for a start whose permission has expired. Returns whether it has.
     pub(super) fn renews_permission(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let has_expired = |wait: &WaitingStart| match &wait.permission {
-            Some(permission) => permission.until <= cx.now(),
-            // A restart in place needs no permission, unless another node has run the child meanwhile: a third may be running it now.
-            None => wait.previous.is_some() && cx.obeys(Rule::OvertakenRestartsAsk),
-        };
+        let has_expired =
+            |wait: &WaitingStart| wait.clearance.has_expired(cx.now(), wait.previous.is_some(), cx.rules());
         let is_expired = self.table.run(key).and_then(Run::waiting_start).is_some_and(has_expired)
             && self.table.record(key).is_some();
         if is_expired {
-            let run = self.table.take_run(key, cx.budget_mut());
-            self.begin_round(cx, key, run);
-            self.table.mark(key);
+            self.ask_again(cx, key);
         }
         is_expired
+    }
+
+    /// Begins a new round for a child that is active here, and whose code is not running.
+    pub(super) fn ask_again(&mut self, cx: &mut Context, key: &ChildKey) {
+        let run = self.table.take_run(key, cx.budget_mut());
+        self.begin_round(cx, key, run);
+        self.table.mark(key);
     }
 
     /// Gives up the claim, the lock and the room of a run that will not start.
@@ -78,12 +80,23 @@ impl Decisions<'_> {
 }
 
 impl Claims<'_> {
-    /// Makes a start wait. One that has waited before keeps its start reason.
-    pub(super) fn begin_wait(&mut self, cx: &mut Context, key: &ChildKey, reason: &StartReason, wait: StartWait) {
+    /// Makes a start wait, during which its clearance may expire. A start that has waited before keeps its start reason.
+    pub(super) fn begin_wait(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        reason: StartReason,
+        wait: StartWait,
+        clearance: Clearance,
+    ) {
         self.table.set_phase(key, Phase::Waiting(Some(wait)), cx.budget_mut());
-        let Some(run) = self.table.run_mut(key).filter(|run| run.waiting_start().is_none()) else { return };
-        let wait = WaitingStart { reason: reason.clone(), previous: None, published: None, permission: None };
-        run.history().waiting_start = Some(Box::new(wait));
+        let Some(run) = self.table.run_mut(key) else { return };
+        if let Some(start) = run.waiting_start_mut() {
+            start.clearance = clearance;
+            return;
+        }
+        let start = WaitingStart { reason, previous: None, published: None, clearance };
+        run.history().waiting_start = Some(Box::new(start));
         if self.table.claim(key, self.table.me()).is_some() {
             self.write_claim(cx, key, ClaimState::Backoff);
         }
@@ -102,11 +115,10 @@ impl Claims<'_> {
 impl Permissions<'_> {
     /// Returns the permit of a temporary child that starts without asking again. The members that were silent when the child got its
     /// expired permission may still run an earlier version, so the start is as unconfirmed as it was then.
-    pub(super) fn permit_recorded(&mut self, cx: &Context, key: &ChildKey, recorded: Recorded) -> Option<StartPermit> {
-        let round = expected(self.table.round_mut(key))?;
-        let expired = round.waiting_run.as_mut().and_then(|run| run.waiting_start_mut()?.permission.take());
-        let silent = match expired {
-            Some(permission) if cx.obeys(Rule::RecordedStartsStayUnconfirmed) => permission.silent,
+    pub(super) fn permit_recorded(&self, cx: &Context, key: &ChildKey, recorded: Recorded) -> Option<StartPermit> {
+        let round = expected(self.table.round(key))?;
+        let silent = match round.waiting_run.as_deref().and_then(Run::waiting_start) {
+            Some(start) if cx.obeys(Rule::RecordedStartsStayUnconfirmed) => start.clearance.silent().to_vec(),
             _ => Vec::new(),
         };
         Some(recorded.permit(tally(cx, round), silent))
@@ -115,9 +127,8 @@ impl Permissions<'_> {
     /// Lets the permissions of all waiting starts expire now.
     pub(super) fn expire_permissions(&mut self) {
         for key in self.table.unstable() {
-            let permission = self.table.run_mut(&key).and_then(|run| run.waiting_start_mut()?.permission.as_mut());
-            if let Some(permission) = permission {
-                permission.until = Time::ZERO;
+            if let Some(start) = self.table.run_mut(&key).and_then(Run::waiting_start_mut) {
+                start.clearance.void_answers();
             }
         }
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::{Downtime, Round, StartWait};
 use crate::base::start_budget::{Attempt, StartBudget};
 use crate::proto::crdt::ClaimState;
+use crate::proto::scope::runner::Clearance;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
 use crate::spec::Spec;
 use crate::status::Outcome;
@@ -144,15 +145,6 @@ pub(crate) enum PublishedWait {
     Room,
 }
 
-/// The result of a start round.
-#[derive(Debug)]
-pub(crate) struct Permission {
-    /// When the first of the answers expires.
-    pub(crate) until: Time,
-    /// The members that have not answered.
-    pub(crate) silent: Vec<InstanceId>,
-}
-
 /// The moment at which the active members had answered that they have no run of a child.
 #[derive(Debug)]
 pub(crate) struct Confirmation {
@@ -171,8 +163,7 @@ pub(crate) struct WaitingStart {
     pub(crate) previous: Option<PreviousRun>,
     /// What this node's claim says about the wait.
     pub(crate) published: Option<PublishedWait>,
-    /// `None` for a restart in place, which needs none.
-    pub(crate) permission: Option<Permission>,
+    pub(crate) clearance: Clearance,
 }
 
 /// The failures, restarts and duplicates of a child while it is on this node.
@@ -235,6 +226,11 @@ impl Run {
             is_replaced_without_work: false,
             may_have_ended_elsewhere: false,
         }
+    }
+
+    /// Whether the runtime has been told to start the child since it came to this node.
+    pub(crate) fn has_launched(&self) -> bool {
+        self.id != RunId(0)
     }
 
     pub(crate) fn id(&self) -> RunId {

@@ -138,7 +138,7 @@ subject! {
     /// survived.
     ///
     /// - Protects: safety
-    /// - Code: `src/proto/scope/runner/waiting_start.rs` `renews_permission`
+    /// - Code: `src/proto/scope/runner/safety/clearance.rs` `has_expired`
     /// - Scenario: `sim/regressions/restart-waits-while-the-child-runs-elsewhere.toml`
     /// - Invariant: `no-overlap`
     /// - Profile: `on-demand`

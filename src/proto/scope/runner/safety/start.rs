@@ -3,11 +3,12 @@
 //! A child can only come to a node with a [`StartPermit`], and only this file can make one. There are two ways to get a permit: the members
 //! have answered ([`may_start`]), or they have answered before and the store has since bound the child to this node ([`Recorded`]).
 //!
-//! A permit expires, so a start that has to wait for room or for the store may have to ask again (`waiting_start.rs`). A restart in place
-//! needs no permit, because this node answers Busy for as long as it keeps the child.
+//! A permit becomes the [`Clearance`] of the child's first run here. It expires, so a start that has to wait for room or for the store may
+//! have to ask again.
 
 use std::time::Duration;
 
+use super::clearance::Clearance;
 use crate::proto::scope::table::Round;
 use crate::proto::{InstanceId, Rule, Rules, Time};
 
@@ -147,8 +148,10 @@ impl StartPermit {
         &self.0
     }
 
-    pub(crate) fn into_grounds(self) -> Grounds {
-        self.0
+    /// Returns the clearance for the run, and the active members whose Free is missing.
+    pub(crate) fn redeem(self) -> (Clearance, Vec<InstanceId>) {
+        let Grounds { until, missing, silent, .. } = self.0;
+        (Clearance::permitted(until, silent), missing)
     }
 }
 
@@ -219,7 +222,7 @@ mod tests {
             let index = (0..others.len()).find(|index| member(*index) == instance).expect("a member");
             if let Other::Missing(absence) = others[index] { absence } else { UNKNOWN }
         };
-        may_start(tally(&round, others.len()), leniency, absence_of, rules).map(StartPermit::into_grounds)
+        may_start(tally(&round, others.len()), leniency, absence_of, rules).map(|permit| permit.0)
     }
 
     /// Goal: a start needs a valid Free of every other member, and makes only the stated exceptions. Method: a table of what is known
@@ -287,7 +290,7 @@ mod tests {
 
         let round = round_with(&[FREE, LATE, LATE]);
         let recorded = Recorded::check(true, true, false).expect("a proof");
-        let grounds = recorded.permit(tally(&round, 3), vec![member(2)]).into_grounds();
+        let StartPermit(grounds) = recorded.permit(tally(&round, 3), vec![member(2)]);
         assert_eq!((grounds.missing, grounds.silent), (vec![member(1), member(2)], vec![member(2)]));
         assert!(StartPermit::for_mutant(tally(&round, 3), Rules::default()).is_none());
     }
