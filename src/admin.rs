@@ -39,6 +39,7 @@ pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, 
 pub(crate) use status::{
     HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost, SingletonProblem, UnknownField,
 };
+pub(crate) use status::{OVERDUE_MAX, UNMOVED_TOO_LONG};
 pub use tasks::{TaskInfo, TaskState, TaskWait};
 
 #[cfg(feature = "runtime")]

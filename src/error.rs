@@ -22,11 +22,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::base::releases::{OUTDATED, PREVIOUS};
 use crate::config::ConfigError;
 use crate::config::key::{HOW_TO_MAKE, KEYS_MAX, KeyError};
 use crate::config::redact::hide;
 use crate::debug_with_message::debug_with_message;
-use crate::proto::previous::{OUTDATED_RELEASES, RELEASE};
 pub use crate::spec::SpecError;
 use crate::spec::{ChildId, Spec};
 pub use admin::AdminError;
@@ -258,7 +258,7 @@ pub enum Unavailable {
     ///
     /// The node reports this as soon as it has met that member. It keeps trying, and settles when the member has gone.
     #[error(
-        "a member runs haulout {OUTDATED_RELEASES}, so this node runs no children: upgrade through {RELEASE}, or stop all nodes and \
+        "a member runs haulout {OUTDATED}, so this node runs no children: upgrade through {PREVIOUS}, or stop all nodes and \
          upgrade them together. The log names the member"
     )]
     OutdatedMember,

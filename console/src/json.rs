@@ -13,7 +13,7 @@ use haulout::admin::{
     RateStatus, Report, ScopeStatus,
 };
 use haulout::messages::PendingMessage;
-use haulout::proto::wire::json_forms::{NUMBER, PlainNumber, RAW_VALUE};
+use haulout::proto::json_forms::{NUMBER, PlainNumber, RAW_VALUE};
 use haulout::{ChildId, Shutdown, Spec};
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value, json};

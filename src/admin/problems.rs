@@ -5,13 +5,13 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use super::status::UNMOVED_TOO_LONG;
 use super::status::{HaltedRollout, ListFailure, RefusedHost, SingletonProblem};
 use super::{
     ChildLoad, ChildSummary, Condition, LostMember, NodeReport, Report, RunningHandler, ScopeStatus, TaskInfo, Verdict,
 };
+use crate::base::releases;
 use crate::base::sort::sort_by;
-use crate::proto::negotiation;
-use crate::proto::store::outside_messages::UNMOVED_TOO_LONG;
 use crate::spec::{ChildId, is_actor_of};
 use crate::status::ChildState;
 
@@ -397,7 +397,7 @@ impl ScopeStatus {
                 let gaps = if has_gaps { ", so this status lacks the reports of some members" } else { "" };
                 format!("{name} can't open connections{gaps}: raise its limit of open files; the error: {error}")
             }),
-            (Report::TooOld, name) if !member.info.left => Some(negotiation::explain_outdated_member(name)),
+            (Report::TooOld, name) if !member.info.left => Some(releases::explain_outdated(name)),
             // The node that has asked for the reports is at fault itself.
             (Report::Silent, _) if cannot_ask => None,
             // A leaving node stops taking requests just before it is gone.

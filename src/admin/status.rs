@@ -9,9 +9,13 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use super::{ChildLoad, ChildSummary, Condition, RateStatus, RunningHandler, TaskInfo};
-use crate::proto::store::messages::OVERDUE_MAX;
 use crate::spec::{ChildId, Kind};
 use crate::status::MemberInfo;
+
+/// Overdue messages are counted up to this number.
+pub(crate) const OVERDUE_MAX: u64 = 10_000;
+/// A message from outside that has waited this long to be moved is reported.
+pub(crate) const UNMOVED_TOO_LONG: Duration = Duration::from_secs(10);
 
 /// Numbers of children by their condition. Conditions without a child are left out.
 pub type Counts = BTreeMap<Condition, usize>;

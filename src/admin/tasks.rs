@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::proto::store::messages::{from_system_time, to_system_time};
+use crate::base::store_time::{from_system_time, to_system_time};
 use crate::spec::ChildId;
 
 /// A [task](crate::actor::Task) whose result is not committed yet. `Display` gives a phrase such as

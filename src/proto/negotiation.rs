@@ -2,9 +2,9 @@
 
 use super::crdt::MemberRecord;
 use super::crdt::records::record_bytes;
-use super::previous::{self, OUTDATED_RELEASES, RELEASE};
 use super::wire::{Message, Protocol};
-use super::{Rule, Rules};
+use super::{Rule, Rules, previous};
+use crate::base::releases;
 use crate::error::JoinScopeError;
 
 /// The messages that follow the Hello or its answer in the same frame, or that make up the third frame of a connection for calls.
@@ -72,28 +72,19 @@ pub(crate) fn protocol_of(record: &MemberRecord) -> Protocol {
     record.protocol_number().map_or(Protocol::OUTDATED, Protocol)
 }
 
-/// Says what is wrong with a peer whose protocol is not accepted, and what to do. The text follows the name of the peer.
+/// Says what is wrong with a peer whose protocol is not accepted, and what to do.
 pub(crate) fn explain(theirs: Protocol) -> String {
     if theirs.is_outdated() {
-        format!(
-            "runs haulout {OUTDATED_RELEASES}, which can't work beside this release: upgrade through {RELEASE}, or stop all nodes \
-             and upgrade them together"
-        )
-    } else {
-        "runs a haulout that is two or more releases ahead: upgrade through each release in turn, or stop all nodes and upgrade them \
-         together"
-            .into()
+        return releases::explain_outdated("it");
     }
-}
-
-/// Says the same about a member whose record shows no accepted protocol.
-pub(crate) fn explain_outdated_member(name: &str) -> String {
-    format!("{name} {}", explain(Protocol::OUTDATED))
+    "it runs a haulout that is two or more releases ahead: upgrade through each release in turn, or stop all nodes and upgrade them \
+     together"
+        .into()
 }
 
 /// Whether the reason of a refusal is that the other node is outdated.
 pub(crate) fn names_outdated_release(reason: &str) -> bool {
-    reason.contains(OUTDATED_RELEASES)
+    reason.contains(releases::OUTDATED)
 }
 
 #[cfg(test)]

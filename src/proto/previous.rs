@@ -5,11 +5,6 @@
 
 use super::wire::Message;
 
-/// The previous release, for messages.
-pub(crate) const RELEASE: &str = "0.2.0";
-/// The releases that are refused, for messages.
-pub(crate) const OUTDATED_RELEASES: &str = "0.1.9 or earlier";
-
 /// Whether a reader of a handshake has to skip this message. On a connection for calls, 0.2.0 sends [`Message::Capabilities`] in front of
 /// its protocol number. Once that release is outdated, the content of the variant can become `Unused`.
 pub(crate) fn is_skipped_in_handshake(message: &Message) -> bool {

@@ -7,8 +7,8 @@ use twox_hash::XxHash3_64;
 
 use super::sort::order_by_id;
 use super::{ChildId, ChildSpec, NAME_BYTES_MAX, group_conflict};
+use crate::base::postcard_writer;
 use crate::error::ApplyError;
-use crate::proto::wire;
 
 /// Separates the set name from the rest of a child's id.
 const END_OF_NAME: u8 = b'/';
@@ -108,7 +108,7 @@ fn digest(child: &ChildSpec, scratch: &mut Vec<u8>) -> u64 {
     let forms = child.forms();
     let args = forms.identifying().or(forms.plain).unwrap_or_default();
     scratch.clear();
-    wire::append(scratch, &(&child.id, policies, &spec.node_selector, args));
+    postcard_writer::append(scratch, &(&child.id, policies, &spec.node_selector, args));
     XxHash3_64::oneshot(scratch)
 }
 

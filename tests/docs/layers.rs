@@ -105,3 +105,16 @@ fn the_base_uses_nothing_else_of_the_crate() {
         assert_eq!(names_from(&code, "crate::").find(|name| *name != "base"), None, "{}", file.display());
     }
 }
+
+/// Goal: the state machine and the runtime can use the public data types without a circle. A `pub use` only gives a type its public path.
+#[test]
+fn the_data_types_use_nothing_that_runs() {
+    for file in ["admin", "config", "error", "spec", "status"].into_iter().flat_map(|module| files(&source(module))) {
+        let text = read(&file);
+        let lines = text.lines().take_while(|line| *line != "mod tests {");
+        let is_code = |line: &&str| !line.trim_start().starts_with("//") && !line.starts_with("pub use ");
+        let code: String = lines.filter(is_code).collect();
+        let upward = names_from(&code, "crate::").find(|name| ["proto", "runtime", "actor"].contains(name));
+        assert_eq!(upward, None, "{}", file.display());
+    }
+}

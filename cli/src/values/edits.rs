@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use haulout::proto::wire::json_forms::{NUMBER_HEAD, PlainNumber, RAW_VALUE_HEAD};
-use haulout::proto::wire::values::{Mark, Token, put_header};
+use haulout::proto::json_forms::{NUMBER_HEAD, PlainNumber, RAW_VALUE_HEAD};
+use haulout::proto::message_pack::{Mark, Token, put_header};
 use serde_json::{Map, Value};
 
 use super::stored::{Shape, is_untouched, show, show_key, split_prefix};

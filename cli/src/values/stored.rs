@@ -2,9 +2,9 @@
 //!
 //! Unlike [`Lenient`], it shows every well-formed value, so that the rest of a state can be edited beside a NaN or a tuple as a key.
 
+use haulout::proto::json_forms::{NUMBER_HEAD, RAW_VALUE_HEAD, take_text};
+use haulout::proto::message_pack::{EXTENDED, Mark, Token, take_token, take_value};
 use haulout::proto::store::{state_header, state_mark};
-use haulout::proto::wire::json_forms::{NUMBER_HEAD, RAW_VALUE_HEAD, take_text};
-use haulout::proto::wire::values::{EXTENDED, Mark, Token, take_token, take_value};
 use haulout_console::json::{self, Lenient};
 use serde_json::Value;
 

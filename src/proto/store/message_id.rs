@@ -104,8 +104,8 @@ impl FromStr for MessageId {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::store_time::{TIME_MAX, second_of};
     use crate::proto::store::TOKEN_MAX;
-    use crate::proto::store::times::{TIME_MAX, second_of};
 
     #[test]
     fn deferred_ids_are_unique_and_follow_all_others_in_the_order_of_their_second() {

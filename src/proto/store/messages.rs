@@ -13,7 +13,8 @@ pub use super::message_id::MessageId;
 use super::outside_messages::{OutsideStatus, Unmoved};
 use super::rows::RowChanges;
 use super::saves::{Save, Saved};
-pub use super::times::{TIME_MAX, from_system_time, micros, second_of, to_system_time};
+pub(crate) use crate::admin::OVERDUE_MAX;
+pub use crate::base::store_time::{TIME_MAX, from_system_time, micros, second_of, to_system_time};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;
 use crate::spec::{ChildId, Kind, Spec};
@@ -35,8 +36,6 @@ pub const FETCH_BYTES_TARGET: usize = 64 << 10;
 pub const LOOKAHEAD_MAX: usize = 65_536;
 /// A poll ends after this many wake rows, also if it has passed over all of them.
 pub const SCANNED_MAX: usize = 20_000;
-/// Overdue messages are counted up to this number.
-pub const OVERDUE_MAX: u64 = 10_000;
 /// What a message says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {

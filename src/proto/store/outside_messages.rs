@@ -23,8 +23,6 @@ pub const MOVED_BYTES_TARGET: usize = 4 << 20;
 /// The most receivers in the answer to a move. A node has no room for more wake calls, and PostgreSQL would keep its locks until the node
 /// had read a larger answer.
 pub const MOVED_RECEIVERS_MAX: usize = 1_000;
-/// A message that has waited this long to be moved is reported.
-pub const UNMOVED_TOO_LONG: Duration = Duration::from_secs(10);
 
 /// Returns what moves take for the kind of a receiver: its id up to and with the first slash, or nothing if it has none (O9).
 pub fn kind_prefix(to: &ChildKey) -> &[u8] {
@@ -124,7 +122,7 @@ pub struct Checked {
 /// The messages that wait to be moved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unmoved {
-    /// Their number, up to [`OVERDUE_MAX`](super::messages::OVERDUE_MAX).
+    /// Their number, up to `OVERDUE_MAX`.
     pub count: u64,
     /// When the oldest of those was sent.
     pub oldest: Option<u64>,

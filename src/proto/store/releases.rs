@@ -10,8 +10,8 @@ use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use super::request_keys::{Digest, KeyRow, RecordedCall, RequestKey};
-use super::times::TIME_MAX;
 use crate::base::sort::sort_by;
+use crate::base::store_time::TIME_MAX;
 use crate::proto::crdt::ChildKey;
 use crate::spec::ChildId;
 

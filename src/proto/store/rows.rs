@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::request_keys::{ERASURE_RETENTION, KeyDeletion, RecordedCall, RequestKey};
-use super::times::micros;
 use crate::base::store_gate::store_only;
+use crate::base::store_time::micros;
 use crate::proto::crdt::ChildKey;
 
 /// The largest key of a row, in bytes of its encoding.

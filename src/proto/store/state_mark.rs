@@ -7,8 +7,8 @@
 
 use bytes::Bytes;
 
-use crate::proto::wire::json_forms::{NUMBER_HEAD, RAW_VALUE_HEAD};
-use crate::proto::wire::values::{EXTENDED, Token, put_header, take_token, take_value};
+use crate::base::json_forms::{NUMBER_HEAD, RAW_VALUE_HEAD};
+use crate::base::message_pack::{EXTENDED, Token, put_header, take_token, take_value};
 
 const MAP_16: u8 = 0xde;
 const MAP_32: u8 = 0xdf;

@@ -8,7 +8,7 @@ use std::cell::Cell;
 use serde::de;
 
 use super::stack::{self, DEEP_STACK_BYTES};
-use crate::proto::wire::values::DEPTH_MAX;
+use crate::base::message_pack::DEPTH_MAX;
 
 /// The error for a value that has exceeded its budget.
 pub(super) const OUT_OF_STACK: &str = "it is nested too deeply for the stack";

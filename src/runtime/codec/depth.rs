@@ -5,7 +5,7 @@
 
 use smallvec::SmallVec;
 
-use crate::proto::wire::values::{EXTENDED, MARK, NIL, Token, take_token};
+use crate::base::message_pack::{EXTENDED, MARK, NIL, Token, take_token};
 
 /// The most arrays and maps around a value. serde_json reads no more.
 pub(crate) const LEVELS_MAX: usize = 127;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, forward_to_deserialize_any};
 
 use super::guard::guard;
 use super::{budget, depth, json, json_numbers, values};
-use crate::proto::wire::json_forms::RAW_VALUE;
+use crate::base::json_forms::RAW_VALUE;
 
 /// The deepest nesting that is read. Each level takes stack.
 const DEPTH_MAX: usize = 64;

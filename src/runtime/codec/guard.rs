@@ -7,7 +7,7 @@ use std::fmt;
 use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use super::budget::{Budget, Level};
-use crate::proto::wire::json_forms::RAW_VALUE;
+use crate::base::json_forms::RAW_VALUE;
 
 /// A deserializer, or anything that passes between it and a type: a visitor, a seed, or the access to the parts of a value. Each wraps what
 /// it passes on, so that the visitors of all levels are guarded.

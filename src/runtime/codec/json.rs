@@ -13,7 +13,7 @@ mod parser {
     use serde_json::Value;
 
     use super::{DeserializeOwned, IgnoredAny, Serialize};
-    use crate::proto::wire::json_forms::PlainNumber;
+    use crate::base::json_forms::PlainNumber;
     use crate::runtime::codec::guard::guard;
     use crate::runtime::codec::{budget, depth};
 

@@ -10,7 +10,7 @@
 mod tests;
 
 use super::json::{self, HAS_ARBITRARY_PRECISION};
-use crate::proto::wire::json_forms::{self, NUMBER_HEAD, PlainNumber};
+use crate::base::json_forms::{self, NUMBER_HEAD, PlainNumber};
 
 const TOO_PRECISE: &str =
     "it has a number that does not fit into 64 bits: turn on serde_json's feature `arbitrary_precision` to read it";

@@ -20,10 +20,10 @@ pub(crate) use self::hasher::Hasher;
 use self::hasher::{Detail, Field, Hashed, Numbers, hash_text, mix};
 use self::reader::Reader;
 use super::{depth, shapes, stack, values};
+use crate::base::json_forms::{NUMBER, with_plain_numbers};
+use crate::base::message_pack::take_value;
 use crate::base::store_gate::store_only;
 use crate::proto::store::request_keys::{Digest, REPLY_BYTES_MAX, RecordedCall};
-use crate::proto::wire::json_forms::{NUMBER, with_plain_numbers};
-use crate::proto::wire::values::take_value;
 
 /// What precedes an outline, which follows the recorded reply. A key that 0.1.4 has recorded has no outline.
 const MARKER: &[u8] = b"\xc1o";

@@ -6,8 +6,8 @@
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
+use crate::base::message_pack::{EXTENDED, Token, take_token, take_value, to_plain};
 use crate::base::ordered::OrdSet;
-use crate::proto::wire::values::{EXTENDED, Token, take_token, take_value, to_plain};
 
 /// Deeper values are compared as bytes.
 const DEPTH_MAX: usize = 128;

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use super::arguments::{self, Arguments};
 use super::budget::{OUT_OF_STACK, TOO_MANY_LEVELS};
 use super::{bodies, dynamic, json, outline, values};
+use crate::base::message_pack::EXTENDED;
 use crate::proto::store::outside_messages::JSON_PREFIX;
-use crate::proto::wire::values::EXTENDED;
 use crate::spec::Forms;
 
 #[allow(clippy::disallowed_methods, reason = "the size of a test's own stack depends on the environment")]

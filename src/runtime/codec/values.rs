@@ -1,6 +1,6 @@
 //! Encodes and decodes the values of users: requests, replies, state, and the named form of arguments.
 //!
-//! The format is MessagePack with field names, [extended by marks](crate::proto::wire::values) at the few places where a value would
+//! The format is MessagePack with field names, [extended by marks](crate::base::message_pack) at the few places where a value would
 //! otherwise change:
 //!
 //! - MessagePack has one nil, for `None`, `Some(None)` and `Some(())`.
@@ -32,8 +32,8 @@ pub(crate) use self::writer::{SKIPPED, write_with_skipped};
 use super::budget::{Budget, Purpose};
 use super::guard::guard;
 use super::{depth, json_numbers, stack};
+use crate::base::message_pack::{EXTENDED, to_plain};
 use crate::base::ordered::{OrdMap, OrdSet};
-use crate::proto::wire::values::{EXTENDED, to_plain};
 use crate::runtime::sync::panic_text;
 
 /// Encodes a value. The error names the field that can't be written, or could not be read.

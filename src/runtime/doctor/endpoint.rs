@@ -14,10 +14,11 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::{Check, Finding, Outcome};
+use crate::base::postcard_writer::append;
 use crate::config::Config;
 use crate::error::StartNodeError;
 use crate::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Refused, Sender, StreamNonce};
-use crate::proto::wire::{Message, append, encode_sender};
+use crate::proto::wire::{Message, encode_sender};
 use crate::proto::{Identity, InstanceId};
 use crate::runtime::driver::launch;
 use crate::runtime::net::keyring;

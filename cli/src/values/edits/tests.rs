@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::net::IpAddr;
 
-use haulout::proto::wire::values::EXTENDED;
+use haulout::proto::message_pack::EXTENDED;
 use serde::Serialize;
 use serde_json::json;
 
@@ -180,7 +180,7 @@ fn a_malformed_or_deep_value_is_not_shown_and_is_no_model() {
 
 #[test]
 fn the_private_forms_of_serde_json_are_shown_as_their_content_and_survive_an_edit() {
-    use haulout::proto::wire::json_forms::{NUMBER, RAW_VALUE};
+    use haulout::proto::json_forms::{NUMBER, RAW_VALUE};
     let private = |cents: &str, wei: &str, raw: &str| json!({"cents": {NUMBER: cents}, "price": {NUMBER: "19.90"}, "wei": {NUMBER: wei}, "raw": {RAW_VALUE: raw}});
     let stored = private("1250", "100000000000000000001", "[1]");
     let bytes = to_message_pack(&stored);

@@ -5,8 +5,8 @@
 //! were ignored, it would run a second copy of every child.
 
 use super::{Member, Roster};
+use crate::base::releases;
 use crate::logging::line;
-use crate::proto::negotiation;
 
 impl Roster {
     /// Returns another member that is outdated and has not left.
@@ -26,7 +26,7 @@ pub(super) fn log_if_outdated(member: &Member) {
     if member.protocol.is_outdated() {
         line!(
             SCOPE,
-            [addr = member.addr, reason = negotiation::explain_outdated_member(&member.record.name)],
+            [addr = member.addr, reason = releases::explain_outdated(&member.record.name)],
             error!(%addr, %reason, "a member runs an outdated haulout, and no node starts up beside it; see the reason")
         );
     }

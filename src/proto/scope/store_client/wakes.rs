@@ -32,6 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Channel, REQUEST_TIMEOUT, unexpected};
+use crate::admin::UNMOVED_TOO_LONG;
 use crate::base::log_throttle::LogThrottle;
 use crate::base::ordered::OrdMap;
 use crate::error::{CallError, StoreError};
@@ -42,7 +43,7 @@ use crate::proto::scope::table::Table;
 use crate::proto::store::messages::{
     Carried, Committed, Exchange, Polled, Scan, Scanned, TIME_MAX, Wake, WakeGroup, micros,
 };
-use crate::proto::store::outside_messages::{OutsideStatus, UNMOVED_TOO_LONG, Unmoved};
+use crate::proto::store::outside_messages::{OutsideStatus, Unmoved};
 use crate::proto::store::{Answer, Operation};
 use crate::proto::{Output, Rule, Time};
 use crate::spec::{ChildId, Spec};

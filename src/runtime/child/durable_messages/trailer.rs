@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 
+use crate::base::message_pack::{EXTENDED, take_value};
 use crate::proto::rpc::Metadata;
-use crate::proto::wire::values::{EXTENDED, take_value};
 
 const END: &[u8] = b"\xc1md";
 

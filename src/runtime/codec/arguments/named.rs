@@ -6,8 +6,8 @@ use std::any::type_name;
 use super::digest::{Digested, digest};
 use super::sorted::{Sorted, restored, sorted};
 use super::{Arguments, Fidelity, guarded};
+use crate::base::message_pack::EXTENDED;
 use crate::error::SpecError;
-use crate::proto::wire::values::EXTENDED;
 use crate::runtime::codec::values;
 use crate::spec::Forms;
 

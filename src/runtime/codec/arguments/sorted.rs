@@ -5,7 +5,7 @@
 //! The order is stored for each map with more than one entry: for each entry as written, its rank among the sorted entries. A rank takes
 //! one byte, or two in a map of more than 256 entries. Arguments are too short for a map of more than 65,536.
 
-use crate::proto::wire::values::{DEPTH_MAX, Token, take_token, take_value};
+use crate::base::message_pack::{DEPTH_MAX, Token, take_token, take_value};
 use crate::runtime::codec::{depth, stack};
 
 /// Variants and marks add levels that [`DEPTH_MAX`] doesn't count.

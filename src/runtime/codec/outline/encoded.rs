@@ -1,6 +1,6 @@
 //! Finds and edits the maps and strings in an encoded request. A *part* is a slice of that request which holds one value.
 
-use crate::proto::wire::values::{EXTENDED, Token, take_token, take_value};
+use crate::base::message_pack::{EXTENDED, Token, take_token, take_value};
 
 /// A key and its value, both encoded.
 pub(super) type Entry<'a> = (&'a [u8], &'a [u8]);

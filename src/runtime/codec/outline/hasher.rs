@@ -150,7 +150,7 @@ impl Hashed {
     }
 }
 
-/// The [form](crate::proto::wire::json_forms) in which the numbers of serde_json are hashed.
+/// The [form](crate::base::json_forms) in which the numbers of serde_json are hashed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Numbers {
     /// The one that this build gives them.

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use super::KeyedRequest;
 use super::encoded::{self, Entry};
 use super::hasher::{Field, Hashed, Hasher, Numbers, Step, children_of, hash_text, mix};
+use crate::base::json_forms::NUMBER;
 use crate::base::ordered::{OrdMap, OrdSet};
-use crate::proto::wire::json_forms::NUMBER;
 
 /// The most copies that are decoded for one call, and the most bytes of them. The actor handles nothing else meanwhile.
 const TRIALS_MAX: usize = 1_024;

@@ -8,7 +8,7 @@ use serde::de::value::Error;
 use serde::ser::{self, Serialize, Serializer};
 
 use super::hasher::{Hasher, Numbers, Place, Step, hash_text, mix};
-use crate::proto::wire::json_forms::{NUMBER, PlainNumber};
+use crate::base::json_forms::{NUMBER, PlainNumber};
 use crate::runtime::codec::json_numbers;
 
 // What a value is, so that values of different kinds have different hashes.

@@ -7,9 +7,9 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
+use crate::base::message_pack::{EXTENDED, NIL, Token, put_header, take_token, take_value};
 use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::store::state_mark;
-use crate::proto::wire::values::{EXTENDED, NIL, Token, put_header, take_token, take_value};
 use crate::runtime::codec::json;
 
 /// Deeper values are not taken apart, because each level takes stack.

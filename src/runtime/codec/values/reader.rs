@@ -12,9 +12,9 @@ use serde::de::{
 
 use super::scalar::Scalar;
 use super::{Step, field_name, in_field, option_content};
+use crate::base::json_forms::RAW_VALUE;
+use crate::base::message_pack::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
 use crate::base::ordered::OrdSet;
-use crate::proto::wire::json_forms::RAW_VALUE;
-use crate::proto::wire::values::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
 use crate::runtime::codec::budget::{self, Budget, Level, Purpose, TOO_MANY_LEVELS};
 use crate::runtime::codec::depth;
 

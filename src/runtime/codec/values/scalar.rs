@@ -3,7 +3,7 @@
 use rmp_serde::decode::Error;
 use serde::de::{Error as _, Unexpected, Visitor};
 
-use crate::proto::wire::values::NIL;
+use crate::base::message_pack::NIL;
 
 /// A value that contains no other, for a visitor that has not asked for a number. Numbers are widened, as serde does by default.
 pub(super) enum Scalar<'de> {

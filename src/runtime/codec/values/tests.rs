@@ -9,9 +9,9 @@ use serde::{Deserialize, Deserializer, Serializer};
 
 use super::samples::{Ordered, Patch, Sample, Value, present, sample};
 use super::*;
+use crate::base::message_pack::take_value;
 use crate::proto::ScopeId;
 use crate::proto::crdt::EntryName;
-use crate::proto::wire::values::take_value;
 use crate::runtime::child::state::state_codec::{self, StateType};
 use crate::spec::{ChildSet, ChildSpec, Forms};
 use crate::{BoxError, Child, ChildContext};

@@ -11,8 +11,8 @@ use serde::ser::{
 };
 
 use super::{STEPS_MAX, Step, field_name, in_field, option_content};
-use crate::proto::wire::json_forms::RAW_VALUE;
-use crate::proto::wire::values::{DEPTH_MAX, EXTENDED, MARK, Mark, NIL, take_value};
+use crate::base::json_forms::RAW_VALUE;
+use crate::base::message_pack::{DEPTH_MAX, EXTENDED, MARK, Mark, NIL, take_value};
 use crate::runtime::codec::budget::{self, Budget, CHAIN_LEVELS_MAX, OUT_OF_STACK, Purpose, TOO_MANY_LEVELS};
 use crate::runtime::codec::{depth, json_numbers};
 

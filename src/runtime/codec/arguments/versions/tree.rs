@@ -1,7 +1,7 @@
 //! The named form of arguments as a tree, in which the fields of two values can be compared and changed.
 
+use crate::base::message_pack::{EXTENDED, Mark, Token, put_header, take_token, take_value};
 use crate::base::ordered::OrdMap;
-use crate::proto::wire::values::{EXTENDED, Mark, Token, put_header, take_token, take_value};
 
 /// Deeper values are compared as bytes, which bounds the recursion.
 const DEPTH_MAX: usize = 64;

@@ -5,7 +5,7 @@
 
 use std::io::BufRead;
 
-use super::values::{EXTENDED, take_token};
+use super::message_pack::{EXTENDED, take_token};
 
 /// The name of the struct for a number, and of its field.
 pub const NUMBER: &str = "$serde_json::private::Number";
