@@ -82,6 +82,7 @@ pub(crate) mod for_actors {
     pub(crate) use super::sync::BoxCall;
     pub use super::{SendToActor, StoredRow, StoredRows};
     pub(crate) use crate::admin::TaskWait;
+    pub(crate) use crate::base::backoff::Backoff;
     pub(crate) use crate::base::store_gate::{CAN_HAVE_STORE, store_only};
     pub(crate) use crate::error::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNCONFIRMED};
     pub(crate) use crate::proto::rpc::Metadata;

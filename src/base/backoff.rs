@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// An exponential backoff.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Backoff {
     pub(crate) min: Duration,
     pub(crate) max: Duration,
@@ -12,7 +12,7 @@ pub(crate) struct Backoff {
 impl Backoff {
     /// Returns the delay after this many earlier ones.
     pub(crate) fn nth(self, earlier: u32) -> Duration {
-        self.min.saturating_mul(1 << earlier.min(20)).min(self.max)
+        self.min.saturating_mul(1 << earlier.min(31)).min(self.max)
     }
 
     /// Returns the delay that follows `last`, or the first one if that is zero.

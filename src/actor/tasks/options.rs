@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use crate::for_actors::Backoff;
 use crate::for_actors::Rate;
 
 /// The settings of a type of [task](super::Task) on one node, for [`ActorOptions::task`](crate::actor::ActorOptions::task). The defaults suit
@@ -23,7 +24,7 @@ use crate::for_actors::Rate;
 #[must_use]
 pub struct TaskOptions {
     pub(super) attempts_max: u32,
-    pub(super) backoff: (Duration, Duration),
+    pub(super) backoff: Backoff,
     pub(super) timeout: Duration,
     pub(in crate::actor) grace_period: Duration,
     pub(super) running_max: Option<usize>,
@@ -42,7 +43,7 @@ impl Default for TaskOptions {
     fn default() -> Self {
         TaskOptions {
             attempts_max: 5,
-            backoff: (Duration::from_secs(1), Duration::from_secs(60)),
+            backoff: Backoff { min: Duration::from_secs(1), max: Duration::from_secs(60) },
             timeout: Duration::from_secs(5 * 60),
             grace_period: Duration::from_secs(90),
             running_max: None,
@@ -72,7 +73,7 @@ impl TaskOptions {
     /// Both may be up to a year, because the actor can become idle meanwhile. An attempt can choose another wait with
     /// [`Retry`](super::Retry).
     pub fn backoff(self, first: Duration, longest: Duration) -> Self {
-        TaskOptions { backoff: (first.min(TIME_MAX), longest.max(first).min(TIME_MAX)), ..self }
+        TaskOptions { backoff: Backoff { min: first.min(TIME_MAX), max: longest.max(first).min(TIME_MAX) }, ..self }
     }
 
     /// Sets how long one attempt may take, up to a year. Default: 5 minutes. It is then dropped where it waits, and has failed.

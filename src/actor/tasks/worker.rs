@@ -45,29 +45,25 @@ use super::{TaskError, TaskOptions};
 use crate::actor::execution::panics::{catch, guarded};
 use crate::actor::execution::trace;
 use crate::for_actors::task_rows::{self, FailureMark, Row, Value};
-use crate::for_actors::{Awake, BoxCall, SuspectTurn, Working, abridged, shapes, to_system_time, with_sources};
+use crate::for_actors::{
+    Awake, Backoff, BoxCall, SuspectTurn, Working, abridged, shapes, to_system_time, with_sources,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The first and the longest backoff after repeated crashes, so that a task which ends its process does not do so without pause.
-const CRASH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(3_600));
+const CRASH_BACKOFF: Backoff = Backoff { min: SECOND, max: Duration::from_secs(3_600) };
 /// The first and the longest wait before a `finish` that has failed is called again.
-const FINISH_BACKOFF: (Duration, Duration) = (SECOND, Duration::from_secs(60));
+const FINISH_BACKOFF: Backoff = Backoff { min: SECOND, max: Duration::from_secs(60) };
 /// After this many crashes in a row a task is a *suspect*: it may be what ends the process, so it is retried apart from other suspects
 /// (K12). After one crash it runs again at once, because most crashes have other causes.
 const SUSPECT_CRASHES_MIN: u32 = 2;
 /// How long a running suspect keeps other suspects waiting, at first and at most. The time doubles with each crash, in case the task takes
 /// long to end its process.
-const SUSPECT_TURN: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(600));
+const SUSPECT_TURN: Backoff = Backoff { min: Duration::from_secs(10), max: Duration::from_secs(600) };
 /// An outcome that has waited this long for its `finish` is stored, because a handler may hang until the run is aborted.
 const STORE_AFTER: Duration = SECOND;
 /// How much of an error the head keeps.
 const ERROR_CHARS_MAX: usize = 256;
-
-/// Returns the first delay of a backoff, doubled for each earlier one, up to the longest.
-fn delay(backoff: (Duration, Duration), earlier: u32) -> Duration {
-    let (first, longest) = backoff;
-    first.saturating_mul(1 << earlier.min(31)).min(longest)
-}
 
 /// Why an attempt has no output.
 struct Failure {
@@ -264,7 +260,7 @@ impl LiveTask {
     /// Gives the turn of a suspect up once its code has run for a while, so that a long one does not hold up the others.
     async fn end_suspect_turn(self: Arc<Self>, turn: SuspectTurn) -> ! {
         let earlier = self.progress().head.crashes.saturating_sub(SUSPECT_CRASHES_MIN);
-        self.shared.child.sleep(delay(SUSPECT_TURN, earlier)).await;
+        self.shared.child.sleep(SUSPECT_TURN.nth(earlier)).await;
         if turn.is_alone() {
             // The attempt stays alone for as long as no other suspect is waiting, so that a late crash still counts against it.
             turn.until_wanted().await;
@@ -288,7 +284,7 @@ impl LiveTask {
             progress.is_attempt_pending = opening.is_attempt;
             let head = &mut progress.head;
             // Nothing can be stored during a crash, so the backoff that would follow one is stored now. The first crash has none.
-            let backoff = head.crashes.checked_sub(1).map(|earlier| delay(CRASH_BACKOFF, earlier));
+            let backoff = head.crashes.checked_sub(1).map(|earlier| CRASH_BACKOFF.nth(earlier));
             head.attempts = head.attempts.saturating_add(opening.is_attempt.into());
             head.is_open = true;
             head.is_alone = opening.is_alone;
@@ -343,11 +339,11 @@ impl LiveTask {
 
     /// Returns the wait after a failure. It adds up to half, so that tasks which have failed together are not retried together.
     fn backoff(&self, earlier_failures: u32) -> Duration {
-        let backoff @ (_, longest) = self.task_type.options.backoff;
+        let backoff = self.task_type.options.backoff;
         // The jitter comes from the id and the count, so it needs no source of randomness.
         let hash = XxHash3_64::oneshot_with_seed(earlier_failures.into(), self.id.as_bytes());
         let jitter = (hash % 1_000) as f64 / 2_000.0;
-        delay(backoff, earlier_failures).mul_f64(1.0 + jitter).min(longest)
+        backoff.nth(earlier_failures).mul_f64(1.0 + jitter).min(backoff.max)
     }
 
     /// Counts a failure, unless the attempt has only postponed the task, and sets the backoff or the outcome. Returns whether it was the last.
@@ -502,7 +498,7 @@ impl LiveTask {
             let Ok(why) = result else { break };
             self.progress().has_finish_failed = true;
             self.monitor.await_finish(Some(abridged(&format!("its result can't be handled: {why}"))));
-            child.sleep(delay(FINISH_BACKOFF, failures)).await;
+            child.sleep(FINISH_BACKOFF.nth(failures)).await;
         }
         // `finish` has succeeded but is not committed yet. The worker keeps its guards until that commit aborts it.
         pending().await

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 
+use crate::base::backoff::Backoff;
 use crate::error::{MessageError, SendError};
 use crate::proto::Time;
 use crate::proto::rpc::Metadata;
@@ -23,9 +24,8 @@ use crate::runtime::system::random::random;
 
 /// A generated key is good for this much longer than its send, because the estimate of the store's clock may be behind.
 const DEADLINE_SLACK: Duration = Duration::from_secs(60);
-/// The first and the longest pause before another attempt.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(10);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The pauses before further attempts.
+const RETRY_PAUSE: Backoff = Backoff { min: Duration::from_millis(10), max: Duration::from_millis(500) };
 
 /// A [`send`](crate::actor::ActorRef::send) that has not started. Await it, which also reports an error of any step.
 #[must_use = "nothing happens until it is awaited"]
@@ -102,7 +102,7 @@ async fn send(access: &Access, mut row: OutsideRow, within: Duration) -> Result<
     let until = dispatcher.clock.now() + within.min(SEND_WITHIN_MAX);
     // The error of the last attempt that may have stored the message.
     let mut doubt = None;
-    let mut pause = RETRY_PAUSE_MIN;
+    let mut pause = RETRY_PAUSE.min;
     if is_generated {
         let random: [u8; GENERATED_BYTES - 1] =
             random().map_err(|error| SendError::NotSent(error.to_string().into()))?;
@@ -153,7 +153,7 @@ async fn send(access: &Access, mut row: OutsideRow, within: Duration) -> Result<
         }
         cause = Some(why);
         dispatcher.timers.sleep(pause).await;
-        pause = (pause * 2).min(RETRY_PAUSE_MAX);
+        pause = RETRY_PAUSE.after(pause);
     }
 }
 

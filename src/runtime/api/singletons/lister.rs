@@ -16,6 +16,7 @@ use super::comparison::{Change, Comparison};
 use super::first_listing::FirstListing;
 use super::panics::caught;
 use super::row::EncodedRow;
+use crate::base::backoff::Backoff;
 use crate::error::{ApplyError, BoxError, Unavailable};
 use crate::logging::{Escaped, target};
 use crate::proto::Progress;
@@ -29,8 +30,7 @@ use crate::runtime::sync::BoxCall;
 use crate::spec::{ChildId, Kind, Spec};
 
 /// The wait after a failed listing, at first and at most. It doubles, and never exceeds the interval.
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(60);
+const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(60) };
 /// How often the rows are listed at once while the revision is refused. Another lister that keeps winning does the same work.
 const ATTEMPTS_MAX: usize = 3;
 /// When a first listing that has not returned is reported. A rollout takes a run that has been up for 15 s as proof that its kind works.
@@ -92,7 +92,7 @@ pub(super) async fn run(ctx: ChildContext, list: Arc<List>) -> Result<(), BoxErr
     let mut lister = Lister::new(ctx.clone(), list.clone()).await?;
     let mut inbox = ctx.inbox();
     let mut waiting = Vec::new();
-    let mut retry = RETRY_MIN;
+    let mut retry = RETRY.min;
     loop {
         // A listing answers only those who have asked before it began. It may have missed the rows of later ones.
         let mut served = std::mem::take(&mut waiting);
@@ -111,10 +111,10 @@ pub(super) async fn run(ctx: ChildContext, list: Arc<List>) -> Result<(), BoxErr
                 for reply in served.drain(..) {
                     reply.send(());
                 }
-                retry = RETRY_MIN;
+                retry = RETRY.min;
             }
             // The lister is about to move. Its callers get no answer, and repeat their requests to the next run.
-            Err(Failure::Apply(ApplyError::Unavailable(Unavailable::Leaving))) => pause = pause.min(RETRY_MAX),
+            Err(Failure::Apply(ApplyError::Unavailable(Unavailable::Leaving))) => pause = pause.min(RETRY.max),
             Err(failure) => {
                 lister.report(Some(failure.to_string()));
                 if let Failure::Listing(error) = &failure
@@ -128,13 +128,13 @@ pub(super) async fn run(ctx: ChildContext, list: Arc<List>) -> Result<(), BoxErr
                     reply.refuse(&failure);
                 }
                 // Requests do not shorten this wait, or their callers would flood a database that fails quickly.
-                let rest = pause.min(RETRY_MIN);
+                let rest = pause.min(RETRY.min);
                 if ctx.dispatcher().timers.timeout(rest, receive_until_stopped(&mut inbox, &mut waiting)).await.is_ok()
                 {
                     return Ok(());
                 }
                 pause = pause.min(retry) - rest;
-                retry = (retry * 2).min(RETRY_MAX);
+                retry = RETRY.after(retry);
             }
         }
 

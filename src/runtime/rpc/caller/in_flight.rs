@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use super::handle::ChildHandle;
+use crate::base::backoff::Backoff;
 use crate::error::{CallError, InDoubt, SpecError, StreamError, Unavailable, Undelivered};
 use crate::proto::rpc::{self, CallNo};
 use crate::proto::{ScopeId, Time};
@@ -28,9 +29,8 @@ const WITHDRAWN_BEFORE: Duration = Duration::from_millis(100);
 /// A call with a shorter timeout can't wait for a sweep.
 const SWEPT_WITHIN_MIN: Duration = SWEEP_INTERVAL.saturating_mul(5);
 
-/// The first and the longest pause before an idempotent request is sent again. The pause doubles each time.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(5);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The pauses before an idempotent request is sent again.
+const RETRY_PAUSE: Backoff = Backoff { min: Duration::from_millis(5), max: Duration::from_millis(500) };
 /// The longest timeout of one retry. The time that a request has left is sent in 32 bits of milliseconds, and must be exact.
 const RETRY_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
 /// How often an idempotent request is sent again after the child has panicked or dropped it. The request may be the cause, and would keep
@@ -263,7 +263,7 @@ impl InFlight {
         let began = self.began;
         let dispatcher = self.handle.access.dispatcher.clone();
         let mut error = CallError::from(doubt.clone());
-        let mut pause = RETRY_PAUSE_MIN;
+        let mut pause = RETRY_PAUSE.min;
         let mut failures = 0;
         loop {
             // A request can't end the run of an actor, so with a key the cause is its store.
@@ -272,14 +272,14 @@ impl InFlight {
                 failures += 1;
             }
             let within = until.since(dispatcher.clock.now()).saturating_sub(pause);
-            if !error.is_temporary() || failures > RETRIES_AFTER_FAILURE || within < RETRY_PAUSE_MIN {
+            if !error.is_temporary() || failures > RETRIES_AFTER_FAILURE || within < RETRY_PAUSE.min {
                 return Err(doubt.into());
             }
 
             self.trace("is sent again", &error);
             dispatcher.timers.sleep(pause).await;
             dispatcher.outcomes.retried.fetch_add(1, Ordering::Relaxed);
-            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+            pause = RETRY_PAUSE.after(pause);
 
             let handle = Ok(self.handle.clone());
             let within = within.min(RETRY_TIMEOUT_MAX);

@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Outcome;
 use super::queues::Lane;
+use crate::base::backoff::Backoff;
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::postgres::connect::{Connection, Connector, Current, Plan, Progress, may_pass_soon};
@@ -107,8 +108,8 @@ impl Logins {
                 self.next_for_checks_at = now + CHECKS_PAUSE;
             }
         } else if let Some(error) = error {
-            let doubled = self.failure.as_ref().map_or(PAUSE_MIN, |(_, pause)| *pause * 2);
-            let pause = doubled.min(self.pause_max(error));
+            let last = self.failure.as_ref().map_or(Duration::ZERO, |(_, pause)| *pause);
+            let pause = Backoff { min: PAUSE_MIN, max: self.pause_max(error) }.after(last);
             self.failure = Some((error.clone(), pause));
             self.next_at = now + pause;
         } else {
