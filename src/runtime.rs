@@ -65,7 +65,7 @@ pub(crate) mod for_actors {
     #[cfg(feature = "json")]
     pub(crate) use super::codec::jsonb;
     pub(crate) use super::codec::values::{read as read_request, write_with_skipped};
-    pub(crate) use super::codec::{bodies, depth, json, outline, shapes, unknown_fields};
+    pub(crate) use super::codec::{bodies, depth, json, outline, shapes, type_names, unknown_fields};
     pub(crate) use super::observe::tasks::QueueWait;
     pub(crate) use super::rates::Pace;
     pub(crate) use super::rpc::Sleep;

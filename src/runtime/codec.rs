@@ -16,5 +16,6 @@ mod stack;
 pub(crate) mod stored_state;
 #[cfg(all(test, feature = "json"))]
 mod tests;
+pub(crate) mod type_names;
 pub(crate) mod unknown_fields;
 pub(crate) mod values;

@@ -15,7 +15,7 @@ use super::run_context::RunContext;
 use crate::actor::api::streams::{AnySubscriber, Subscriber};
 use crate::actor::tasks::Outcome;
 use crate::actor::{Actor, ActorContext, Finish, Handle, HandleRead, HandleStream, ReadContext, Task, TaskError};
-use crate::for_actors::{bodies, read_request, shapes, task_rows, write_reply};
+use crate::for_actors::{bodies, read_request, shapes, task_rows, type_names, write_reply};
 use crate::messages::EncodedState;
 use crate::{BoxError, ChildContext, ReplyTo, Request, SaveError};
 
@@ -53,7 +53,7 @@ impl dyn AnyReply {
     pub(in crate::actor) fn is_bare_success(&self) -> bool {
         // The type is needed too, because the `Ok(None)` of a lookup has the same encoding.
         let is_ok = || guarded(|| self.encode()).is_ok_and(|encoded| encoded.is_ok_and(|bytes| bytes == ENCODED_OK));
-        size_of_val(self) == 0 || (self.type_name().starts_with("core::result::Result<(), ") && is_ok())
+        size_of_val(self) == 0 || (type_names::is_unit_result(self.type_name()) && is_ok())
     }
 
     /// Whether the reply is an `Err` or a `None`, also inside an `Ok` or a `Box`. Such a reply turns a request down, or has found nothing.
@@ -63,14 +63,14 @@ impl dyn AnyReply {
         let mut type_name = self.type_name();
         let mut value = shapes::tokens_of(&encoded);
         loop {
-            if let Some(content) = POINTERS.iter().find_map(|pointer| type_name.strip_prefix(pointer)) {
+            if let Some(content) = type_names::inside_pointer(type_name) {
                 type_name = content;
-            } else if let Some(content) = type_name.strip_prefix("core::result::Result<") {
+            } else if let Some(content) = type_names::inside_result(type_name) {
                 let Some(success) = value.strip_prefix(OK_HEADER) else { return true };
                 type_name = content;
                 value = success;
             } else {
-                return type_name.starts_with("core::option::Option<") && value == ENCODED_NONE;
+                return type_names::is_option(type_name) && value == ENCODED_NONE;
             }
         }
     }
@@ -82,8 +82,6 @@ const ENCODED_OK: &[u8] = b"\x81\xa2Ok\xc0";
 const OK_HEADER: &[u8] = b"\x81\xa2Ok";
 /// The encoding of `None`. `Some(())` and `Some(None)` have a mark before this byte.
 const ENCODED_NONE: &[u8] = b"\xc0";
-/// How the names of the types begin that are encoded like their content.
-const POINTERS: [&str; 2] = ["alloc::boxed::Box<", "alloc::sync::Arc<"];
 
 impl<T: Serialize + DeserializeOwned + Send> AnyReply for T {
     fn encode(&self) -> Result<Bytes, String> {

@@ -64,13 +64,6 @@ fn without_digits(bytes: &[u8]) -> Option<Vec<u8>> {
     })
 }
 
-/// Whether a type is one of the two of serde_json that hold a number. Decimal types write the private form too, but may lose digits when
-/// they read an `f64`.
-#[inline]
-pub(super) fn is_json_type(name: &str) -> bool {
-    name.ends_with("serde_json::value::Value") || name.ends_with("serde_json::number::Number")
-}
-
 /// Returns the digits that serde_json gives a plain number, if they are known.
 pub(super) fn text_of(number: PlainNumber) -> Option<String> {
     match number {

@@ -19,7 +19,6 @@ mod scalar;
 mod tests;
 mod writer;
 
-use std::any::type_name;
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -227,11 +226,6 @@ fn choose_marks(write: Write<'_>, check: Check) -> Result<Marks, String> {
         Risk::Wide | Risk::Omitted => false,
     };
     Ok(places.iter().map(|place| (*place, is_marked(place))).collect())
-}
-
-/// Returns what follows `Option<` in the name of a type, if it is an `Option`.
-fn option_content(name: &str) -> Option<&str> {
-    name.strip_prefix(type_name::<Option<()>>().trim_end_matches("()>"))
 }
 
 /// One step from a value to a part of it, for error messages.

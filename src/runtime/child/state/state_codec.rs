@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::StateError;
+use crate::runtime::codec::type_names;
 use crate::runtime::codec::values::{self, Check};
 
 /// The type as which a run reads its state. `hand_over` requires no `Deserialize`, so this is the only way to check what it writes.
@@ -23,7 +24,7 @@ impl StateType {
 
     /// Returns the check that decodes a value of type `S`, if `S` is this type or a reference to it.
     fn check_of<S: ?Sized>(&self) -> Option<Check> {
-        let name = type_name::<S>().trim_start_matches('&').trim_start_matches("mut ");
+        let name = type_names::without_reference(type_name::<S>());
         (name == (self.name)()).then(self.check)
     }
 }

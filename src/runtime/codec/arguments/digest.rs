@@ -10,6 +10,7 @@ use serde::ser::{
 };
 
 use crate::base::hash::fmix64;
+use crate::runtime::codec::type_names;
 
 /// The digest of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -213,10 +214,9 @@ impl<'a> Serializer for &'a mut Digested {
 
     fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, entries: I) -> Result<(), Error> {
         // If a map type is not recognised, the only cost is that its order is stored needlessly.
-        let name = type_name::<I>().split('<').next().unwrap_or_default();
-        let is_hashed = name.ends_with("::HashMap");
+        let is_hashed = type_names::is_hash_map(type_name::<I>());
         let mut map = self.unordered();
-        if is_hashed || name.ends_with("::BTreeMap") {
+        if is_hashed || type_names::is_sorted_map(type_name::<I>()) {
             map.keys = None;
         }
         for (key, value) in entries {

@@ -10,6 +10,7 @@ use serde::ser::{self, Serialize, Serializer};
 use super::hasher::{Hasher, Numbers, Place, Step, hash_text, mix};
 use crate::base::json_forms::{NUMBER, PlainNumber};
 use crate::runtime::codec::json_numbers;
+use crate::runtime::codec::type_names;
 
 // What a value is, so that values of different kinds have different hashes.
 const NIL: u64 = 1;
@@ -18,25 +19,6 @@ const INTEGER: u64 = 3;
 const FLOAT: u64 = 4;
 const LIST: u64 = 5;
 const MAP: u64 = 6;
-
-/// Whether a type is a bare `str`. No derived field has one, so it is a name that serde passes for `tag` or `flatten`.
-fn is_name(type_name_of_value: &str) -> bool {
-    type_name_of_value == type_name::<str>()
-}
-
-/// Whether the outermost type in a name ends like this. serde passes a set as it passes a list, so only its type tells them apart.
-fn is_type(name: &str, end: &str) -> bool {
-    name.split('<').next().is_some_and(|outermost| outermost.ends_with(end))
-}
-
-fn is_set(name: &str) -> bool {
-    is_type(name, "HashSet") || is_type(name, "BTreeSet") || is_type(name, "BinaryHeap") || name.contains("set::Iter<")
-}
-
-/// Returns the name of a type, or of its content if it is a `Box` or an `Arc`. Those pass their serializer on.
-fn without_pointer(name: &str) -> &str {
-    if is_type(name, "::Box") || is_type(name, "::Arc") { name.strip_suffix('>').unwrap_or(name) } else { name }
-}
 
 /// Hashes one part of a value.
 pub(super) struct ValueHasher<'h> {
@@ -61,7 +43,7 @@ impl<'h> ValueHasher<'h> {
 
     fn number(self, number: PlainNumber) -> Result<u64, Error> {
         if self.hasher.numbers == Numbers::Private
-            && json_numbers::is_json_type(without_pointer(self.type_name))
+            && type_names::holds_json_type(self.type_name)
             && let Some(text) = json_numbers::text_of(number)
         {
             return self.private_number(text);
@@ -125,11 +107,11 @@ impl<'h> ValueHasher<'h> {
     }
 
     fn list(self, collection_type: &str) -> Parts<'h> {
-        self.parts(if is_set(collection_type) { Shape::Set } else { Shape::List })
+        self.parts(if type_names::is_set(collection_type) { Shape::Set } else { Shape::List })
     }
 
     fn map(self, collection_type: &str) -> Parts<'h> {
-        let is_ordered = self.hasher.is_exact && !is_type(collection_type, "HashMap");
+        let is_ordered = self.hasher.is_exact && !type_names::is_like_hash_map(collection_type);
         self.parts(Shape::Map { is_ordered })
     }
 }
@@ -362,7 +344,7 @@ impl Parts<'_> {
         if name == NUMBER && self.shape == Shape::Number {
             return value.serialize(self.name_hasher()).map(drop);
         }
-        if is_name(type_name::<T>()) {
+        if type_names::is_str(type_name::<T>()) {
             value.serialize(self.name_hasher())?;
             self.add_tag(name);
             return Ok(());
@@ -455,7 +437,7 @@ impl ser::SerializeMap for Parts<'_> {
     type Error = Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        if self.shape == Shape::Struct && is_name(type_name::<T>()) {
+        if self.shape == Shape::Struct && type_names::is_str(type_name::<T>()) {
             key.serialize(self.name_hasher())?;
             self.key = Key::Field(std::mem::take(&mut self.hasher.last_name));
             return Ok(());

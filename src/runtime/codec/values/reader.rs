@@ -11,12 +11,13 @@ use serde::de::{
 };
 
 use super::scalar::Scalar;
-use super::{Step, field_name, in_field, option_content};
+use super::{Step, field_name, in_field};
 use crate::base::json_forms::RAW_VALUE;
 use crate::base::message_pack::{DEPTH_MAX, Mark, NIL, Token, take_token, take_value};
 use crate::base::ordered::OrdSet;
 use crate::runtime::codec::budget::{self, Budget, Level, Purpose, TOO_MANY_LEVELS};
 use crate::runtime::codec::depth;
+use crate::runtime::codec::type_names;
 
 /// The limits of the search for fields that reject their marks: the number of decoding passes, and roughly their total bytes.
 const ATTEMPTS_MAX: usize = 256;
@@ -135,11 +136,6 @@ struct Reader<'a, 'de> {
     report: Report,
 }
 
-/// Whether a type is an `Option` whose content is not another one.
-fn is_single_option(type_name: &str) -> bool {
-    option_content(type_name).is_some_and(|content| option_content(content).is_none())
-}
-
 fn malformed() -> Error {
     de::Error::custom("the bytes are malformed or end early")
 }
@@ -207,7 +203,7 @@ impl<'de> Reader<'_, 'de> {
         loop {
             match self.peek()? {
                 // The usual `deserialize_with` for a double option reads the inner one, and wraps the result in `Some`.
-                Token::Mark(Mark::SomeOption) if is_single_option(type_name) => {
+                Token::Mark(Mark::SomeOption) if type_names::is_single_option(type_name) => {
                     self.take()?;
                 }
                 Token::Mark(Mark::Some | Mark::SomeOption) => {

@@ -10,10 +10,11 @@ use serde::ser::{
     SerializeTupleVariant, Serializer,
 };
 
-use super::{STEPS_MAX, Step, field_name, in_field, option_content};
+use super::{STEPS_MAX, Step, field_name, in_field};
 use crate::base::json_forms::RAW_VALUE;
 use crate::base::message_pack::{DEPTH_MAX, EXTENDED, MARK, Mark, NIL, take_value};
 use crate::runtime::codec::budget::{self, Budget, CHAIN_LEVELS_MAX, OUT_OF_STACK, Purpose, TOO_MANY_LEVELS};
+use crate::runtime::codec::type_names;
 use crate::runtime::codec::{depth, json_numbers};
 
 /// Most values fit, so that their buffer need not grow.
@@ -277,7 +278,7 @@ impl Output<'_> {
         if let Err(error) = value.serialize(Writer { out: self, at, has_two_forms: &has_two_forms }) {
             return Err(self.note_failure(error));
         }
-        if self.converts_numbers && json_numbers::is_json_type(type_name::<T>()) {
+        if self.converts_numbers && type_names::is_json_type(type_name::<T>()) {
             json_numbers::make_plain(&mut self.bytes, start);
         }
         if has_two_forms.get() && !self.is_readable && self.wants_mark(at, Risk::Form)? {
@@ -503,7 +504,7 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
         self.out.part(self.at, 0, value)?;
         let content = &self.out.bytes[start..];
         if matches!(content, [NIL | MARK, ..]) && is_nil(content) && self.out.wants_mark(self.at, Risk::Nil)? {
-            let is_option = option_content(type_name::<T>()).is_some();
+            let is_option = type_names::is_option(type_name::<T>());
             self.out.insert_mark(start, if is_option { Mark::SomeOption } else { Mark::Some });
         }
         Ok(())
@@ -697,7 +698,7 @@ impl SerializeMap for Parts<'_, '_> {
         self.key_start = self.out.bytes.len();
         self.out.part(self.at, 1, key)?;
         // A struct with `flatten` is written as a map with keys of this type, and only some of its fields are buffered.
-        let is_field = type_name::<T>() == type_name::<str>();
+        let is_field = type_names::is_str(type_name::<T>());
         self.key_step = if is_field { fingerprint(&self.out.bytes[self.key_start..]) } else { 0 };
         Ok(())
     }
