@@ -3,6 +3,7 @@
 //! The state machine uses them, so they are as deterministic as that.
 
 pub(crate) mod backoff;
+pub(crate) mod escaping;
 pub(crate) mod fanout;
 pub(crate) mod hash;
 pub(crate) mod ids;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use haulout::proto::crdt::LoadFailure;
 use haulout::proto::{ChildEvent, StartChild, Time};
 use haulout::{Outcome, Shutdown, Spec};
 
@@ -73,6 +74,10 @@ const MISREAD: &str = "arguments of another version do not decode";
 
 /// The error for state that a run can't decode.
 pub(crate) const MISREAD_STATE: &str = "the state of another version does not decode";
+/// The error of a run whose saved state does not deserialize.
+pub const UNREADABLE_SAVE: &str = "the saved state is unreadable";
+/// The error of a run whose saved state has a higher version.
+pub const NEWER_SAVE: &str = "the saved state is newer";
 
 /// Returns the state of the run at a journal index: the index, then a different value for each KiB, so that a misplaced chunk is
 /// noticed.
@@ -194,6 +199,12 @@ impl Children {
             ChildEvent::Exited(Outcome::Aborted) if self.hand_over => Some(ChildEvent::StateUnsaved),
             ChildEvent::Exited(Outcome::Error(error)) if **error == *MISREAD_STATE => {
                 Some(ChildEvent::StateUnreadable(error.clone()))
+            }
+            ChildEvent::Exited(Outcome::Error(error)) if **error == *UNREADABLE_SAVE => {
+                Some(ChildEvent::LoadFailed(LoadFailure::Unreadable(error.clone())))
+            }
+            ChildEvent::Exited(Outcome::Error(error)) if **error == *NEWER_SAVE => {
+                Some(ChildEvent::LoadFailed(LoadFailure::Newer(error.clone())))
             }
             _ => None,
         }

@@ -8,7 +8,6 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use super::Verdict;
-use crate::proto::crdt::ClaimWait;
 use crate::status::{ChildInfo, ChildState, NotRunning};
 
 /// How a child is doing. Unlike [`ChildState`](crate::ChildState), it considers all its runs and where it belongs.
@@ -85,13 +84,15 @@ pub struct ChildSummary {
     /// Which of the causes of `Unplaced::NotReady` applies to the child.
     #[serde(default)]
     pub(crate) obstacle: Option<Verdict>,
+    /// Whether its run is up, and its last attempt at a tick or a listing has failed.
+    #[serde(default)]
+    pub(crate) has_failed_attempt: bool,
 }
 
 impl ChildSummary {
     /// Whether it is failing only because its last attempt at a tick or a listing has failed.
     pub(crate) fn has_failing_attempts(&self) -> bool {
-        let wait = self.info.last_error.as_deref().and_then(ClaimWait::parse);
-        self.condition == Condition::Failing && self.failures.is_none() && matches!(wait, Some(ClaimWait::Progress(_)))
+        self.condition == Condition::Failing && self.failures.is_none() && self.has_failed_attempt
     }
 
     /// Says why it is doubled, unplaced, failing or waiting, or who has suspended it. Returns `None` in other conditions. The wording may

@@ -8,11 +8,11 @@
 //! This module does not read a clock, know which members are alive, or decide where children run.
 
 pub mod bucket_map;
-mod claim_text;
 pub mod comparison;
 pub mod placeholders;
 pub mod ranges;
 pub mod records;
+pub(crate) mod remarks;
 pub mod replica;
 pub mod reserved_labels;
 pub mod revisions;
@@ -20,11 +20,11 @@ pub mod seen;
 pub mod trie;
 
 pub use bucket_map::{BucketMap, Key};
-pub(crate) use claim_text::{ClaimWait, names_unreadable_state, retry_reason};
 pub use comparison::Comparison;
 pub use placeholders::EntryName;
 pub use ranges::Ranges;
-pub use records::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey};
+pub use records::{ChildKey, Claim, ClaimDetails, ClaimState, Desired, MemberRecord, Owned, OwnedKey, UnknownFields};
+pub use remarks::{ClaimWait, LoadFailure, Remark};
 pub use replica::{Merge, Record, RecordStore, Replica};
 pub(crate) use reserved_labels::HostBlame;
 pub use reserved_labels::StoreLabel;

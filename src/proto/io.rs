@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::crdt::LoadFailure;
 use crate::config::key::Key;
 use crate::error::{
     AdminError, ApplyError, JoinScopeError, LeaveError, LoadError, SaveError, SetKeyringError, StartError,
@@ -104,6 +105,8 @@ pub enum ChildEvent {
     Readable,
     /// The run asks for its saved state. [`Output::Loaded`] follows unless the run ends first. A run has one load or save at a time.
     Load,
+    /// The run has failed, and could not read its saved state. `Exited` or `Declined` follows.
+    LoadFailed(LoadFailure),
     /// The run saves this state, or deletes its state. [`Output::Saved`] follows unless the run ends first.
     Save(Option<Bytes>),
     /// Like `Save`, with what the run's [`Mailbox`](super::store::mailbox::Mailbox) adds. [`Output::Committed`] follows instead.

@@ -3,6 +3,8 @@
 //! After each release, empty this module and raise `Protocol::CURRENT`. The compiler then finds each use. Code that has to act
 //! differently beside the previous release asks `Protocol::is_previous` or `Roster::has_previous`, and keeps its decision here.
 
+mod claims;
+
 use super::wire::Message;
 
 /// Whether a reader of a handshake has to skip this message. On a connection for calls, 0.2.0 sends [`Message::Capabilities`] in front of

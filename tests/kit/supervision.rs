@@ -1,5 +1,6 @@
-//! Plain children without a store, beside a child, a host or a release that is faulty.
+//! Plain children beside a child, a host or a release that is faulty.
 
+mod failed_loads;
 mod failing_hosts;
 mod flapping;
 mod fleet;

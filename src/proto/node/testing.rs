@@ -119,7 +119,7 @@ pub(crate) fn key(number: usize) -> ChildKey {
 pub(crate) fn claim(version: Dot) -> Owned {
     let state = ClaimState::Running;
     let epoch = Epoch::default();
-    Owned::Claim(Claim { state, version, epoch, since_ms: 0, restarts: 0, last_error: None })
+    Owned::Claim(Claim { state, version, epoch, since_ms: 0, restarts: 0, details: None })
 }
 
 impl Nodes {

@@ -141,8 +141,8 @@ impl Owners<'_> {
 
     /// Explains why a child has no owner.
     pub(super) fn unplaced_reason(self, key: &ChildKey, record: &Record<Desired>) -> Unplaced {
-        match self.table.declines(key, record.dot).find_map(|(_, claim)| claim.last_error.as_ref()) {
-            Some(error) => Unplaced::Declined(error.as_str().into()),
+        match self.table.declines(key, record.dot).find_map(|(_, claim)| claim.shown_text()) {
+            Some(error) => Unplaced::Declined(error),
             None => self.why_none_is_eligible(&record.value.spec),
         }
     }

@@ -39,7 +39,7 @@ fn numbers(message: &ScopeMessage) -> Option<[u64; 3]> {
         ScopeMessage::Answer(answer) => (answer.asked, answer.round.into(), None),
         ScopeMessage::PutOwned(_, record) => {
             let claim = record.value.claim()?;
-            if claim.last_error.is_some() {
+            if claim.details.is_some() {
                 return None;
             }
             (claim.version, record.dot.n, record.over)

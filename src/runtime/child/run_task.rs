@@ -11,6 +11,7 @@ use tracing::warn;
 use super::context::ChildContext;
 use super::error_text::shortened;
 use super::monitoring::child_span::ChildSpan;
+use super::state::saved_state::failure_of;
 use super::stop_signal::StopLevel;
 use crate::error::{BoxError, LoadError, RateError};
 use crate::logging::{Escaped, target};
@@ -125,7 +126,18 @@ impl Report {
     fn end(&self, ended: Result<Result<(), Failure>, String>) -> (ChildEvent, bool) {
         let has_failed = !matches!(ended, Ok(Ok(())));
         self.ctx.end_inbox(has_failed);
+        if has_failed {
+            self.report_failed_load(load_error_of(&ended));
+        }
         (self.event_of(ended), has_failed)
+    }
+
+    /// Reports why a run that has failed could not read its saved state, if it could not.
+    fn report_failed_load(&self, returned: Option<&LoadError>) {
+        let recorded = || self.ctx.store_use()?.failed_load();
+        if let Some(failure) = returned.and_then(failure_of).or_else(recorded) {
+            self.ctx.send_event(ChildEvent::LoadFailed(failure));
+        }
     }
 
     async fn send_after_messages(&mut self, event: ChildEvent, has_failed: bool) {
@@ -134,10 +146,7 @@ impl Report {
     }
 
     fn event_of(&self, ended: Result<Result<(), Failure>, String>) -> ChildEvent {
-        let load_error = match &ended {
-            Ok(Err(Failure::Error(error))) => error.downcast_ref(),
-            _ => None,
-        };
+        let load_error = load_error_of(&ended);
         if let Some(error @ (LoadError::NewerVersion { .. } | LoadError::Migration { .. })) = load_error {
             return ChildEvent::Declined(shortened(&error.to_string()));
         }
@@ -178,6 +187,13 @@ impl Report {
     fn send(&mut self, event: ChildEvent, has_failed: bool) {
         self.is_sent = true;
         self.ctx.report_end(event, has_failed);
+    }
+}
+
+fn load_error_of(ended: &Result<Result<(), Failure>, String>) -> Option<&LoadError> {
+    match ended {
+        Ok(Err(Failure::Error(error))) => error.downcast_ref(),
+        _ => None,
     }
 }
 

@@ -104,20 +104,25 @@ fn a_new_version_tries_again_what_it_has_declined() {
     });
 }
 
-/// Goal: an old node runs what the new version can't load, without a restart on the new one.
+/// Goal: an old node runs what the new version can't load, without a restart on the new one. Method: the load fails in `run` or in `init`.
 #[test]
 fn a_child_whose_state_a_new_version_cannot_read_falls_back() {
-    needs(Rule::UnreadableActorsFallBack, |rules| {
-        let mut cluster = deploy_onto_b(rules, &spec("boot", ""), |_| {});
-        cluster.run_for(secs(40));
-        let error = Outcome::Error("cannot deserialize the saved state as Tenant: missing field".into());
-        cluster.children().plan(Plan::ending(Range::millis(1, 1), error));
-        let tenant = spec("tenant", "");
-        cluster.ask_on_demand(A, tenant.clone(), secs(2));
-        cluster.run_for(secs(1));
-        let nodes = Vec::from_iter(cluster.journal().of(tenant.id()).map(|run| run.node).take(2));
-        if nodes == [B, A] { Ok(()) } else { Err(format!("it ran on {nodes:?}")) }
-    });
+    use haulout_sim::children::{NEWER_SAVE, Start, UNREADABLE_SAVE};
+
+    let in_run = |error: &str| Plan::ending(Range::millis(1, 1), Outcome::Error(error.into()));
+    let in_init = Plan { start: Start::Fails(UNREADABLE_SAVE.into()), ..Plan::default() };
+    for plan in [in_run(UNREADABLE_SAVE), in_run(NEWER_SAVE), in_init] {
+        needs(Rule::UnreadableActorsFallBack, |rules| {
+            let mut cluster = deploy_onto_b(rules, &spec("boot", ""), |_| {});
+            cluster.run_for(secs(40));
+            cluster.children().plan(plan.clone());
+            let tenant = spec("tenant", "");
+            cluster.ask_on_demand(A, tenant.clone(), secs(2));
+            cluster.run_for(secs(1));
+            let nodes = Vec::from_iter(cluster.journal().of(tenant.id()).map(|run| run.node).take(2));
+            if nodes == [B, A] { Ok(()) } else { Err(format!("it ran on {nodes:?}")) }
+        });
+    }
 }
 
 /// Goal: a member that joins gets a child between two attempts, even if the second follows the first at once. A leave does not wait.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use haulout::proto::crdt::comparison::SeenStep;
 use haulout::proto::crdt::replica::{Record, Span};
 use haulout::proto::crdt::trie::Sums;
-use haulout::proto::crdt::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges};
+use haulout::proto::crdt::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges, Remark};
 use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::evidence::{Batch, Down, DownCause, DownReport, Release, SuspectReport, Suspicion};
 use haulout::proto::wire::preferences::{BUCKETS, Load, LoadDetails, Mover, NodeLoad, Preference, PreferenceReport};
@@ -80,8 +80,8 @@ fn member() -> Record<Owned> {
 
 fn claim(state: ClaimState) -> Record<Owned> {
     let epoch = Epoch { birth: 301, run: 3 };
-    let last_error = Some("connection refused".to_owned().into());
-    let claim = Claim { state, version: dot(300), epoch, since_ms: 1_735_689_600_000, restarts: 2, last_error };
+    let details = Some(Remark::Error("connection refused".into()).into_details());
+    let claim = Claim { state, version: dot(300), epoch, since_ms: 1_735_689_600_000, restarts: 2, details };
     Record { dot: dot(7), birth: 8, over: Some(dot(6)), value: Owned::Claim(claim) }
 }
 

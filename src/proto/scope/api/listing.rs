@@ -104,7 +104,7 @@ impl<'a> Listing<'a> {
         let node = node.or(owner);
         let suspended_ms = suspension.map(|suspension| suspension.since.saturating_mul(1_000));
         let since_ms = claim.map(|claim| claim.since_ms).or(suspended_ms);
-        let last_error = claim.and_then(Claim::shown_text).map(Arc::from);
+        let last_error = claim.and_then(Claim::shown_text);
         Some(ChildInfo {
             id: key.id().clone(),
             kind: spec.kind.clone(),
@@ -154,12 +154,12 @@ impl<'a> Listing<'a> {
             NotRunning::Starting { node, last_error: Some(_) } => match self.wait_of(key) {
                 Some(ClaimWait::Room) => NotRunning::WaitingForRoom { node: node.clone() },
                 Some(ClaimWait::Lock(holder)) if spec.is_exclusive() => {
-                    NotRunning::WaitingForLock { node: node.clone(), holder: holder.into() }
+                    NotRunning::WaitingForLock { node: node.clone(), holder: holder.clone() }
                 }
                 _ => reason,
             },
             NotRunning::Stopping { node } if self.is_waiting_for_save(key) => {
-                NotRunning::StoreBlocks(format!("its last run on {node} is {}", ClaimWait::Save.text()).into())
+                NotRunning::StoreBlocks(format!("its last run on {node} is {}", ClaimWait::Save).into())
             }
             NotRunning::Starting { node, last_error: None } if self.store_fails_for(key).is_some() => {
                 NotRunning::StoreBlocks(format!("it is starting on {node}, whose loads fail").into())
@@ -173,13 +173,13 @@ impl<'a> Listing<'a> {
         })
     }
 
-    fn wait_of(self, key: &ChildKey) -> Option<ClaimWait<'a>> {
+    fn wait_of(self, key: &ChildKey) -> Option<&'a ClaimWait> {
         let (_, claim) = best(self.0.table.claims(key))?;
         claim.wait()
     }
 
     fn is_waiting_for_save(self, key: &ChildKey) -> bool {
-        let says_so = |claim: &Claim| claim.state == ClaimState::Stopping && claim.wait() == Some(ClaimWait::Save);
+        let says_so = |claim: &Claim| claim.state == ClaimState::Stopping && claim.wait() == Some(&ClaimWait::Save);
         self.0.table.claims(key).any(|(_, claim)| says_so(claim))
     }
 
@@ -206,7 +206,7 @@ impl<'a> Listing<'a> {
         };
 
         let node = roster.display_name(instance);
-        let last_error = claim.shown_text().map(Arc::from);
+        let last_error = claim.shown_text();
         match claim.state {
             _ if claim.version != record.dot => Some(NotRunning::Stopping { node }),
             ClaimState::Running => None,

@@ -33,7 +33,7 @@ use std::time::Duration;
 use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::InstanceId;
 use crate::proto::context::Context;
-use crate::proto::crdt::{Claim, ClaimState, ClaimWait, HostBlame, MemberRecord, names_unreadable_state};
+use crate::proto::crdt::{Claim, ClaimState, ClaimWait, HostBlame, LoadFailure, MemberRecord};
 use crate::proto::scope::evidence::Losses;
 use crate::proto::scope::roster::{Roster, is_remaining};
 use crate::proto::scope::table::{Entry, Table, is_first_after_move};
@@ -312,7 +312,8 @@ impl KindProgress {
         let mut works_on_older = false;
         let mut fails_on_older = false;
         // Older code must refuse a state with a higher version, and that must not halt a rollback.
-        for (member, claim) in entry.claims().filter(|(_, claim)| !claim.declines_newer_state()) {
+        let declines_newer_state = |claim: &Claim| matches!(claim.load_failure(), Some(LoadFailure::Newer(_)));
+        for (member, claim) in entry.claims().filter(|(_, claim)| !declines_newer_state(claim)) {
             if !newest.contains_key(&member) {
                 self.note_older(cx, claim);
                 works_on_older |= works(cx, claim, if spec.is_on_demand() { JOB_PROVEN_AFTER } else { PROVEN_AFTER });
@@ -331,11 +332,11 @@ impl KindProgress {
         }
 
         let Some((member, claim)) = decline else { return is_proven };
-        let unreadable = error_of(claim).filter(|error| spec.is_on_demand() && names_unreadable_state(error));
+        let unreadable = claim.load_failure().filter(|_| spec.is_on_demand());
         match unreadable {
-            Some(error) if works_on_older => {
+            Some(failure) if works_on_older => {
                 self.states.unreadable += 1;
-                self.states.declined_on = Some((member, error.into()));
+                self.states.declined_on = Some((member, failure.error().clone()));
             }
             Some(_) => self.states.is_undecided |= !fails_on_older && !is_proven,
             None if works_on_older => self.declined_on = Some(member),
@@ -361,19 +362,19 @@ impl KindProgress {
         self.is_tried = true;
         self.is_promising |= works(cx, claim, Duration::ZERO);
         if let Some(error) = error_of(claim) {
-            self.error = Some(error.into());
+            self.error = Some(error);
             self.failed_on = Some(member);
             self.keeps_failing |= matches!(claim.state, ClaimState::Backoff | ClaimState::Declined);
         }
-        if claim.is_retried() {
+        if matches!(claim.wait(), Some(ClaimWait::Retry(_))) {
             self.retried_on = Some(member);
         }
     }
 }
 
 /// Returns the last error of a claim. A run whose first attempt is under way has neither failed nor worked.
-fn error_of(claim: &Claim) -> Option<&str> {
-    claim.shown_text().filter(|_| claim.wait() != Some(ClaimWait::FirstAttempt))
+fn error_of(claim: &Claim) -> Option<Arc<str>> {
+    claim.shown_text().filter(|_| claim.wait() != Some(&ClaimWait::FirstAttempt))
 }
 
 /// Returns how long a child must have been up to prove its kind.
@@ -384,6 +385,6 @@ fn proven_after(spec: &Spec) -> Duration {
 /// Whether a claim is of a run that has been up for this long, and has recovered from any earlier failure.
 fn works(cx: &Context, claim: &Claim, up_min: Duration) -> bool {
     let up = Duration::from_millis(cx.wall_ms().saturating_sub(claim.since_ms));
-    let up_min = if claim.last_error.is_some() { RECOVERED_AFTER } else { up_min };
+    let up_min = if claim.remark().is_some() { RECOVERED_AFTER } else { up_min };
     claim.state == ClaimState::Running && !claim.is_stalled() && up >= up_min
 }

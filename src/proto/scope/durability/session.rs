@@ -358,7 +358,7 @@ impl Durability<'_> {
         const CHECKED_MAX: usize = 1_024;
         let first = if self.state.locks_checked < self.table.records_len() { self.state.locks_checked } else { 0 };
         self.state.locks_checked = first + CHECKED_MAX;
-        let waits_for_me = |claim: &Claim| claim.wait() == Some(ClaimWait::Lock(cx.name()));
+        let waits_for_me = |claim: &Claim| matches!(claim.wait(), Some(ClaimWait::Lock(holder)) if holder == cx.name());
         for (key, entry) in self.table.iter_from(first).take(CHECKED_MAX) {
             if entry.record().is_some_and(|record| record.value.spec.is_exclusive())
                 && self.table.foreign_claims(key).any(|(_, claim)| waits_for_me(claim))

@@ -111,7 +111,7 @@ impl Owners<'_> {
         } else if !member.is_selected(spec) {
             Verdict::TooOld
         } else if let Some((_, claim)) = declined {
-            Verdict::Declined(claim.last_error.as_ref().map_or("no reason is known", |error| error.as_str()).into())
+            Verdict::Declined(claim.shown_text().unwrap_or_else(|| "no reason is known".into()))
         } else if member.is_lingering && self.table.owner(key) == Some(instance) {
             return None;
         } else if member.is_drained {

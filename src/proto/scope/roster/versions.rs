@@ -51,6 +51,12 @@ impl Roster {
         is_gone && survivors.any(|(_, other)| other.record.joined > member.version_appeared)
     }
 
+    /// Whether a member of another version than this node's could run this spec.
+    pub(crate) fn has_other_version_for(&self, spec: &Spec) -> bool {
+        let Some(me) = self.get(self.me) else { return false };
+        self.others().any(|(_, other)| other.record.version != me.record.version && other.is_eligible(spec))
+    }
+
     /// Whether a member has the newest version, and one with an older version could run this spec instead.
     pub(crate) fn may_fall_back(&self, member: InstanceId, spec: &Spec) -> bool {
         let Some(newest) = self.newest_version() else { return false };

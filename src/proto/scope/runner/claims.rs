@@ -7,12 +7,11 @@
 //! starting or stopping, and the next record names the one that was skipped. Gossip has the same effect.
 
 use std::collections::VecDeque;
-use std::mem::discriminant;
 use std::time::Duration;
 
 use super::Claims;
 use crate::proto::context::{Context, ScopeTimer};
-use crate::proto::crdt::{ChildKey, Claim, ClaimState, ClaimWait, Owned, OwnedKey};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, ClaimWait, Owned, OwnedKey, Remark};
 use crate::proto::scope::table::{PublishedWait, Stall};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Identity, Wakeup};
@@ -48,12 +47,13 @@ impl Claims<'_> {
         let state =
             if run.waiting_start().is_some() && state == ClaimState::Backoff { ClaimState::Starting } else { state };
         let wait = match run.waiting_start().and_then(|wait| wait.published.as_ref()) {
-            Some(PublishedWait::Lock(holder)) => Some(ClaimWait::Lock(holder)),
+            Some(PublishedWait::Lock(holder)) => Some(ClaimWait::Lock(holder.clone())),
             Some(PublishedWait::Room) => Some(ClaimWait::Room),
             None if self.stops.is_waiting_for_save(run.id()) => Some(ClaimWait::Save),
             None if state == ClaimState::Running => match run.stall() {
                 Some(Stall::Unproven) => Some(ClaimWait::FirstAttempt),
-                Some(Stall::Failed(error)) => Some(ClaimWait::Progress(error)),
+                Some(Stall::Failed(error)) => Some(ClaimWait::Progress(error.clone())),
+                Some(Stall::Retried(error)) => Some(ClaimWait::Retry(error.clone())),
                 None => None,
             },
             None => None,
@@ -64,13 +64,18 @@ impl Claims<'_> {
             return;
         }
 
+        let remark = match (wait, run.failed_load()) {
+            (Some(wait), _) => Some(Remark::Wait(wait)),
+            (None, Some(failure)) if state == ClaimState::Declined => Some(Remark::Load(failure.clone())),
+            (None, _) => run.last_error().cloned().map(Remark::Error),
+        };
         let claim = Claim {
             state,
             version: run.version(),
             epoch: run.epoch(),
             since_ms: cx.wall_ms(),
             restarts: run.restarts(),
-            last_error: wait.map(ClaimWait::text).or_else(|| run.last_error().map(|error| Claim::error_text(error))),
+            details: remark.map(Remark::into_details),
         };
         let caller = (state == ClaimState::Running && run.spec().is_on_demand()).then_some(run.version().writer);
         let waiting = run.predecessor().or(caller).and_then(|instance| cx.membership().identity_of(instance));
@@ -107,7 +112,7 @@ impl Claims<'_> {
     pub(super) fn set_stall(&mut self, cx: &mut Context, key: &ChildKey, stall: Option<Stall>) {
         let Some(run) = self.table.run_mut(key) else { return };
         // The text of an error may differ at each attempt, and is not worth a message to all members.
-        if run.stall().map(discriminant) != stall.as_ref().map(discriminant) {
+        if run.stall().map(Stall::has_failed) != stall.as_ref().map(Stall::has_failed) {
             run.history().stall = stall;
             self.write_claim(cx, key, ClaimState::Running);
         }

@@ -46,9 +46,9 @@ impl Runner<'_> {
         self.fitness().fail_test(cx.now(), kind, key);
     }
 
-    /// Declines an on-demand child whose saved state only an older version can read. Returns whether it has.
-    pub(super) fn decline_for_older_version(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
-        let Some(Decline(error)) = self.fitness().fall_back_to_older_version(cx, key) else { return false };
+    /// Declines a child whose saved state only another version of the service may be able to read. Returns whether it has.
+    pub(super) fn decline_for_other_version(&mut self, cx: &mut Context, key: &ChildKey) -> bool {
+        let Some(Decline(error)) = self.fitness().fall_back_to_other_version(cx, key) else { return false };
         self.decline_unreadable(cx, key, error);
         true
     }

@@ -162,6 +162,11 @@ impl Runner<'_> {
             ChildEvent::StateUnsaved => self.transfers().hold_missing_state(cx, key, Missing::Unsaved),
             ChildEvent::UsesState => self.transfers().note_stateful(key),
             ChildEvent::StateUnreadable(error) => self.transfers().drop_unreadable_state(cx, key, error),
+            ChildEvent::LoadFailed(failure) => {
+                if let Some(run) = self.table.run_mut(key) {
+                    run.history().failed_load = Some(failure);
+                }
+            }
             ChildEvent::MayIdle => {
                 if let Some(run) = self.table.run_mut(key) {
                     run.note_idle_timeout();
@@ -295,7 +300,7 @@ impl Runner<'_> {
             Phase::Stopping if !has_finished => self.end_run(cx, key),
             Phase::Starting if is_leaving && restart != Restart::Temporary => self.end_run(cx, key),
             Phase::Running if is_leaving && !is_done => self.end_run(cx, key),
-            Phase::Running if has_failed && !is_done && self.decline_for_older_version(cx, key) => {}
+            Phase::Starting | Phase::Running if has_failed && !is_done && self.decline_for_other_version(cx, key) => {}
             Phase::Starting if restart != Restart::Temporary => self.retry_start(cx, key, has_dropped_state),
             Phase::Starting | Phase::Running | Phase::Stopping if is_done => {
                 self.complete(cx, key, &spec, epoch, outcome)

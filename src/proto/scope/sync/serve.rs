@@ -130,7 +130,7 @@ fn desired_bytes(value: &Desired) -> usize {
 fn owned_bytes(value: &Owned) -> usize {
     match value {
         Owned::Member(member) => 64 + member.kinds.iter().map(|kind| kind.as_str().len() + 1).sum::<usize>(),
-        Owned::Claim(claim) => 48 + claim.last_error.as_ref().map_or(0, |error| error.len()),
+        Owned::Claim(claim) => 48 + claim.shown_text().map_or(0, |text| text.len()),
     }
 }
 

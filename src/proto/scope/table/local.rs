@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::{Downtime, Round, StartWait};
 use crate::base::start_budget::{Attempt, StartBudget};
-use crate::proto::crdt::ClaimState;
+use crate::proto::crdt::{ClaimState, LoadFailure};
 use crate::proto::scope::runner::Clearance;
 use crate::proto::{Dot, Epoch, Identity, InstanceId, RunId, Time};
 use crate::spec::Spec;
@@ -82,6 +82,14 @@ pub(crate) enum Stall {
     Unproven,
     /// Its last attempt has failed with this error.
     Failed(Arc<str>),
+    /// It tries work again that has failed on this node with this error.
+    Retried(Arc<str>),
+}
+
+impl Stall {
+    pub(crate) fn has_failed(&self) -> bool {
+        !matches!(self, Stall::Unproven)
+    }
 }
 
 /// A member that has asked for permission to start a child, with what is needed to answer it later.
@@ -170,6 +178,8 @@ pub(crate) struct WaitingStart {
 #[derive(Debug, Default)]
 pub(crate) struct History {
     pub(crate) last_error: Option<Arc<str>>,
+    /// Why the last run could not read its saved state, if that run has failed.
+    pub(crate) failed_load: Option<LoadFailure>,
     /// The times of its immediate restarts within the restart window.
     pub(crate) recent: VecDeque<Time>,
     /// Consecutive backoffs.
@@ -330,6 +340,10 @@ impl Run {
         self.phase == Phase::Waiting(Some(StartWait::Room)) && self.room.is_none()
     }
 
+    pub(crate) fn failed_load(&self) -> Option<&LoadFailure> {
+        self.history.as_ref()?.failed_load.as_ref()
+    }
+
     pub(crate) fn last_error(&self) -> Option<&Arc<str>> {
         self.history.as_ref()?.last_error.as_ref()
     }
@@ -398,6 +412,7 @@ impl Run {
         self.is_replaced_without_work = false;
         if let Some(history) = &mut self.history {
             history.outlived_run = None;
+            history.failed_load = None;
             history.waiting_start = None;
             history.stall = None;
             history.is_given_up = false;

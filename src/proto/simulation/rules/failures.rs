@@ -90,12 +90,13 @@ subject! {
     /// - Unnoticed in random runs: their deploys have no readiness check
     NewVersionsTryAgain,
 
-    /// A node of the version that is being deployed declines an on-demand child at once whose saved state it can't read.
+    /// A node of the version that is being deployed declines an on-demand child at once whose saved state it can't read. Any
+    /// node declines a child whose state has a higher version, if a member of another version could run it.
     ///
     /// Without it: The actors that a release can't load fail their calls, although an older node could run them.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/scope/runner/fitness/releases.rs` `fall_back_to_older_version`
+    /// - Code: `src/proto/scope/runner/fitness/releases.rs` `fall_back_to_other_version`
     /// - Test: `sim/tests/rules/moves/singletons.rs` `a_child_whose_state_a_new_version_cannot_read_falls_back`
     /// - Profile: `on-demand`
     /// - Unnoticed in random runs: their children read every saved state

@@ -32,8 +32,8 @@ fn message(kind: u64, n: u64, mut off: impl FnMut() -> u64) -> ScopeMessage {
         _ => {
             let state = if off() == 0 { ClaimState::Running } else { ClaimState::Stopping };
             let epoch = Epoch { birth, run };
-            let last_error = (off() != 0).then(Arc::default);
-            let value = Owned::Claim(Claim { state, version, epoch, since_ms: off(), restarts: attempt, last_error });
+            let details = (off() != 0).then(|| crate::proto::crdt::Remark::Error("refused".into()).into_details());
+            let value = Owned::Claim(Claim { state, version, epoch, since_ms: off(), restarts: attempt, details });
             ScopeMessage::PutOwned(OwnedKey::claim(&key, own.writer), Record { dot: own, birth: own.n, over, value })
         }
     }

@@ -11,10 +11,12 @@ use super::state_codec::{self, StateType};
 use super::store_use::Completed;
 use crate::error::{LoadError, SaveError, StateError};
 use crate::proto::ChildEvent;
+use crate::proto::crdt::LoadFailure;
 use crate::proto::store::mailbox::{Generation, Mailbox, StateChange};
 use crate::proto::store::messages::Changes;
 use crate::proto::store::{SAVED_BYTES_MAX, state_header};
 use crate::runtime::child::context::ChildContext;
+use crate::runtime::child::error_text::shortened;
 use crate::runtime::child::stop_signal::StopLevel;
 use crate::runtime::codec::{shapes, stored_state};
 
@@ -90,6 +92,18 @@ pub(super) fn decode_unversioned<S: DeserializeOwned>(state: &EncodedState) -> R
     match state.version() {
         0 => state.decode(),
         found => Err(LoadError::NewerVersion { found, supported: 0 }),
+    }
+}
+
+/// Returns what the error of a load says about the saved state. `None` if the state is not the cause.
+pub(in crate::runtime::child) fn failure_of(error: &LoadError) -> Option<LoadFailure> {
+    let text = || shortened(&error.to_string());
+    match error {
+        LoadError::Deserialize { .. } | LoadError::Migration { .. } => Some(LoadFailure::Unreadable(text())),
+        LoadError::NewerVersion { .. } => Some(LoadFailure::Newer(text())),
+        LoadError::NoStore | LoadError::InInit | LoadError::Superseded | LoadError::Store(_) | LoadError::Reserved => {
+            None
+        }
     }
 }
 
@@ -217,7 +231,15 @@ impl ChildContext {
         if self.is_saved_state_reserved() {
             return Err(LoadError::Reserved);
         }
-        self.load_as(StateType::of::<S>(), read).await
+        let loaded = self.load_as(StateType::of::<S>(), read).await;
+        self.note_result_of_load(loaded.as_ref().err());
+        loaded
+    }
+
+    fn note_result_of_load(&self, error: Option<&LoadError>) {
+        if let Some(store) = self.store_use() {
+            store.set_failed_load(error.and_then(failure_of));
+        }
     }
 
     /// Serializes a state as [`save`](Self::save) would, without saving it. Pass the result to [`commit_encoded`](Self::commit_encoded), or

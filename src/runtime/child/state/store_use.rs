@@ -13,6 +13,7 @@ use super::state_codec::StateType;
 use crate::base::ordered::OrdMap;
 use crate::base::store_gate::store_only;
 use crate::error::{LoadError, SaveError};
+use crate::proto::crdt::LoadFailure;
 use crate::proto::store::mailbox::Mailbox;
 use crate::proto::store::messages::{Exchange, Fetched};
 use crate::proto::store::rows::Found;
@@ -82,6 +83,8 @@ struct Inner {
     token_check: Option<TokenChecker>,
     /// The type as which the last load deserialized the state.
     loaded_as: Option<&'static StateType>,
+    /// Why the user's last load could not read the state. The error that the run returns may not show that any more.
+    failed_load: Option<Box<LoadFailure>>,
     /// The task that reads the inbox, if it waits for a change of the mailbox.
     reader: Option<Waker>,
 }
@@ -172,6 +175,14 @@ impl StoreUse {
         lock(&self.inner).loaded_as = is_decoded.then_some(loaded_as);
         self.with_mailbox(|mailbox| mailbox.end_load(is_decoded));
         self.wake_reader();
+    }
+
+    pub(super) fn set_failed_load(&self, failure: Option<LoadFailure>) {
+        lock(&self.inner).failed_load = failure.map(Box::new);
+    }
+
+    pub(in crate::runtime::child) fn failed_load(&self) -> Option<LoadFailure> {
+        lock(&self.inner).failed_load.as_deref().cloned()
     }
 
     /// Makes saves fail until the next load.

@@ -2,13 +2,12 @@
 //!
 //! Other members learn of it through [`Declined`](ClaimState::Declined) claims, from which every node computes the same owner.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::Fitness;
 use super::record::Tests;
 use crate::proto::context::Context;
-use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey};
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Owned, OwnedKey, Remark};
 use crate::proto::wire::ScopeMessage;
 use crate::proto::{Dot, Epoch, Rule, Time};
 
@@ -73,8 +72,8 @@ impl Fitness<'_> {
         }
 
         let state = ClaimState::Declined;
-        let last_error = Some(Arc::new(error.to_owned()));
-        let claim = Claim { state, version, epoch, since_ms: cx.wall_ms(), restarts: 0, last_error };
+        let details = Some(Remark::Error(error.into()).into_details());
+        let claim = Claim { state, version, epoch, since_ms: cx.wall_ms(), restarts: 0, details };
         let owned = OwnedKey::claim(key, self.table.me());
         let record = self.table.write_owned(&owned, Owned::Claim(claim));
         cx.publish(self.table.scope(), ScopeMessage::PutOwned(owned, record));

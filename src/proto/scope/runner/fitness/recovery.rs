@@ -28,7 +28,7 @@ const BEGINS_WITHIN: Duration = Duration::from_secs(5);
 /// Whether a claim shows that the child has failed as often on that member as it had to here. One that fails slowly never backs off.
 fn keeps_failing(claim: &Claim) -> bool {
     let failures = claim.restarts.saturating_add(u32::from(claim.state == ClaimState::Backoff));
-    claim.last_error.is_some() && failures >= FAILURES_MAX && !claim.is_stalled()
+    claim.remark().is_some() && failures >= FAILURES_MAX && !claim.is_stalled()
 }
 
 /// Returns the verdict on a child that was passed on, given the run that was seen last.
@@ -114,8 +114,8 @@ impl Fitness<'_> {
                 Attribution::Child { .. } => faulty.push(key.clone()),
                 Attribution::Node if may_blame => {
                     let decline = self.table.declines(key, case.version).find(|(member, _)| *member == me);
-                    let text = decline.and_then(|(_, claim)| claim.last_error.as_ref());
-                    error = Some(start_error(text.map(|text| Arc::from(text.as_str())).as_ref()));
+                    let text = decline.and_then(|(_, claim)| claim.shown_text());
+                    error = Some(start_error(text.as_ref()));
                 }
                 Attribution::Node | Attribution::Open(_) => {}
             }

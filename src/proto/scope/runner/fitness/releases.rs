@@ -3,25 +3,29 @@
 //! The check reads claims, which show only the present. So this node publishes which kinds have worked here, because a later outage must
 //! not take that back. And it tries again what it has declined, because that failure may have been an outage too.
 
-use std::sync::Arc;
-
 use super::record::{WORKS_AFTER, never_moves_back};
 use super::{Decline, Fitness};
 use crate::proto::context::Context;
-use crate::proto::crdt::{ChildKey, names_unreadable_state, retry_reason};
+use crate::proto::crdt::{ChildKey, Claim, LoadFailure};
 use crate::proto::scope::table::{Phase, Stall};
 use crate::proto::{Rule, Time};
 use crate::spec::Kind;
 
 impl Fitness<'_> {
-    /// Returns the decline of an on-demand child whose run has failed to read its saved state, if an older version can run the child.
-    /// Restarts would keep the child's callers waiting, and end with its removal.
-    pub(in super::super) fn fall_back_to_older_version(&mut self, cx: &Context, key: &ChildKey) -> Option<Decline> {
-        let run = self.table.run(key).filter(|run| run.spec().is_on_demand())?;
-        let error = run.last_error().filter(|error| names_unreadable_state(error))?.clone();
-        if !self.roster.may_fall_back(self.table.me(), run.spec()) || cx.lacks(Rule::UnreadableActorsFallBack) {
+    /// Returns the decline of a child whose run has failed after it could not read its saved state, if another version may be able to.
+    pub(in super::super) fn fall_back_to_other_version(&mut self, cx: &Context, key: &ChildKey) -> Option<Decline> {
+        let run = self.table.run(key)?;
+        let spec = run.spec();
+        let failure = run.failed_load()?;
+        let has_other_version = match failure {
+            // Restarts would keep the callers of an on-demand child waiting, and end with its removal.
+            LoadFailure::Unreadable(_) => spec.is_on_demand() && self.roster.may_fall_back(self.table.me(), spec),
+            LoadFailure::Newer(_) => self.roster.has_other_version_for(spec),
+        };
+        if !has_other_version || cx.lacks(Rule::UnreadableActorsFallBack) {
             return None;
         }
+        let error = failure.error().clone();
         self.note_unreadable_state(cx.now(), key);
         Some(Decline(error))
     }
@@ -34,7 +38,7 @@ impl Fitness<'_> {
             && let Some(error) = &record.tests.retried_error
             && let Some(run) = self.table.run_mut(key)
         {
-            run.history().stall = Some(Stall::Failed(retry_reason(error)));
+            run.history().stall = Some(Stall::Retried(error.clone()));
         }
     }
 
@@ -96,7 +100,7 @@ impl Fitness<'_> {
 
         let decline = self.table.claim(key, self.table.me()).and_then(|claim| claim.value.claim());
         record.tests.begin(now, key);
-        record.tests.retried_error = decline.and_then(|claim| claim.shown_text()).map(Arc::from);
+        record.tests.retried_error = decline.and_then(Claim::shown_text);
         record.cases.remove(key);
         self.withdraw_decline(cx, key);
         self.table.mark(key);

@@ -77,7 +77,7 @@ impl Fitness<'_> {
     pub(super) fn review_stalled(&mut self, cx: &mut Context, kind: &Kind, halts_rollout: bool) -> bool {
         let record = self.state.of(kind);
         let counts =
-            |claim: &Claim| claim.is_stalled() && (!halts_rollout || claim.wait() != Some(ClaimWait::FirstAttempt));
+            |claim: &Claim| claim.is_stalled() && (!halts_rollout || claim.wait() != Some(&ClaimWait::FirstAttempt));
         let is_stalled = |key: &&ChildKey| self.table.foreign_claims(key).any(|(_, claim)| counts(claim));
         let stalled: Vec<ChildKey> = record.declined.iter().filter(is_stalled).cloned().collect();
         if stalled.is_empty() {
