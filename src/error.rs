@@ -4,6 +4,7 @@
 
 mod admin;
 mod calls;
+pub(crate) mod causes;
 mod client;
 #[cfg(feature = "runtime")]
 mod rates;
@@ -33,10 +34,6 @@ pub use admin::AdminError;
 #[cfg(feature = "runtime")]
 pub(crate) use admin::listed;
 pub use calls::{CallError, InDoubt, Undelivered};
-#[cfg(feature = "runtime")]
-pub(crate) use calls::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNAUTHORISED, UNCONFIRMED};
-#[cfg(feature = "runtime")]
-pub(crate) use client::NOT_DURABLE;
 pub use client::{ClientError, ConnectError, WatchError};
 #[cfg(feature = "runtime")]
 pub use rates::RateError;

@@ -84,7 +84,7 @@ pub(crate) mod for_actors {
     pub(crate) use crate::admin::TaskWait;
     pub(crate) use crate::base::backoff::Backoff;
     pub(crate) use crate::base::store_gate::{CAN_HAVE_STORE, store_only};
-    pub(crate) use crate::error::{KEY_CONFLICT, NO_SUCH_ACTOR, OWN_REFUSAL, UNCONFIRMED};
+    pub(crate) use crate::error::causes::{Refusal, Unsent};
     pub(crate) use crate::proto::rpc::Metadata;
     pub(crate) use crate::proto::store::messages::{from_system_time, micros, to_system_time};
     pub(crate) use crate::proto::store::outside_messages::AcceptedKind;

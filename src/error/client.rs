@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
+use super::causes::Unsent;
 use super::{CallError, InDoubt, SpecError, StartNodeError, Unavailable, Undelivered};
 use crate::debug_with_message::debug_with_message;
 use crate::spec::Spec;
@@ -58,9 +59,6 @@ pub enum ClientError {
 
 debug_with_message!(ClientError: AlreadyStarted, NotFound, Refused, NoNode, Unanswered, NotDurable; wraps Spec);
 
-/// Marks the reason of an unsent reply as [`ClientError::NotDurable`].
-pub(crate) const NOT_DURABLE: &str = "not durable: ";
-
 impl ClientError {
     /// Converts the error of a call that was addressed to the node itself.
     #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "clients need the runtime"))]
@@ -74,9 +72,10 @@ impl ClientError {
             CallError::Undelivered(Undelivered::UnknownRequest) => {
                 ClientError::Refused("it runs an older version of haulout, which lacks this command".into())
             }
-            CallError::InDoubt(InDoubt::Unsent(why)) => {
-                why.strip_prefix(NOT_DURABLE).map_or(ClientError::Unanswered, |why| ClientError::NotDurable(why.into()))
-            }
+            CallError::InDoubt(InDoubt::Unsent(why)) => match Unsent::decode(&why) {
+                Unsent::NotDurable(why) => ClientError::NotDurable(why.into()),
+                _ => ClientError::Unanswered,
+            },
             CallError::Undelivered(_) | CallError::InDoubt(_) => ClientError::Unanswered,
         }
     }

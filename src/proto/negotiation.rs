@@ -82,11 +82,6 @@ pub(crate) fn explain(theirs: Protocol) -> String {
         .into()
 }
 
-/// Whether the reason of a refusal is that the other node is outdated.
-pub(crate) fn names_outdated_release(reason: &str) -> bool {
-    reason.contains(releases::OUTDATED)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

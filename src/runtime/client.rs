@@ -18,6 +18,7 @@ use super::rpc::{
 use crate::base::ordered::OrdMap;
 use crate::config::Config;
 use crate::config::key::Key;
+use crate::error::causes::NoNode;
 use crate::error::{AdminError, CallError, ClientError, ConnectError, SetKeyringError, SpecError};
 use crate::proto::{Command, Reply, ScopeId};
 use crate::spec::{ChildId, ChildSpec};
@@ -25,9 +26,6 @@ use crate::status::{ChildInfo, MemberInfo, NotRunning};
 
 /// The maximum number of attempts at a listing. A listing starts over when the client switches to another node.
 const LISTINGS_MAX: usize = 3;
-
-/// How the error for an unknown scope begins. Programs for earlier releases expect `NoNode`, so it has no variant of its own.
-const UNKNOWN_SCOPE: &str = "none has joined the scope";
 
 /// A handle to call, start, terminate, list and watch the children of one scope from outside the cluster. Cheap to clone.
 ///
@@ -105,7 +103,8 @@ impl Client {
             Err(ConnectError::NoNode(why)) => {
                 let mut scopes = discover(config.clone()).await.map_err(|_| ConnectError::NoNode(why))?;
                 let names = scopes.keys().map(|name| &**name).collect::<Vec<_>>().join(", ");
-                let unknown = || ConnectError::NoNode(format!("{UNKNOWN_SCOPE} {scope}, only {names}").into());
+                let unknown =
+                    || ConnectError::NoNode(NoNode::UnknownScope.encode(format!("{scope}, only {names}")).into());
                 let members = scopes.remove(&scope).ok_or_else(unknown)?;
                 connect(members).await?
             }
@@ -355,12 +354,12 @@ impl Client {
 impl ConnectError {
     /// Whether a seed has refused the client because their keys or cluster names differ. That seed will refuse a retry too.
     pub fn is_mismatch(&self) -> bool {
-        matches!(self, ConnectError::NoNode(why) if !self.is_unknown_scope() && handshake::names_mismatch(why))
+        matches!(self, ConnectError::NoNode(why) if NoNode::decode(why) == NoNode::Mismatch)
     }
 
     /// Whether [`Client::connect_as_operator`] has reached the cluster, and found no node that has joined the scope.
     pub fn is_unknown_scope(&self) -> bool {
-        matches!(self, ConnectError::NoNode(why) if why.starts_with(UNKNOWN_SCOPE))
+        matches!(self, ConnectError::NoNode(why) if NoNode::decode(why) == NoNode::UnknownScope)
     }
 }
 

@@ -25,6 +25,7 @@ mod parked_actors;
 mod parked_actors_in_trouble;
 mod rate_keepers;
 mod rates;
+mod refusals;
 mod reports;
 mod reports_guide;
 mod runtime;

@@ -64,10 +64,7 @@ async fn spec_of(client: &Client, id: &ChildId, start: &Start) -> Result<ChildSp
         ChildSpec::raw(id, &start.kind, start.arguments.bytes()?)?
     } else {
         let arguments = start.arguments.json()?;
-        client.spec_from(id, &start.kind, &arguments).await.map_err(|error| match Failure::from(error) {
-            Failure(exit, why) if why.contains("raw bytes") => Failure::new(exit, format_args!("{why}: add --raw")),
-            other => other,
-        })?
+        client.spec_from(id, &start.kind, &arguments).await?
     };
     Ok(with_options(spec, start)?)
 }

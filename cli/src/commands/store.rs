@@ -65,7 +65,7 @@ fn failed_delete(error: DeleteStateError) -> Failure {
 /// A store with an old schema refuses a change before its first step, so its data is known to be unchanged.
 fn failed_change(error: StoreError) -> Failure {
     match error {
-        StoreError::Permission(why) if why.contains("migrate the schema") => Failure::new(
+        StoreError::Permission(ref why) if error.is_older_schema() => Failure::new(
             Exit::Refused,
             format_args!("it is not possible {why}, or with the SQL of `haulout store schema` on PostgreSQL"),
         ),

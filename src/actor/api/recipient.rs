@@ -8,8 +8,9 @@ use std::time::{Duration, SystemTime};
 
 use crate::actor::tasks::Caller;
 use crate::actor::{Actor, ActorContext, ActorRef, Lists};
+use crate::for_actors::Refusal;
 use crate::messages::Message;
-use crate::{CallError, Request, Undelivered};
+use crate::{CallError, Request};
 
 /// An actor `B` as a handler of `A` sees it, from [`ActorContext::actor`].
 #[must_use = "nothing happens until it is sent a request"]
@@ -63,7 +64,7 @@ impl<'a, A: Actor, B: Actor> Recipient<'a, A, B> {
         B::Requests: Lists<B, R, I>,
     {
         if self.to.child().id() == Some(self.ctx.child_context().id()) {
-            return Err(Undelivered::Refused("an actor can't call itself: send it a message instead".into()).into());
+            return Err(Refusal::SelfCall.into_error());
         }
         self.ctx.earlier_commits().await;
         let run = &self.ctx.run;

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::actor::execution::confirmation::Confirmation;
-use crate::for_actors::{OWN_REFUSAL, UNCONFIRMED};
+use crate::for_actors::{Refusal, Unsent};
 use crate::{ChildContext, ReplyTo, Request, SendItemError};
 
 /// How many items may be queued for one subscriber before it counts as being behind.
@@ -43,7 +43,7 @@ enum Event<T> {
     /// The handler is committed, and has kept the stream open. The subscriber gets its stream now even if there is no item.
     Open,
     Finish,
-    Fail(String),
+    Fail(Refusal),
 }
 
 /// The place of an item in a queue. Each holds a reference to the semaphore, so those count the queued items.
@@ -114,7 +114,7 @@ pub(in crate::actor) trait AnySubscriber: Any + Send {
     fn hold(&self, until: oneshot::Receiver<bool>);
 
     /// Ends or keeps the stream, when the result of its handler is committed.
-    fn finish(self: Box<Self>, result: Result<(), String>, all: &mut Subscribers);
+    fn finish(self: Box<Self>, result: Result<(), Refusal>, all: &mut Subscribers);
 }
 
 impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
@@ -126,7 +126,7 @@ impl<R: Request<Reply: Sync>> AnySubscriber for Subscriber<R> {
         _ = self.events.send(Event::Hold(until));
     }
 
-    fn finish(self: Box<Self>, result: Result<(), String>, all: &mut Subscribers) {
+    fn finish(self: Box<Self>, result: Result<(), Refusal>, all: &mut Subscribers) {
         let stays_open = self.stays_open && result.is_ok();
         let event = match result {
             Err(error) => Event::Fail(error),
@@ -159,7 +159,7 @@ async fn forward<R: Request<Reply: Sync>>(
         None => return,
         // A handler that fails before its first item is a refusal, and the caller never gets a stream.
         Some(Event::Fail(error)) => {
-            reply.refuse(error);
+            reply.refuse_for(&error);
             return;
         }
         Some(Event::Unconfirmed) => {
@@ -183,7 +183,7 @@ async fn forward<R: Request<Reply: Sync>>(
                 return;
             }
             Some(Event::Unconfirmed) => {
-                stream.fail(format_args!("{OWN_REFUSAL}{UNCONFIRMED}"));
+                stream.fail(Refusal::Other(Unsent::Unconfirmed.encode()));
                 return;
             }
             None => return,

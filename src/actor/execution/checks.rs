@@ -11,15 +11,19 @@ use super::actor_type::ActorType;
 use super::confirmation::{Confirmation, Confirmer};
 use super::effects::{Effects, Size};
 use super::state::{Snapshot, Write};
+use crate::for_actors::Refusal;
 use crate::messages::Delivery;
 
 /// The most handlers that wait for a check, and the size of their states at which no more do. Each keeps its state in memory meanwhile.
 const HANDLERS_MAX: usize = 256;
 const STATE_BYTES_TARGET: usize = 8 << 20;
 
-/// The error of a handler that is undone only because an earlier one is.
-pub(super) const UNDONE_WITH_EARLIER: &str =
-    "haulout: the request was undone with an earlier one, whose state could not be loaded again: try again";
+/// Returns the error of a handler that is undone only because an earlier one is.
+pub(super) fn undone_with_earlier() -> Refusal {
+    Refusal::Other(
+        "the request was undone with an earlier one, whose state could not be loaded again: try again".into(),
+    )
+}
 
 /// The results of the handlers since the first whose state is not checked yet. They fit into one commit, so only the last state matters.
 pub(super) struct Unchecked {
@@ -81,14 +85,14 @@ impl Unchecked {
             Checked { write: Write::Keep, effects: Effects::default(), handlers: results.len(), rewind: None };
         for (write, effects) in results {
             if all.rewind.is_some() {
-                all.effects.append(effects.undo(UNDONE_WITH_EARLIER));
+                all.effects.append(effects.undo(undone_with_earlier()));
                 continue;
             }
             let error = if is_last_unreadable { error_of(&write) } else { None };
             let remaining = match (write, error) {
                 (Write::Unchecked(_, before), Some(error)) => {
                     all.rewind = Some(*before);
-                    effects.undo(&format!("haulout: {error}"))
+                    effects.undo(Refusal::Other(error))
                 }
                 (Write::Unchecked(state, _) | Write::Save(state), _) => {
                     all.write = Write::Save(state);

@@ -23,14 +23,14 @@ use std::task::{Context, Poll};
 
 use super::acknowledgements::Acknowledgements;
 use super::actor_type::ActorType;
-use super::checks::{Checked, UNDONE_WITH_EARLIER, Unchecked};
+use super::checks::{Checked, Unchecked, undone_with_earlier};
 use super::confirmation::{Confirmation, Confirmer};
 use super::effects::{AfterCommit, Effects, Release};
 use super::state::{Snapshot, Write};
 use crate::actor::api::streams::Subscribers;
 use crate::actor::tables::Tables;
 use crate::actor::tasks::{TaskRequest, TaskStep, TaskTable};
-use crate::for_actors::{Side, TimeShare, store_only};
+use crate::for_actors::{Refusal, Side, TimeShare, store_only};
 use crate::messages::{Commit, Delivery};
 use crate::{BoxError, ChildContext, Inbox, Received, SaveError};
 
@@ -112,7 +112,7 @@ impl Commits {
         // This handler has run on a state that a check has undone since. Otherwise, if any earlier handler is unchecked, this one has to
         // wait behind it, because it may have to be undone with it.
         if self.rewind.is_some() {
-            self.push_checked(Write::Keep, effects.undo(UNDONE_WITH_EARLIER), 1);
+            self.push_checked(Write::Keep, effects.undo(undone_with_earlier()), 1);
         } else if self.unchecked.is_some() || matches!(write, Write::Unchecked(..)) {
             self.unchecked.get_or_insert_with(|| Box::new(Unchecked::new())).push(write, effects);
         } else {
@@ -287,8 +287,8 @@ impl Commits {
     /// Awaits a handler, and commits meanwhile. The handler is dropped if the state that it has begun with is undone.
     pub(super) async fn during_handler<T>(
         &mut self,
-        handler: impl Future<Output = Result<T, String>>,
-    ) -> Result<Result<T, String>, BoxError> {
+        handler: impl Future<Output = Result<T, Refusal>>,
+    ) -> Result<Result<T, Refusal>, BoxError> {
         let mut handler = pin!(handler);
         poll_fn(|cx| {
             let poll = self.poll_reading(cx, handler.as_mut());
@@ -297,7 +297,7 @@ impl Commits {
             }
             match poll {
                 Poll::Pending | Poll::Ready(Ok(_)) if self.rewind.is_some() => {
-                    Poll::Ready(Ok(Err(UNDONE_WITH_EARLIER.into())))
+                    Poll::Ready(Ok(Err(undone_with_earlier())))
                 }
                 poll => poll,
             }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::actor::api::streams::Subscribers;
 use crate::actor::tasks::NewTask;
+use crate::for_actors::Refusal;
 use crate::for_actors::rows::{COMMIT_ROW_BYTES_MAX, COMMIT_WRITES_MAX, RowChanges};
 use crate::for_actors::task_rows::{Part, Row, RowKey};
 use crate::for_actors::{Time, store_only};
@@ -27,7 +28,7 @@ pub(in crate::actor) enum Release<'a> {
     /// The result of its handler stands.
     Confirmed,
     /// Its handler was [undone](Effects::undo) for this reason after it had returned.
-    Undone(&'a str),
+    Undone(&'a Refusal),
     /// The store has not confirmed the run's token in time. Only an action that acknowledges a request gets this.
     Unconfirmed,
 }
@@ -242,11 +243,11 @@ impl Effects {
 
     /// Undoes a handler that fails after it has returned (H8). Its messages fail, so that they are retried. All that is left are its
     /// replies, which now report the reason.
-    pub(in crate::actor) fn undo(self, why: &str) -> Effects {
+    pub(in crate::actor) fn undo(self, why: Refusal) -> Effects {
         for delivery in self.done {
-            delivery.fail(why);
+            delivery.fail(&why);
         }
-        let why = Arc::<str>::from(why);
+        let why = Arc::new(why);
         let mut reports = Effects::default();
         for AfterCommit { act, acknowledges_until } in self.after_commit {
             let why = why.clone();

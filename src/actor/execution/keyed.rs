@@ -23,12 +23,12 @@ use bytes::Bytes;
 
 use super::commits::Commits;
 use super::effects::{Effects, Release};
-use super::panics::guarded;
+use super::panics::{catch, guarded};
 use super::state::Write;
 use crate::actor::tables::Tables;
 use crate::for_actors::outline::{HashRequest, KeyedRequest, RequestRecord};
 use crate::for_actors::request_keys::{ERASURE_RETENTION, REPLY_BYTES_MAX, RecordedCall, RequestKey};
-use crate::for_actors::{KEY_CONFLICT, OWN_REFUSAL, Time, to_system_time};
+use crate::for_actors::{Refusal, Time, to_system_time};
 use crate::{BoxError, ChildContext, Received, StoreError};
 
 /// The most keys of queued calls that are looked up together. With the largest replies, that is 8 MiB.
@@ -145,9 +145,9 @@ impl KeyedCall {
     ) -> Result<Option<(Received, NewCall)>, BoxError> {
         let KeyedCall { key, request, first_sent } = self;
         let reply = match commits.during(lookups.history(child, tables, &key, first_sent)).await {
-            Ok(Ok(History::Unused)) => match guarded(|| request.record()) {
+            Ok(Ok(History::Unused)) => match catch(|| request.record()) {
                 Ok(record) => return Ok(Some((received, NewCall { key, record }))),
-                Err(panic) => Err(panic),
+                Err(panic) => Err(Refusal::Panic(panic)),
             },
             Ok(Ok(History::Used(first))) => match guarded(|| request.reply_from(&first)) {
                 Ok(Some(reply)) => Ok(reply),
@@ -155,9 +155,9 @@ impl KeyedCall {
             },
             // The caller keeps the doubt of its first attempt.
             Ok(Ok(History::MaybeErased)) => {
-                Err(format!("{OWN_REFUSAL}its key may have been erased since its first attempt"))
+                Err(Refusal::Other("its key may have been erased since its first attempt".into()))
             }
-            Ok(Err(error)) => Err(format!("{OWN_REFUSAL}cannot look up its key: {error}")),
+            Ok(Err(error)) => Err(Refusal::Other(format!("cannot look up its key: {error}"))),
             Err(error) => {
                 // The run ends. The call is dropped without an answer, so that the caller sends it again.
                 drop(received.into_raw());
@@ -170,14 +170,14 @@ impl KeyedCall {
 }
 
 /// Returns the refusal of a request whose key is recorded, and which is not known to be a repeat.
-fn why_not_repeated(request: &KeyedRequest) -> String {
+fn why_not_repeated(request: &KeyedRequest) -> Refusal {
     match guarded(|| request.check()).unwrap_or_else(Err) {
-        Ok(()) => KEY_CONFLICT.to_owned(),
+        Ok(()) => Refusal::KeyConflict,
         // The unreadable request may be a repeat from a newer version of the service.
-        Err(why) => format!(
-            "{OWN_REFUSAL}a request with this key was processed, and this node can't read this one to compare them: repeat it with the \
+        Err(why) => Refusal::Other(format!(
+            "a request with this key was processed, and this node can't read this one to compare them: repeat it with the \
              same key when the nodes can ({why})"
-        ),
+        )),
     }
 }
 
@@ -186,7 +186,7 @@ fn why_not_repeated(request: &KeyedRequest) -> String {
 pub(super) fn answer_without_handler(
     received: Received,
     acknowledges_until: Option<Time>,
-    reply: Result<Bytes, String>,
+    reply: Result<Bytes, Refusal>,
 ) -> Effects {
     let mut effects = Effects::default();
     if let Some((_, to)) = received.into_raw() {
@@ -195,7 +195,7 @@ pub(super) fn answer_without_handler(
             Box::new(|_, release| match reply {
                 _ if release == Release::Unconfirmed => to.withhold(),
                 Ok(reply) => to.send_raw(reply),
-                Err(why) => to.refuse(why),
+                Err(why) => to.refuse_for(&why),
             }),
         );
     }

@@ -11,6 +11,7 @@ use std::task::Poll;
 use tracing::Span;
 
 use crate::BoxError;
+use crate::for_actors::Refusal;
 
 /// Runs user code, and returns the message of its panic.
 pub(in crate::actor) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> {
@@ -27,15 +28,23 @@ pub(in crate::actor) fn catch<T>(code: impl FnOnce() -> T) -> Result<T, String> 
 
 /// Runs code of an actor, and returns a panic as an error.
 pub(in crate::actor) fn guarded<T>(code: impl FnOnce() -> T) -> Result<T, String> {
-    catch(code).map_err(|text| format!("the actor has panicked: {text}"))
+    catch(code).map_err(|text| Refusal::Panic(text).to_string())
 }
 
-/// Awaits a handler within its span, and returns the text of its error or panic.
-pub(super) async fn caught<T>(handler: impl Future<Output = Result<T, BoxError>>, span: Span) -> Result<T, String> {
+/// Awaits a handler within its span, and returns its error or panic as a refusal.
+pub(super) async fn caught<T>(handler: impl Future<Output = Result<T, BoxError>>, span: Span) -> Result<T, Refusal> {
     let mut handler = pin!(handler);
     poll_fn(|cx| {
-        let poll = guarded(|| span.in_scope(|| handler.as_mut().poll(cx)).map_err(|error| error.to_string()));
-        poll.unwrap_or_else(|panic| Poll::Ready(Err(panic)))
+        let poll = catch(|| span.in_scope(|| handler.as_mut().poll(cx)).map_err(refusal_for));
+        poll.unwrap_or_else(|panic| Poll::Ready(Err(Refusal::Panic(panic))))
     })
     .await
+}
+
+/// The monitor of a handler reports a timeout as a refusal. Every other error is the handler's own.
+fn refusal_for(error: BoxError) -> Refusal {
+    match error.downcast() {
+        Ok(refusal) => *refusal,
+        Err(error) => Refusal::ByUser(error.to_string()),
+    }
 }

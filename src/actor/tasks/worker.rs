@@ -332,6 +332,9 @@ impl LiveTask {
     }
 
     /// Whether an attempt has failed because it can't read the checkpoint. The task may have wrapped that error, or turned it into text.
+    ///
+    /// The context has recorded that the load has failed. But a task may go on without its checkpoint, and then fail for another reason. That
+    /// task must not wait for another version for ever, and only the text of its error tells the two apart.
     fn is_for_checkpoint(&self, error: &TaskError) -> bool {
         let is_unreadable = std::mem::take(&mut self.progress().is_checkpoint_unreadable);
         is_unreadable && error.to_string().contains(UNREADABLE_CHECKPOINT)

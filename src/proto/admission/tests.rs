@@ -10,7 +10,7 @@ fn accepts(number: u8, is_settled: bool) -> SeedReply {
 }
 
 fn refuses(is_settled: bool) -> SeedReply {
-    SeedReply::Refuses { is_settled, reason: "it has another key".into() }
+    SeedReply::Refuses { is_settled, cause: RefusalCause::Other, reason: "it has another key".into() }
 }
 
 /// Returns the admission of a node whose seeds have given these replies.

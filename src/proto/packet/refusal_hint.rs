@@ -76,6 +76,12 @@ impl RefusalHint {
         ([h, zero] == LEAD).then_some(RefusalHint { reason, versions: [low, high], is_settled })
     }
 
+    /// Whether the keys or the names of the clusters differ.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn is_mismatch(self) -> bool {
+        self.reason != Reason::WireVersion
+    }
+
     /// Describes the problem and its remedy.
     pub(crate) fn explain(self) -> String {
         let [low, high] = self.versions;

@@ -14,6 +14,8 @@ use crate::error::StreamError;
 use crate::proto::{ConnId, Rule, Time};
 
 /// The most streams that a node relays for one client.
+///
+/// The text of `Refusal::StreamLimit` names this number.
 pub(super) const RELAYED_MAX: usize = 65_536;
 
 #[derive(Debug)]

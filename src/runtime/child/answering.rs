@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
 use super::context::ChildContext;
-use crate::error::UNAUTHORISED;
+use crate::error::causes::{Refusal, Unsent};
 use crate::proto::rpc::{Ended, ReplyAddress};
 
 /// A request that a run has read and not answered.
@@ -26,7 +26,11 @@ impl Answering {
     }
 
     pub(super) fn send(&mut self, body: Result<Bytes, String>) {
-        let body = if self.ctx.is_authorised() { self.limited(body) } else { Err(UNAUTHORISED.into()) };
+        let body = if self.ctx.is_authorised() {
+            self.limited(body).map_err(|why| Unsent::Unwritable(&why).encode())
+        } else {
+            Err(Unsent::Unauthorised.encode())
+        };
         self.end(body.map_err(Ended::Unsent));
     }
 
@@ -57,4 +61,11 @@ impl Drop for Answering {
             self.end(Err(if std::thread::panicking() { Ended::Crashed } else { Ended::Dropped }));
         }
     }
+}
+
+/// Returns the refusal that a plain child has asked for. It counts as haulout's own only if the child's monitor has worded it.
+pub(super) fn refusal_by_child(ctx: &ChildContext, why: String) -> Ended {
+    let reads_like_own = !matches!(Refusal::decode(&why), Refusal::ByUser(_));
+    let is_own = reads_like_own && ctx.dispatcher().handlers.has_worded(ctx.id(), &why);
+    Ended::Refused(if is_own { why } else { Refusal::ByUser(why).encode() })
 }

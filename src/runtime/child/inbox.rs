@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::task::coop::consume_budget;
 
-use super::answering::Answering;
+use super::answering::{Answering, refusal_by_child};
 use super::context::ChildContext;
 use super::durable_messages::Delivery;
 use super::idle_timer::IdleTimer;
@@ -437,12 +437,12 @@ impl Received {
     }
 
     /// Refuses the request. The caller receives the reason, and learns that the request had no effect. A durable message
-    /// [fails](Delivery::fail). Don't begin the reason with `haulout: `, which marks haulout's own refusals.
+    /// [fails](Delivery::fail).
     pub fn refuse(mut self, why: impl fmt::Display) {
         if let Some(delivery) = self.delivery.take() {
             delivery.fail(why);
         } else if let Some(taken) = self.taken.take() {
-            let how = Ended::Refused(why.to_string());
+            let how = refusal_by_child(&self.ctx, why.to_string());
             self.ctx.dispatcher().with(|calls, now| calls.reply(now, taken.back, Err(how)));
         }
     }

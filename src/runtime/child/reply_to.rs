@@ -6,9 +6,9 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use bytes::Bytes;
 
-use super::answering::Answering;
+use super::answering::{Answering, refusal_by_child};
 use super::stream_sender::StreamSender;
-use crate::error::UNCONFIRMED;
+use crate::error::causes::{Refusal, Unsent};
 use crate::proto::rpc::Ended;
 use crate::runtime::rpc::request::{self, Request};
 
@@ -43,15 +43,20 @@ impl<R> ReplyTo<R> {
 
     /// Ends the call in doubt, because the store has not confirmed that the reply comes from the current run.
     pub(crate) fn withhold(mut self) {
-        self.answering.end(Err(Ended::Unsent(UNCONFIRMED.into())));
+        self.answering.end(Err(Ended::Unsent(Unsent::Unconfirmed.encode())));
     }
 
     /// Refuses the request after reading it. The caller receives the reason and assumes that the request had no effect, so make sure that
-    /// it had none. Don't begin the reason with `haulout: `, which marks haulout's own refusals.
+    /// it had none.
     ///
     /// The caller of [`send`](crate::ChildRef::send) waits for no reply, and does not see the refusal.
     pub fn refuse(mut self, why: impl fmt::Display) {
-        self.answering.end(Err(Ended::Refused(why.to_string())));
+        let how = refusal_by_child(&self.answering.ctx, why.to_string());
+        self.answering.end(Err(how));
+    }
+
+    pub(crate) fn refuse_for(mut self, cause: &Refusal) {
+        self.answering.end(Err(Ended::Refused(cause.encode())));
     }
 
     /// Whether nobody waits for the reply: the call has timed out, was dropped or has lost its connection. Always `true` for a

@@ -1,5 +1,6 @@
 //! The task that connects a client to a node whenever calls are waiting. It takes the place of the protocol loop.
 
+use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +11,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use twox_hash::XxHash3_64;
 
-use super::handshake::{Caller, Opened};
+use super::handshake::{Caller, Mismatch, Opened};
 use crate::base::ordered::OrdSet;
 use crate::config::key::{KEYS_MAX, Key};
 use crate::config::{Config, ConfigError, Security};
+use crate::error::causes::NoNode;
 use crate::error::{ConnectError, SetKeyringError, StartNodeError};
 use crate::proto::{Command, ConnId, InstanceId, Reply, ScopeId};
 use crate::runtime::net::keyring;
@@ -132,7 +134,7 @@ impl Dialler {
         let mut seeds = self.shuffled(self.seeds.clone());
         let mut addrs = Vec::new();
         let mut steps = JoinSet::new();
-        let mut errors = OrdSet::new();
+        let mut errors = SeedErrors::default();
         let mut members = self.shuffled(self.known_members());
         members.truncate(MEMBERS_TRIED_MAX);
 
@@ -149,13 +151,11 @@ impl Dialler {
             }
 
             let Ok(step) = timeout(HEAD_START, steps.join_next()).await else { continue };
-            let Some(Ok(step)) = step else { return Err(Vec::from_iter(errors).join("; ").into()) };
+            let Some(Ok(step)) = step else { return Err(errors.describe()) };
             match step {
                 Ok(Step::Resolved(found)) => addrs.extend(self.shuffled(found)),
                 Ok(Step::Opened(opened)) => return Ok(*opened),
-                Err(error) => {
-                    errors.insert(error);
-                }
+                Err(error) => errors.add(error),
             }
         }
     }
@@ -181,14 +181,46 @@ impl Drop for Dialler {
     }
 }
 
-async fn resolve(seed: String) -> Result<Step, String> {
-    lookup::resolve_in_time(&seed).await.map(Step::Resolved).map_err(|why| format!("{seed}: {why}"))
+/// Why one seed or address has not accepted the client.
+pub(super) struct SeedError {
+    text: String,
+    is_mismatch: bool,
 }
 
-pub(super) async fn open(caller: Caller, addr: SocketAddr) -> Result<Opened, String> {
+impl SeedError {
+    pub(super) fn new(seed: impl Display, why: impl Display) -> Self {
+        SeedError { text: format!("{seed}: {why}"), is_mismatch: false }
+    }
+}
+
+/// The errors of all seeds that were tried.
+#[derive(Default)]
+pub(super) struct SeedErrors {
+    texts: OrdSet<String>,
+    has_mismatch: bool,
+}
+
+impl SeedErrors {
+    pub(super) fn add(&mut self, error: SeedError) {
+        self.texts.insert(error.text);
+        self.has_mismatch |= error.is_mismatch;
+    }
+
+    /// Returns the text of a [`ConnectError::NoNode`].
+    pub(super) fn describe(self) -> Arc<str> {
+        let cause = if self.has_mismatch { NoNode::Mismatch } else { NoNode::Unavailable };
+        cause.encode(Vec::from_iter(self.texts).join("; ")).into()
+    }
+}
+
+async fn resolve(seed: String) -> Result<Step, SeedError> {
+    lookup::resolve_in_time(&seed).await.map(Step::Resolved).map_err(|why| SeedError::new(&seed, why))
+}
+
+pub(super) async fn open(caller: Caller, addr: SocketAddr) -> Result<Opened, SeedError> {
     match timeout(HANDSHAKE_MAX, caller.open(addr)).await {
         Ok(Ok(opened)) => Ok(opened),
-        Ok(Err(why)) => Err(format!("{addr}: {why}")),
-        Err(_) => Err(format!("{addr}: it has not answered within {HANDSHAKE_MAX:?}")),
+        Ok(Err(why)) => Err(SeedError { is_mismatch: why.is::<Mismatch>(), ..SeedError::new(addr, why) }),
+        Err(_) => Err(SeedError::new(addr, format_args!("it has not answered within {HANDSHAKE_MAX:?}"))),
     }
 }

@@ -9,9 +9,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Client;
-use super::dialler::{HEAD_START, open, usable};
+use super::dialler::{HEAD_START, SeedError, SeedErrors, open, usable};
 use super::handshake::Caller;
-use crate::base::ordered::OrdSet;
 use crate::config::Config;
 use crate::error::ConnectError;
 use crate::proto::{InstanceId, ScopeId};
@@ -34,7 +33,7 @@ impl Client {
         }
 
         let mut confirmed = Vec::new();
-        let mut errors = OrdSet::new();
+        let mut errors = SeedErrors::default();
         loop {
             let (addr, answer) = match timeout(HEAD_START, visits.join_next()).await {
                 Ok(Some(Ok(visit))) => visit,
@@ -45,17 +44,14 @@ impl Client {
             match answer {
                 Ok(Some(node)) if instances.contains(&node.get()) => confirmed.push(addr.to_string()),
                 Ok(_) => {
-                    errors.insert(format!(
-                        "{addr}: the node that the store lists there has ended, and another node has its address"
-                    ));
+                    let why = "the node that the store lists there has ended, and another node has its address";
+                    errors.add(SeedError::new(addr, why));
                 }
-                Err(error) => {
-                    errors.insert(error);
-                }
+                Err(error) => errors.add(error),
             }
         }
         if confirmed.is_empty() {
-            return Err(ConnectError::NoNode(Vec::from_iter(errors).join("; ").into()));
+            return Err(ConnectError::NoNode(errors.describe()));
         }
         Ok(confirmed)
     }

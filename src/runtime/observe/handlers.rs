@@ -6,8 +6,11 @@ pub(crate) mod counters;
 pub(crate) mod running;
 pub(crate) mod unknown_fields;
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
+
+use twox_hash::XxHash3_64;
 
 use self::counters::{Failure, KindCounters, Totals};
 use self::running::Running;
@@ -20,6 +23,8 @@ use crate::spec::ChildId;
 
 /// A node remembers the last error of at least this many children, and of at most twice as many.
 const FAILED_CHILDREN_MAX: usize = 1_000;
+/// How many of the refusals that monitors have worded a node remembers. A child usually passes such a refusal on at once.
+const WORDED_MAX: usize = 4_096;
 
 /// The labels of a handler's metrics.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +39,8 @@ pub(crate) struct HandlerLog {
     kinds: Mutex<Vec<Arc<KindCounters>>>,
     /// The last failure of each child, in a newer and an older generation. It outlives the run, because actors stop when they are idle.
     failures: Mutex<[OrdMap<(ScopeId, ChildId), Failure>; 2]>,
+    /// Hashes of the last refusals that monitors have returned to their children, which pass them on as text.
+    worded: Mutex<VecDeque<u64>>,
     pub(crate) running: Running,
     pub(crate) unknown_fields: Mutex<UnknownFields>,
 }
@@ -56,6 +63,10 @@ impl Reading {
     }
 }
 
+fn hash_of(child: &ChildId, refusal: &str) -> u64 {
+    XxHash3_64::oneshot_with_seed(XxHash3_64::oneshot(child.as_bytes()), refusal.as_bytes())
+}
+
 impl HandlerLog {
     /// Returns the counters that all runs of a kind share.
     pub(crate) fn kind(&self, scope: &str, kind: &'static str) -> Arc<KindCounters> {
@@ -74,6 +85,19 @@ impl HandlerLog {
         if newer.len() >= FAILED_CHILDREN_MAX {
             *older = std::mem::take(newer);
         }
+    }
+
+    /// Remembers that a monitor has returned the text of one of haulout's own refusals to a child.
+    pub(crate) fn note_worded(&self, child: &ChildId, refusal: &str) {
+        let mut worded = lock(&self.worded);
+        if worded.len() == WORDED_MAX {
+            worded.pop_front();
+        }
+        worded.push_back(hash_of(child, refusal));
+    }
+
+    pub(crate) fn has_worded(&self, child: &ChildId, refusal: &str) -> bool {
+        lock(&self.worded).contains(&hash_of(child, refusal))
     }
 
     pub(crate) fn last_error(&self, reading: &Reading, scope: ScopeId, child: ChildId) -> Option<HandlerError> {

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::error::{CallError, NO_SUCH_ACTOR, OWN_REFUSAL, Undelivered};
+use crate::error::causes::Refusal;
+use crate::error::{CallError, Undelivered};
 use crate::proto::rpc::{Metadata, Request, RequestName};
 use crate::runtime::store::messages_and_keys::checked_key;
 
@@ -112,10 +113,10 @@ pub(super) fn explain_keyed(error: CallError) -> CallError {
 
 /// Does the same for a call that is only for an existing actor, and restores the error for one that does not exist.
 pub(super) fn explain_if_exists(error: CallError) -> CallError {
-    match error {
-        CallError::Undelivered(Undelivered::Refused(why)) if &*why == NO_SUCH_ACTOR => Undelivered::NotFound.into(),
-        other => explain_unknown(other, "with if_exists"),
+    if error.refusal() == Some(Refusal::NoSuchActor) {
+        return Undelivered::NotFound.into();
     }
+    explain_unknown(error, "with if_exists")
 }
 
 fn explain_unknown(error: CallError, how: &str) -> CallError {
@@ -123,7 +124,7 @@ fn explain_unknown(error: CallError, how: &str) -> CallError {
         return error;
     }
     let causes = "it lacks the request, or is not an actor";
-    Undelivered::Refused(format!("{OWN_REFUSAL}it does not handle this request {how}: {causes}").into()).into()
+    Refusal::Other(format!("it does not handle this request {how}: {causes}")).into_error()
 }
 
 #[cfg(test)]

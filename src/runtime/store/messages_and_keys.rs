@@ -93,6 +93,8 @@ impl PendingMessages {
         let admission = message.kind.map_or(Admission::OptedIn, Admission::Known);
         match self.run(Operation::Send { messages: vec![message.row], admission }).await {
             Ok(Answer::Sent { results, .. }) if results.len() == 1 => refusal(results[0]),
+            // No node can have opted in to tables that the store lacks.
+            Err(error) if error.is_older_schema() => Err(SendError::NotOptedIn),
             Err(error) if is_refusal(&error) => Err(SendError::NotSent(error.to_string().into())),
             Err(error) => Err(SendError::InDoubt(error.to_string().into())),
             Ok(_) => Err(SendError::InDoubt(unexpected_answer().to_string().into())),

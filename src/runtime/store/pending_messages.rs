@@ -30,9 +30,7 @@ type Exported<'a> =
 /// How many messages one transaction changes. Commits for their receivers wait meanwhile.
 const BATCH_MAX: usize = 256;
 /// How the text of PostgreSQL's error begins if a transaction was rolled back for a concurrent one.
-const CONFLICT: &str = "40001:";
-/// The text of the [`StoreError::Permission`] for a database that lacks the tables, as opposed to the rights on them.
-pub(super) const TABLES_MISSING: &str = "to create the tables for durable messages";
+const CONFLICT: &str = "40001";
 
 /// The durable messages and alarms of one scope that are not acknowledged yet, from [`Store::messages`].
 ///
@@ -94,7 +92,7 @@ impl PendingMessages {
         after: Option<(u64, MessageId)>,
     ) -> Result<Vec<PendingMessage>, StoreError> {
         match self.list(MessageQuery::page(to.cloned().map(ChildKey::new), after)).await {
-            Err(StoreError::Permission(why)) if &*why == TABLES_MISSING && after.is_none() => Ok(Vec::new()),
+            Err(error) if error.is_older_schema() && after.is_none() => Ok(Vec::new()),
             page => page,
         }
     }
@@ -159,7 +157,7 @@ impl PendingMessages {
                 Ok(Answer::Edited(count)) => total += count,
                 Ok(_) => return Err(unexpected_answer()),
                 // A receiver that works through its backlog keeps acknowledging some message of a large batch.
-                Err(StoreError::Database(text)) if text.starts_with(CONFLICT) && batch.len() > 1 => {
+                Err(error) if error.code() == Some(CONFLICT) && batch.len() > 1 => {
                     batches.extend(batch.chunks(batch.len().div_ceil(2)).rev())
                 }
                 Err(error) => return Err(error),

@@ -3,14 +3,8 @@
 //! Nodes install all additions, and need all of them. A store that is opened with `existing_only` or as a snapshot leaves the schema as it
 //! is, and must still read the data of every release. Both back ends therefore compare each operation with the schema before they send it.
 
-use super::pending_messages::TABLES_MISSING;
-use super::stored_rows::ROWS_MISSING;
 use crate::error::StoreError;
 use crate::proto::store::Operation;
-
-/// The text of the [`StoreError::Permission`] for an operation that needs all additions.
-const MIGRATION_NEEDED: &str = "to change a store with the schema of an earlier release; nothing was changed: \
-                                migrate the schema first, by starting a node of this release";
 
 /// How much of the schema a store has. Each level includes those before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,18 +20,9 @@ pub(super) enum SchemaLevel {
 }
 
 impl SchemaLevel {
-    /// Fails if the operation needs more than this level. Listings recognise the texts for missing tables, and return an empty page.
+    /// Fails if the operation needs more than this level. Listings return an empty page for that error.
     pub(super) fn check(self, operation: &Operation) -> Result<(), StoreError> {
-        let needed = SchemaLevel::needed_by(operation);
-        if needed <= self {
-            return Ok(());
-        }
-        let refusal = match needed {
-            SchemaLevel::Messages => TABLES_MISSING,
-            SchemaLevel::Rows => ROWS_MISSING,
-            SchemaLevel::Core | SchemaLevel::Current => MIGRATION_NEEDED,
-        };
-        Err(StoreError::Permission(refusal.into()))
+        if SchemaLevel::needed_by(operation) <= self { Ok(()) } else { Err(StoreError::older_schema()) }
     }
 
     fn needed_by(operation: &Operation) -> SchemaLevel {

@@ -19,10 +19,6 @@ use crate::proto::store::{ANSWER_BYTES_TARGET, Answer, LISTED_MAX, Operation, Sa
 use crate::runtime::codec::json;
 use crate::spec::{ChildId, NAME_BYTES_MAX};
 
-/// The text of the [`StoreError::Permission`] for a database that lacks the fourth addition, as opposed to the rights on it.
-pub(super) const ROWS_MISSING: &str =
-    "to create the tables for the rows of actors, idempotency keys and messages from outside";
-
 /// The rows in the [tables](crate::actor::Table) of one scope's actors, from [`Store::rows`].
 ///
 /// Each request times out after 60 s. A database without the tables for rows lists none.
@@ -52,7 +48,7 @@ impl Store {
 /// Returns the answer to a listing, or `None` if the store lacks the tables for it.
 pub(super) fn unless_missing(result: Result<Answer, StoreError>) -> Result<Option<Answer>, StoreError> {
     match result {
-        Err(StoreError::Permission(why)) if &*why == ROWS_MISSING => Ok(None),
+        Err(error) if error.is_older_schema() => Ok(None),
         result => result.map(Some),
     }
 }

@@ -131,18 +131,14 @@ pub(in crate::commands) async fn run(context: &Context, command: Messages) -> Re
     }
 }
 
-/// Whether the text of an error says that the store has the schema of an earlier release, in which no such message can exist.
-fn lacks_tables(why: &str) -> bool {
-    why.contains("to create the tables for")
-}
-
 async fn edit(out: &Output, mut cursor: Cursor, named: &[MessageId], deletes: bool) -> Result {
     let ids = cursor.select(named).await?;
     let selected = ids.len();
     let edited = if deletes { cursor.messages.delete(ids).await } else { cursor.messages.retry(ids).await };
     let state = if deletes { "pending" } else { "pending and due" };
     let count = match edited {
-        Err(StoreError::Permission(why)) if lacks_tables(&why) => 0,
+        // A store without the tables for messages has no message.
+        Err(error) if error.is_older_schema() => 0,
         edited => edited?,
     };
     if count == 0 {

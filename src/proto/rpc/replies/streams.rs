@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{Open, State};
 use crate::error::StreamError;
+use crate::error::causes::Unsent;
 use crate::proto::rpc::wire::{Answer, CallNo, Ended, Target};
 use crate::proto::rpc::{Calls, ReplyAddress, unsure};
 use crate::proto::{ConnId, Epoch, Rule, Time};
@@ -119,7 +120,7 @@ impl<C, W> Calls<C, W> {
             Some(_) => {
                 let how = match error {
                     Some(StreamError::Crashed) => Ended::Crashed,
-                    Some(StreamError::Unsent(why)) => Ended::Unsent(why.to_string()),
+                    Some(StreamError::Unsent(why)) => Ended::Unsent(Unsent::Unwritable(&why).encode()),
                     _ => Ended::Dropped,
                 };
                 self.reply(now, back, Err(how));

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use crate::error::{BoxError, OWN_REFUSAL};
+use crate::error::BoxError;
+use crate::error::causes::Refusal;
 use crate::logging::{Escaped, target};
 use crate::proto::Time;
 use crate::runtime::child::context::ChildContext;
@@ -113,11 +114,17 @@ impl HandlerMonitor {
     /// Counts an error for a handler that has returned `Ok`, but whose result can't be kept, for example because it exceeds a limit.
     ///
     /// Returns the text with which to [refuse](crate::ReplyTo::refuse) the request. The caller does not take that for a
-    /// [handler's error](crate::CallError::handler_error).
+    /// [handler's error](crate::CallError::handler_error), if you pass the text on unchanged.
     pub fn reject(&mut self, request: &'static str, why: impl Display) -> String {
-        let why = why.to_string();
+        let text = self.fail(request, why.to_string()).encode();
+        self.ctx.dispatcher().handlers.note_worded(self.ctx.id(), &text);
+        text
+    }
+
+    /// Counts an error that haulout has found in the work of a handler, and returns the refusal.
+    pub(crate) fn fail(&self, request: &'static str, why: String) -> Refusal {
         self.note_failure(Cause::Error, request, &why);
-        format!("{OWN_REFUSAL}{why}")
+        Refusal::Other(why)
     }
 
     fn begin(&self, request: &'static str, attempt: Option<u32>) -> Handling<'_> {
@@ -199,8 +206,10 @@ impl Handling<'_> {
         let timeout = humantime::format_duration(timeout);
         let calling = while_calling(calling);
         let why = format!("the handler has exceeded its timeout of {timeout}{calling}");
-        self.monitor.note_failure(Cause::Error, self.request, &why);
-        format!("{OWN_REFUSAL}{why}").into()
+        let refusal = self.monitor.fail(self.request, why);
+        let ctx = &self.monitor.ctx;
+        ctx.dispatcher().handlers.note_worded(ctx.id(), &refusal.encode());
+        refusal.into()
     }
 }
 

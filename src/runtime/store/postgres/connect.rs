@@ -28,6 +28,7 @@ use tokio::time::{Instant, timeout};
 use tokio_postgres::config::{SslMode as Encryption, SslNegotiation};
 
 use super::acknowledged::Acknowledged;
+use super::errors::is_rejected_by_rules;
 use super::errors::{classify, printable};
 use super::settings::{Host, Settings, SslMode};
 use super::tls::{self, Handshake};
@@ -433,11 +434,6 @@ fn set_options(socket: &TcpStream) {
     let _ = socket.set_tcp_keepalive(&socket2::TcpKeepalive::new().with_time(KEEPALIVE_IDLE));
     #[cfg(any(target_os = "linux", target_os = "android"))]
     let _ = socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
-}
-
-/// Whether a login might succeed with TLS turned the other way. `pg_hba.conf` can have different rules for the two.
-fn is_rejected_by_rules(error: &StoreError) -> bool {
-    matches!(error, StoreError::Authentication(text) if text.contains("pg_hba.conf"))
 }
 
 /// The reason need not name the host, because the login's error adds that.

@@ -2,7 +2,7 @@
 //!
 //! The pool decides by the kind of an error whether to keep a connection, to check the schema again or to try another host, and
 //! the user needs the remedy. PostgreSQL's errors have an SQLSTATE for that. PgBouncer's and those of tokio-postgres differ only in their
-//! text, so this module matches that.
+//! text, so this module matches that. No other module does.
 
 use std::error::Error as _;
 use std::sync::Arc;
@@ -76,8 +76,18 @@ fn classify_reply(error: &DbError) -> StoreError {
         _ if code.starts_with("28") => StoreError::Authentication(text),
         // The connection failed, or the server is starting or stopping.
         _ if code.starts_with("08") || code.starts_with("57P") => StoreError::Unreachable(text),
-        _ => StoreError::Database(printable(&format!("{code}: {text}"))),
+        _ => StoreError::with_code(&printable(code), &text),
     }
+}
+
+/// Whether a login might succeed with TLS turned the other way. `pg_hba.conf` can have different rules for the two.
+pub(super) fn is_rejected_by_rules(error: &StoreError) -> bool {
+    matches!(error, StoreError::Authentication(text) if text.contains("pg_hba.conf"))
+}
+
+/// Whether a proxy or a pooler has ended a login because of a timeout, as with PgBouncer's `query_wait_timeout`.
+pub(super) fn is_timeout_of_proxy(error: &StoreError) -> bool {
+    matches!(error, StoreError::Unreachable(text) if text.contains("timeout") || text.contains("timed out"))
 }
 
 /// Bounds a message from the network, and keeps it on one line.

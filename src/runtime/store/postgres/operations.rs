@@ -42,9 +42,9 @@ pub(super) async fn execute(caller: &Caller<'_>, operation: &Operation) -> Resul
     splitting.finish()
 }
 
-/// Whether a value in the batch may have caused an error. The text of a `Database` error begins with its SQLSTATE.
+/// Whether a value in the batch may have caused an error.
 fn is_for_data(error: &StoreError) -> bool {
-    matches!(error, StoreError::Database(text) if DATA_ERRORS.iter().any(|class| text.starts_with(class)))
+    error.code().is_some_and(|code| DATA_ERRORS.iter().any(|class| code.starts_with(class)))
 }
 
 /// The future is boxed, because an unoptimised build would keep several copies of it on the stack for each caller.

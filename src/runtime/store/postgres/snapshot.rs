@@ -23,7 +23,6 @@ use crate::runtime::store::opening::Opening;
 use crate::runtime::store::saved_states::TIMEOUT;
 use crate::runtime::store::schema_level::SchemaLevel;
 use crate::runtime::store::snapshot::{IDLE_MAX, serve, serve_empty};
-use crate::runtime::store::stored_rows::ROWS_MISSING;
 use crate::runtime::store::worker::{Opened, Requests};
 
 struct Transaction {
@@ -96,7 +95,7 @@ impl Transaction {
         };
         let result = match operation {
             Operation::ListRows { .. } | Operation::ListKeys(_) | Operation::ListOutside(_) if !self.has_rows => {
-                Err(StoreError::Permission(ROWS_MISSING.into()))
+                Err(StoreError::older_schema())
             }
             // Repairing the checksum would lock a row that nodes need.
             Operation::Snapshot { unless } => children::read_all(&caller, *unless).await.map(|(answer, _)| answer),

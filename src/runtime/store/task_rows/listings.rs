@@ -8,7 +8,6 @@ use crate::admin::{TaskInfo, TaskWait};
 use crate::error::StoreError;
 use crate::proto::store::messages::{MessageId, MessageQuery};
 use crate::proto::store::{LISTED_MAX, Scale};
-use crate::runtime::store::pending_messages::TABLES_MISSING;
 use crate::runtime::store::{PendingMessage, PendingMessages};
 use crate::spec::ChildId;
 
@@ -171,7 +170,7 @@ impl PendingMessages {
     pub async fn tasks(&self, of: Option<&ChildId>) -> Result<Vec<TaskInfo>, StoreError> {
         match self.heads(of).await {
             Ok((heads, now)) => Ok(describe_all(&heads, now)),
-            Err(StoreError::Permission(why)) if &*why == TABLES_MISSING => Ok(Vec::new()),
+            Err(error) if error.is_older_schema() => Ok(Vec::new()),
             Err(error) => Err(error),
         }
     }

@@ -4,7 +4,7 @@ use haulout::messages::{OutsideMessage, SendError};
 use haulout::text_file;
 use serde_json::json;
 
-use super::{lacks_tables, pending_messages};
+use super::pending_messages;
 use crate::arguments::{Body, SendMessage};
 use crate::context::Context;
 use crate::failure::{Exit, Failure, Result};
@@ -34,7 +34,6 @@ pub(super) async fn run(
             Failure::new(Exit::Unanswered, format_args!("{error}. Repeat the command"))
         }
         SendError::InDoubt(_) => Failure::new(Exit::Unanswered, error),
-        SendError::NotSent(why) if lacks_tables(&why) => Failure::new(Exit::Refused, SendError::NotOptedIn),
         _ => Failure::new(Exit::Refused, error),
     })?;
 

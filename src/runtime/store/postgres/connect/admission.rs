@@ -13,6 +13,7 @@ use super::{Connection, Current, Login, may_pass_soon};
 use crate::error::StoreError;
 use crate::proto::store::transactions::Result;
 use crate::runtime::store::postgres::acknowledged::is_unused_restore;
+use crate::runtime::store::postgres::errors::is_timeout_of_proxy;
 use crate::runtime::sync::lock;
 
 impl Login {
@@ -88,9 +89,7 @@ impl Login {
 /// A proxy or a pooler accepts the socket although its server is down, and then closes it or sends an error. If that error is about a
 /// timeout, as PgBouncer's `query_wait_timeout` is, the server may only be silent or busy.
 pub(super) fn is_refusal(error: &StoreError) -> bool {
-    let is_timeout =
-        matches!(error, StoreError::Unreachable(text) if text.contains("timeout") || text.contains("timed out"));
-    may_pass_soon(error) && !is_timeout
+    may_pass_soon(error) && !is_timeout_of_proxy(error)
 }
 
 #[cfg(test)]
