@@ -58,7 +58,7 @@ pub struct ScopeBuilder {
     has_outside: bool,
     outside_check_interval: Option<Duration>,
     key_retention: Duration,
-    jobs: DeclaredJobs,
+    jobs: Option<Box<dyn DeclaredJobs>>,
     /// `None` unless the node has actors in this scope.
     release: Option<Arc<OwnRelease>>,
     error: Option<JoinScopeError>,
@@ -101,7 +101,7 @@ impl ScopeBuilder {
             has_outside: false,
             outside_check_interval: None,
             key_retention: RETENTION_DEFAULT,
-            jobs: DeclaredJobs::default(),
+            jobs: None,
             release: None,
             error: None,
         }
@@ -267,7 +267,7 @@ impl ScopeBuilder {
         record_bytes(version, &all, labels) <= RECORD_BYTES_MAX - BYTES_FOR_STORE
     }
 
-    pub(super) fn jobs_mut(&mut self) -> &mut DeclaredJobs {
+    pub(super) fn jobs_mut(&mut self) -> &mut Option<Box<dyn DeclaredJobs>> {
         &mut self.jobs
     }
 
@@ -457,7 +457,7 @@ impl ScopeBuilder {
     /// ```
     #[doc(alias = "poll_interval", alias = "latency")]
     pub fn outside_check_interval(mut self, interval: Duration) -> Self {
-        self.outside_check_interval = Some(interval.clamp(Duration::from_millis(1), Duration::from_secs(3_600)));
+        self.outside_check_interval = Some(interval.clamp(Duration::from_millis(1), Duration::from_hours(1)));
         self
     }
 
@@ -716,9 +716,10 @@ impl ScopeBuilder {
     /// Returns a [`JoinScopeError`] if an argument of this builder was invalid, or if the node can't join the scope. The scope is then not
     /// joined and nothing is changed, except that [shared rates](Self::shared_rate) may stay declared.
     pub async fn join(mut self) -> Result<Supervisor, JoinScopeError> {
-        let jobs = std::mem::take(&mut self.jobs);
-        self = jobs.add_to(self);
-        self.jobs = jobs;
+        if let Some(jobs) = self.jobs.take() {
+            self = jobs.add_to(self);
+            self.jobs = Some(jobs);
+        }
         if let Some(error) = self.error {
             return Err(error);
         }
@@ -801,7 +802,9 @@ impl ScopeBuilder {
                 members.send_replace(infos);
             }),
         };
-        self.jobs.announce(node.dispatcher(), ScopeId::of(&name));
+        if let Some(jobs) = &self.jobs {
+            jobs.announce(node.dispatcher(), ScopeId::of(&name));
+        }
         let scope = match node.dispatcher().join(setup, parts).await? {
             Reply::Joined(result) => result?,
             other => return Err(unexpected(other).into()),
@@ -816,7 +819,9 @@ impl ScopeBuilder {
             }
             is_first
         });
-        self.jobs.watch(node.dispatcher(), scope, has_messages, members_seen.clone());
+        if let Some(jobs) = &self.jobs {
+            jobs.watch(node.dispatcher(), scope, has_messages, members_seen.clone());
+        }
         if let Some(release) = self.release {
             first_start::record(&node, release, members_seen.clone());
         }

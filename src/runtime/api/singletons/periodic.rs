@@ -47,7 +47,7 @@ struct Job {
 }
 
 /// A periodic job, as the service has declared it.
-struct Declaration {
+pub(in crate::runtime::api) struct Declaration {
     name: String,
     options: ChildOptions,
     closure: TypeId,
@@ -55,10 +55,34 @@ struct Declaration {
 }
 
 /// The periodic jobs of a scope that has not been joined yet.
-#[derive(Default)]
-pub(in crate::runtime::api) struct DeclaredJobs(Vec<Declaration>);
+///
+/// The scope has them behind this trait, and only once it has a job. A program without jobs then links none of their code.
+pub(in crate::runtime::api) trait DeclaredJobs: Send + Sync {
+    fn push(&mut self, job: Declaration);
 
-impl DeclaredJobs {
+    /// Adds the kinds and the start-up children of the jobs to their scope.
+    ///
+    /// Each job has a kind of its own, so that only the nodes which declare it own it, and a rollout judges it alone. But all kinds must fit
+    /// into the record of a member. If they do not, the jobs share one kind, and a node declines a job that it does not have.
+    fn add_to(&self, scope: ScopeBuilder) -> ScopeBuilder;
+
+    /// Enters the jobs into the node's table. That must come before the join, because their runs report to that table.
+    fn announce(&self, dispatcher: &Dispatcher, scope: ScopeId);
+
+    /// Starts the task that watches the jobs of a scope which has been joined.
+    fn watch(
+        &self,
+        dispatcher: &Arc<Dispatcher>,
+        scope: ScopeId,
+        has_messages: bool,
+        members: watch::Receiver<Vec<MemberInfo>>,
+    );
+}
+
+#[derive(Default)]
+struct Declarations(Vec<Declaration>);
+
+impl Declarations {
     fn by_id(&self) -> OrdMap<ChildId, Arc<Job>> {
         // An invalid name fails the join.
         self.0
@@ -66,14 +90,16 @@ impl DeclaredJobs {
             .filter_map(|declared| Some((declared.name.as_str().try_into().ok()?, declared.job.clone())))
             .collect()
     }
+}
 
-    /// Adds the kinds and the start-up children of the jobs to their scope.
-    ///
-    /// Each job has a kind of its own, so that only the nodes which declare it own it, and a rollout judges it alone. But all kinds must fit
-    /// into the record of a member. If they do not, the jobs share one kind, and a node declines a job that it does not have.
-    pub(in crate::runtime::api) fn add_to(&self, mut scope: ScopeBuilder) -> ScopeBuilder {
+impl DeclaredJobs for Declarations {
+    fn push(&mut self, job: Declaration) {
+        self.0.push(job);
+    }
+
+    fn add_to(&self, mut scope: ScopeBuilder) -> ScopeBuilder {
         let own_kinds = Vec::from_iter(self.0.iter().map(|declared| format!("{SINGLETON_PREFIX}{}", declared.name)));
-        if self.0.is_empty() || scope.has_room_for_kinds(&own_kinds) {
+        if scope.has_room_for_kinds(&own_kinds) {
             for (Declaration { name, options, closure, job }, kind) in self.0.iter().zip(own_kinds) {
                 let job = job.clone();
                 let runner = kinds::closure(move |ctx, _| run::run(ctx, job.clone()));
@@ -90,28 +116,21 @@ impl DeclaredJobs {
         scope.register::<Job>(JOBS_KIND, kinds::by_id(find, run::run))
     }
 
-    /// Enters the jobs into the node's table. That must come before the join, because their runs report to that table.
-    pub(in crate::runtime::api) fn announce(&self, dispatcher: &Dispatcher, scope: ScopeId) {
-        if self.0.is_empty() {
-            return;
-        }
+    fn announce(&self, dispatcher: &Dispatcher, scope: ScopeId) {
         let schedules =
             Vec::from_iter(self.by_id().into_iter().map(|(id, job)| (id, job.schedule.description.clone())));
         dispatcher.tell_loop(move |access| access.declare_jobs(scope, schedules));
     }
 
-    /// Starts the task that watches the jobs of a scope which has been joined.
-    pub(in crate::runtime::api) fn watch(
+    fn watch(
         &self,
         dispatcher: &Arc<Dispatcher>,
         scope: ScopeId,
         has_messages: bool,
         members: watch::Receiver<Vec<MemberInfo>>,
     ) {
-        if !self.0.is_empty() {
-            let watcher = Watcher { dispatcher: dispatcher.clone(), scope, jobs: self.by_id(), has_messages };
-            dispatcher.user.spawn(erased(watcher.run(members)));
-        }
+        let watcher = Watcher { dispatcher: dispatcher.clone(), scope, jobs: self.by_id(), has_messages };
+        dispatcher.user.spawn(erased(watcher.run(members)));
     }
 }
 
@@ -177,7 +196,7 @@ impl ScopeBuilder {
     /// }
     ///
     /// # fn example(scope: haulout::ScopeBuilder) {
-    /// let scope = scope.periodic("report", Schedule::every(Duration::from_secs(60)), |tick, _ctx| report(tick));
+    /// let scope = scope.periodic("report", Schedule::every(Duration::from_mins(1)), |tick, _ctx| report(tick));
     /// # }
     /// ```
     #[doc(alias = "cron", alias = "interval", alias = "scheduler")]
@@ -196,7 +215,8 @@ impl ScopeBuilder {
         Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
         let job = Arc::new(Job { schedule, work: Box::new(move |tick, ctx| Box::pin(run(tick, ctx))) });
-        self.jobs_mut().0.push(Declaration { name: name.into(), options, closure: TypeId::of::<F>(), job });
+        let jobs = self.jobs_mut().get_or_insert_with(|| Box::new(Declarations::default()));
+        jobs.push(Declaration { name: name.into(), options, closure: TypeId::of::<F>(), job });
         self
     }
 }
