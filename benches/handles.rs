@@ -95,7 +95,7 @@ fn settled() -> (Runtime, Supervisor) {
             supervisor.start_child(spec).await.expect("a new id");
         }
         for id in ids() {
-            supervisor.wait_until_running(id, Duration::from_secs(60)).await.expect("it runs at once");
+            supervisor.wait_until_running(id, Duration::from_mins(1)).await.expect("it runs at once");
         }
         supervisor
     });

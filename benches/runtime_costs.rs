@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// A child that only waits. Its `init` needs 2 kB, as one does that connects to a database.
 #[derive(Serialize, Deserialize)]
@@ -74,7 +74,7 @@ fn main() -> Result<(), BoxError> {
 
 async fn start_child(supervisor: &Supervisor, number: usize) -> Result<(), BoxError> {
     let spec = ChildSpec::new(format!("idle/{number}"), &Idle {})?;
-    supervisor.start_child(spec).running(Duration::from_secs(60)).await?;
+    supervisor.start_child(spec).running(Duration::from_mins(1)).await?;
     Ok(())
 }
 

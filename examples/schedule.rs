@@ -20,7 +20,7 @@ async fn main() -> Result<(), BoxError> {
     let schedule = Schedule::every(Duration::from_secs(5));
     let scope = scope.periodic("cleanup", schedule, |tick, _ctx| clean_up(tick));
 
-    let longest = Duration::from_secs(20 * 60); // longer than a report takes
+    let longest = Duration::from_mins(20); // longer than a report takes
     let schedule = Schedule::cron("0 3 * * *", "Europe/Berlin")?.timeout(longest);
     let options = ChildOptions::default().shutdown(Shutdown::Timeout(longest));
     let scope = scope.periodic_with("report", schedule, options, report);
@@ -48,7 +48,7 @@ mod tests {
 
     use super::*;
 
-    const STEP: Duration = Duration::from_secs(30 * 60);
+    const STEP: Duration = Duration::from_mins(30);
 
     /// Returns the ticks in the three hours after a time, in UTC. All nodes are replaced every half hour.
     async fn ticks_after(cluster: &Cluster, expression: &'static str, start: &str) -> Result<Vec<String>, BoxError> {

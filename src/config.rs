@@ -232,7 +232,7 @@ impl Default for Config {
             start_timeout: Duration::from_secs(30),
             leave_timeout: LEAVE_TIMEOUT_DEFAULT,
             backoff_min: Duration::from_millis(500),
-            backoff_max: Duration::from_secs(60),
+            backoff_max: Duration::from_mins(1),
             check_source: false,
             security: Security::default(),
             limits: Limits::default(),

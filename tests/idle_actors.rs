@@ -93,7 +93,7 @@ impl Finish<Greet> for Cart {
 async fn start(store_url: &str) -> Result<(Node, Supervisor), BoxError> {
     let store = Store::connect(store_url).await?;
     let node = Node::builder(Config { settle_timeout: Some(Duration::ZERO), ..Config::default() }).start().await?;
-    let options = ActorOptions::default().idle_timeout(Duration::from_secs(3_600));
+    let options = ActorOptions::default().idle_timeout(Duration::from_hours(1));
     let supervisor = node.scope("shop").store(store).actor_with::<Cart>(options).join().await?;
     supervisor.ready().await?;
     Ok((node, supervisor))

@@ -13,7 +13,7 @@ use haulout::{BoxError, Child, ChildContext, ChildSpec, Client, Config, Node, St
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// What is in use when the node ends. Each has a node of its own, or one could keep the timers of another alive.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -86,7 +86,7 @@ impl Pair {
 
     /// Advances from timer to timer until `is_done`, for at most a day of virtual time.
     pub(crate) fn run_until(&mut self, is_done: impl Fn(&Pair) -> bool) {
-        let end = self.now + Duration::from_secs(24 * 3_600);
+        let end = self.now + Duration::from_hours(24);
         while !is_done(self) {
             let timers = self.nodes.iter().filter_map(|node| node.poll_timeout());
             self.now = timers.map(|(at, _)| at).min().expect("a timer").max(self.now);

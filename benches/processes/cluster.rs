@@ -18,7 +18,7 @@ use crate::process::Process;
 /// The timeout for quick requests.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for a million children on a slow machine, and for failure detection.
-pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const LONG_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Processes that form a cluster. Dropping it kills them.
 pub(crate) struct Cluster {

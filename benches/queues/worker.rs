@@ -23,7 +23,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 const PROBE_PAUSE: Duration = Duration::from_millis(20);
 
 static HANDLED: AtomicU64 = AtomicU64::new(0);
@@ -86,7 +86,7 @@ haulout::impl_request!(SetAlarms as "set-alarms" => ());
 impl Handle<SetAlarms> for Receiver {
     async fn handle(&mut self, alarms: SetAlarms, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
         for number in 0..alarms.0 {
-            ctx.alarm(&number.to_string(), ctx.now() + Duration::from_secs(3_600), Job::default());
+            ctx.alarm(&number.to_string(), ctx.now() + Duration::from_hours(1), Job::default());
         }
         Ok(())
     }

@@ -56,7 +56,7 @@ impl Handle<Add> for Cart {
 pub(crate) async fn host(scope: &str, seed: &str) -> Result<(), BoxError> {
     let store = Store::builder_from_env().connect().await?;
     let seed = Some(seed.to_owned()).filter(|seed| !seed.is_empty());
-    let options = ActorOptions::default().idle_timeout(Duration::from_secs(3_600));
+    let options = ActorOptions::default().idle_timeout(Duration::from_hours(1));
     let scope = nodes::scope(scope, seed, Some(store)).await?;
     let scope = nodes::join(scope.actor_with::<Cart>(options)).await?;
     println!("{}", scope.node().addr());

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 pub(crate) const KIND: &str = "marker";
 
 /// The limit of every wait.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Starts a node. Without a seed, it begins a cluster and does not wait for other nodes.
 pub(crate) async fn scope(name: &str, seed: Option<String>, store: Option<Store>) -> Result<ScopeBuilder, BoxError> {

@@ -16,7 +16,7 @@ use crate::table::{Row, median};
 const SEND: &str = r#"SELECT @send('tills', 'till', '7', 'pay', '{"cents": 500}')"#;
 const CALLS: usize = 300;
 /// How long idle statements are counted, and a transaction stays open.
-const WINDOW: Duration = Duration::from_secs(60);
+const WINDOW: Duration = Duration::from_mins(1);
 
 #[derive(Default, Serialize, Deserialize)]
 struct Till(u64);

@@ -36,7 +36,7 @@ pub(crate) async fn host(scope: &str, seed: &str, count: usize) -> Result<(), Bo
     let seed = Some(seed.to_owned()).filter(|seed| !seed.is_empty());
     let list = move || async move { Ok((0..count).map(|id| (id, ())).collect()) };
     let scope = nodes::scope(scope, seed, store).await?;
-    let scope = nodes::join(scope.child_per_row("rows", Duration::from_secs(3_600), list, run_row)).await?;
+    let scope = nodes::join(scope.child_per_row("rows", Duration::from_hours(1), list, run_row)).await?;
     println!("{}", scope.node().addr());
     while tokio::io::stdin().read_u8().await? == REPORT {
         println!("{}", RUNNING.load(Ordering::Relaxed));

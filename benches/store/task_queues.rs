@@ -16,13 +16,13 @@ use crate::idle::Relay;
 use crate::nodes::{self, TIMEOUT, Times};
 use crate::table::{Row, median};
 
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 const IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 /// The actors with tasks for tomorrow, and the tasks of each.
 const SCHEDULED: usize = 100_000;
 const SCHEDULED_EACH: usize = 10;
 /// The wait before statements and rows are counted.
-const SETTLING: Duration = Duration::from_secs(300);
+const SETTLING: Duration = Duration::from_mins(5);
 /// How long statements and rows are counted. It includes two scans.
 const WINDOW: Duration = Duration::from_secs(125);
 /// The actors that measure lateness, and the time over which their alarms or tasks are spread.

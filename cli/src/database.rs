@@ -32,8 +32,8 @@ pub(crate) fn url(database: Database) -> Option<String> {
 
 fn sqlite_path(url: &str) -> Option<&str> {
     let path = url.trim().strip_prefix("sqlite:")?;
-    let path = path.strip_prefix("//").unwrap_or(path);
-    Some(path.strip_suffix("?mode=rwc").unwrap_or(path))
+    let path = path.trim_prefix("//");
+    Some(path.trim_suffix("?mode=rwc"))
 }
 
 pub(crate) fn builder(context: &Context, url: Option<String>) -> StoreBuilder {

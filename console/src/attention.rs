@@ -7,7 +7,7 @@ use haulout::admin::{HistoryEntry, HistoryEvent, Problem, ProblemKind, ScopeStat
 
 use crate::json;
 
-const RECENT: Duration = Duration::from_secs(15 * 60);
+const RECENT: Duration = Duration::from_mins(15);
 
 /// A problem of one or several scopes.
 #[derive(Debug)]

@@ -37,7 +37,7 @@ pub(crate) async fn interact(orchestrator: &mut Orchestrator) -> Result<Vec<(Str
         let line = tokio::select! {
             line = lines.next_line() => line?,
             // Keep reading the journals, so that no backlog builds up.
-            watched = orchestrator.watch(std::time::Duration::from_secs(3600)) => { watched?; continue }
+            watched = orchestrator.watch(std::time::Duration::from_hours(1)) => { watched?; continue }
         };
         let Some(line) = line else { return Ok(terminated) };
         let words: Vec<_> = line.split_whitespace().collect();

@@ -11,9 +11,9 @@ use tokio::time::timeout;
 
 use super::http::{Http, Response};
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-const RETRIED_FOR: Duration = Duration::from_secs(3 * 86_400);
+const RETRIED_FOR: Duration = Duration::from_hours(3 * 24);
 const FAILURES_MAX: u32 = 10;
 const LOGGED_MAX: u64 = 1_000;
 

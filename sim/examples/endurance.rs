@@ -27,7 +27,7 @@ const AT_ONCE: usize = 500;
 const ROWS: usize = 20;
 /// Memory has returned to its baseline if it is within this fraction of it.
 const TOLERANCE: f64 = 0.05;
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -98,7 +98,7 @@ fn year(nodes: usize, minutes: usize) -> ExitCode {
             cluster.run_for(Duration::from_secs(1));
             let _ = cluster.terminate(NodeIdx(node), &id);
         }
-        cluster.run_for(Duration::from_secs(60) * minutes as u32);
+        cluster.run_for(Duration::from_mins(1) * minutes as u32);
     }
     ExitCode::SUCCESS
 }
@@ -162,7 +162,7 @@ fn measure(cluster: &mut Cluster, node: NodeIdx) -> Measured {
     let children = cluster.converge(TIMEOUT);
     assert_eq!(children.len(), STANDING, "exactly the children that were not terminated exist");
     cluster.run_for(Duration::from_secs(15));
-    let equal_bytes = bytes_per_pull(cluster, |cluster| cluster.run_for(Duration::from_secs(120)));
+    let equal_bytes = bytes_per_pull(cluster, |cluster| cluster.run_for(Duration::from_mins(2)));
     let one_more_bytes = differ(cluster);
 
     let sizes = cluster.node(node).map(|node| node.sizes()).unwrap_or_default();

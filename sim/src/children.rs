@@ -550,6 +550,8 @@ impl SimulatedRun {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use haulout::ChildSpec;
     use haulout::proto::{Epoch, RunId, ScopeId};
@@ -579,7 +581,7 @@ mod tests {
     fn a_run_starts_and_runs_until_it_is_stopped() {
         let mut simulated = begin_run(&slow_stop());
         assert!(simulated.step(ms(4)).is_none());
-        assert!(matches!(simulated.step(ms(5)), Some(ChildEvent::Started)));
+        assert_matches!(simulated.step(ms(5)), Some(ChildEvent::Started));
         assert_eq!(simulated.due(), None);
         simulated.stop(ms(50), Shutdown::default());
         assert_eq!(simulated.due(), Some(ms(150)));

@@ -62,7 +62,7 @@ use crate::network::Network;
 use crate::streams::{End, Heard, Host, Later, Step, Streams, World};
 
 /// Replayed datagrams older than this are counted separately.
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 /// A larger datagram does not fit into an Ethernet frame, so sending one is a bug.
 const DATAGRAM_BYTES_MAX: usize = 1_472;

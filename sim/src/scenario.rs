@@ -372,7 +372,7 @@ impl Scenario {
         Scenario {
             about: String::new(),
             seed,
-            duration: Duration::from_secs(60),
+            duration: Duration::from_mins(1),
             cluster: ClusterPlan::default(),
             config: config(),
             network: Link::default(),

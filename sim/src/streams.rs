@@ -429,8 +429,7 @@ impl Streams {
             later.push((back, Step { pipe: id, kind: StepKind::Break(side) }));
         }
 
-        while sent.items.front().is_some_and(|&(ready, _)| ready <= world.now) {
-            let Some((_, item)) = sent.items.pop_front() else { break };
+        while let Some((_, item)) = sent.items.pop_front_if(|(ready, _)| *ready <= world.now) {
             match item {
                 Item::Frame(_) if !pipe.listens[1 - side] => {}
                 Item::Frame(frame) => notices.push((receiver, Heard::Frame(frame))),

@@ -20,7 +20,7 @@ const NAMED_MAX: usize = 5;
 /// A child may fail of an outage this long before its node reports the store as failing.
 const STORE_REPORT_DELAY: Duration = Duration::from_secs(2);
 /// A hold is a problem when it has blocked waiters for this long. Providers seldom ask for more.
-const BLOCKED_TOO_LONG: Duration = Duration::from_secs(600);
+const BLOCKED_TOO_LONG: Duration = Duration::from_mins(10);
 
 /// Something that needs the attention of an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -411,7 +411,7 @@ impl ScopeStatus {
             }
             _ => None,
         });
-        let names = self.members.windows(2).filter(|pair| pair[0].info.name == pair[1].info.name);
+        let names = self.members.array_windows().filter(|[last, next]| last.info.name == next.info.name);
         let names = names.map(|pair| format!("two members are named {}: rename one", pair[0].info.name));
         own.chain(names).map(|text| Problem::new(ProblemKind::Member, text)).collect()
     }

@@ -110,7 +110,7 @@ pub(crate) fn replace_numbers(value: &[u8], mut replace: impl FnMut(&str, &[u8],
     if !may_have_numbers(value) {
         return None;
     }
-    let mut rest = value.strip_prefix(&EXTENDED).unwrap_or(value);
+    let mut rest = value.trim_prefix(&EXTENDED);
     let mut replaced = Vec::new();
     let mut copied = 0;
     // A trailer may follow the value, so the walk counts its parts.

@@ -55,7 +55,7 @@ mod tests {
     /// minute, another once.
     #[test]
     fn each_cause_is_reported_at_once_and_then_once_per_interval() {
-        let mut throttle = LogThrottle::new(Duration::from_secs(60), 9);
+        let mut throttle = LogThrottle::new(Duration::from_mins(1), 9);
         assert_eq!(throttle.note(at(0), "forged"), Some(1));
         for _ in 0..1_000 {
             assert_eq!(throttle.note(at(59), "forged"), None);
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn causes_are_bounded() {
         const MAX: u64 = 256;
-        let mut throttle = LogThrottle::new(Duration::from_secs(3_600), MAX as usize);
+        let mut throttle = LogThrottle::new(Duration::from_hours(1), MAX as usize);
         for cause in 0..2 * MAX {
             assert_eq!(throttle.note(at(0), cause).is_some(), cause < MAX);
         }

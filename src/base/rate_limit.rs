@@ -66,6 +66,6 @@ mod tests {
             done += left;
         }
         assert!((9 * MAX..=10 * MAX).contains(&done), "{done}");
-        assert_eq!(allowance.left(Time::ZERO + Duration::from_secs(3_600)), MAX);
+        assert_eq!(allowance.left(Time::ZERO + Duration::from_hours(1)), MAX);
     }
 }

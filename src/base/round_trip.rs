@@ -64,8 +64,7 @@ mod tests {
             for _ in 0..200 {
                 trip.note(now, Time::ZERO);
             }
-            [now, now + Duration::from_secs(3_600)]
-                .map(|at| trip.retry(at, 1, Duration::ZERO).as_micros().div_ceil(1_000))
+            [now, now + Duration::from_hours(1)].map(|at| trip.retry(at, 1, Duration::ZERO).as_micros().div_ceil(1_000))
         };
         assert_eq!(waits(1), [10, 10]);
         assert_eq!(waits(200), [300, 300]);

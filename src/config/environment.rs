@@ -126,6 +126,7 @@ fn with_suggestion(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use super::*;
@@ -192,10 +193,7 @@ mod tests {
     fn a_key_with_a_mistake_is_not_also_reported_as_a_missing_mode() {
         let (config, _) = read(&[("HAULOUT_SECURITY_KEYS", &"ab".repeat(32))]);
         let reasons = config.expect_err("the key is hexadecimal").reasons;
-        assert!(
-            matches!(&reasons[..], [reason] if reason.starts_with("HAULOUT_SECURITY_KEYS has an invalid key")),
-            "{reasons:?}"
-        );
+        assert_matches!(&reasons[..], [reason] if reason.starts_with("HAULOUT_SECURITY_KEYS has an invalid key"));
     }
 
     /// Goal: every invalid value is reported with its variable, and no key is shown. Method: one value of each table.

@@ -121,7 +121,7 @@ pub(crate) fn read_address(text: &str) -> Result<SocketAddr, String> {
     if let Ok(addr) = text.parse() {
         return Ok(addr);
     }
-    if let Ok(port) = text.strip_prefix(':').unwrap_or(text).parse::<u16>() {
+    if let Ok(port) = text.trim_prefix(':').parse::<u16>() {
         return Err(format!(
             "{text:?} is only a port: write an IP address of this machine in front of it, like 10.0.0.5:{port}"
         ));

@@ -157,7 +157,7 @@ pub(crate) fn encoding_error(text: &str) -> Option<&'static str> {
     let is_key = |text: &str| Base64UrlUnpadded::decode(text, &mut [0; BYTES]).is_ok_and(|bytes| bytes.len() == BYTES);
     if text.len() == 2 * BYTES && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         Some("a key must be base64, but this is hexadecimal: convert it with `xxd -r -p | base64`")
-    } else if is_key(text.strip_suffix('=').unwrap_or(text)) && text.contains(['-', '_']) {
+    } else if is_key(text.trim_suffix('=')) && text.contains(['-', '_']) {
         Some(
             "a key must be standard base64, but this is URL-safe base64: replace - with + and _ with /, and end it with =",
         )

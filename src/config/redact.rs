@@ -70,7 +70,7 @@ fn is_random(run: &str) -> bool {
         _ => 3,
     };
     let classes: Vec<u8> = run.as_bytes().iter().map(class).collect();
-    let changes = classes.windows(2).filter(|pair| pair[0] != pair[1]).count();
+    let changes = classes.array_windows().filter(|[last, next]| last != next).count();
     let is_path = run.starts_with('/') || run.matches('/').count() > 2 || run.contains(['-', '_']);
     let may_be_key =
         (40..=44).contains(&run.len()) && !is_path && run.contains(|c: char| c.is_ascii_digit() || c == '+');

@@ -78,6 +78,8 @@ pub(crate) fn to_utf8(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, TextError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const TEXT: &str = "name = \"海豹 🦭\"\r\n";
@@ -97,16 +99,16 @@ mod tests {
     /// Goal: no character is replaced silently. Method: Latin-1, UTF-16 without a mark, half of a surrogate pair, and UTF-32.
     #[test]
     fn other_encodings_are_refused() {
-        assert!(matches!(decode(b"\n# caf\xe9\n"), Err(TextError::NotUtf8(2))));
+        assert_matches!(decode(b"\n# caf\xe9\n"), Err(TextError::NotUtf8(2)));
         for bytes in [&utf16(TEXT, u16::to_le_bytes)[..], b"\xff\xfe\x3e\xd8", b"\xff\xfe\0\0a\0\0\0"] {
-            assert!(matches!(decode(bytes), Err(TextError::NotText)), "{bytes:?}");
+            assert_matches!(decode(bytes), Err(TextError::NotText), "{bytes:?}");
         }
     }
 
     #[test]
     fn the_limit_is_exact_and_ends_an_endless_source() {
         assert_eq!(read_to_end(io::repeat(b'a').take(1 << 20), 1).unwrap().len(), 1 << 20);
-        assert!(matches!(read_to_end(io::repeat(b'a').take((1 << 20) + 1), 1), Err(TextError::TooLarge(1))));
-        assert!(matches!(read_to_end(io::repeat(0), 1), Err(TextError::TooLarge(1))));
+        assert_matches!(read_to_end(io::repeat(b'a').take((1 << 20) + 1), 1), Err(TextError::TooLarge(1)));
+        assert_matches!(read_to_end(io::repeat(0), 1), Err(TextError::TooLarge(1)));
     }
 }

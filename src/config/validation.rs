@@ -157,7 +157,7 @@ impl Config {
     }
 
     fn check_durations(&self, require: &mut impl FnMut(bool, String)) {
-        const HOUR: Duration = Duration::from_secs(3600);
+        const HOUR: Duration = Duration::from_hours(1);
         for (field, value, min, max) in [
             ("sync_interval", Some(self.sync_interval), Duration::from_millis(50), HOUR),
             ("settle_timeout", self.settle_timeout, Duration::ZERO, HOUR),

@@ -46,7 +46,7 @@ use set_hashes::SetHashes;
 /// How many of the newest members are listed with every answer. With fewer newcomers at once, no table has to be exchanged before a start.
 pub(crate) const RECENT_MAX: usize = 40;
 /// How long a member counts as new. All members know of it within seconds.
-const RECENT_FOR: Duration = Duration::from_secs(60);
+const RECENT_FOR: Duration = Duration::from_mins(1);
 
 /// How often members that are not its jurors notify a suspect. Well below every profile's time to refute.
 const BUDDY_INTERVAL: Duration = Duration::from_millis(200);
@@ -271,9 +271,7 @@ impl Membership {
     /// Drops the arrivals and departures that are no longer recent.
     pub(crate) fn forget_old(&mut self, now: Time) {
         self.sets.forget_gone(now);
-        while self.recent.front().is_some_and(|(since, _)| now.since(*since) >= RECENT_FOR) {
-            self.recent.pop_front();
-        }
+        while self.recent.pop_front_if(|(since, _)| now.since(*since) >= RECENT_FOR).is_some() {}
     }
 
     pub(crate) fn presence(&self, identity: Identity) -> Presence {

@@ -94,6 +94,8 @@ impl ChildSpec {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::proto::testing::spec;
 
@@ -141,6 +143,6 @@ mod tests {
         assert!(spec("id").in_group("x".repeat(NAME_BYTES_MAX)).is_ok());
         let labels = |count: usize| spec("id").node_selector((0..count).map(|n| (n.to_string(), "")));
         assert!(labels(7).unwrap().in_group("a").is_ok());
-        assert!(matches!(labels(8).unwrap().in_group("a"), Err(SpecError::NodeSelector { labels: 9, .. })));
+        assert_matches!(labels(8).unwrap().in_group("a"), Err(SpecError::NodeSelector { labels: 9, .. }));
     }
 }

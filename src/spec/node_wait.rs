@@ -9,7 +9,7 @@ use super::{ChildSpec, Restart, Spec};
 /// The maximum time that a child can wait for its node: one hour.
 ///
 /// A node that is away for longer was removed rather than restarted, and members must remember it for as long as a child is waiting.
-pub const NODE_WAIT_MAX: Duration = Duration::from_secs(3600);
+pub const NODE_WAIT_MAX: Duration = Duration::from_hours(1);
 
 /// Parses a wait time. Only the canonical form is accepted, so that equal times give equal specs.
 fn parse(text: &str) -> Option<Duration> {
@@ -66,8 +66,8 @@ impl ChildSpec {
     /// use std::time::Duration;
     /// use haulout::ChildSpec;
     ///
-    /// let shard = ChildSpec::raw("shard-7", "shard", Vec::new())?.wait_for_node(Duration::from_secs(60))?;
-    /// assert_eq!(shard.spec().waits_for_node(), Some(Duration::from_secs(60)));
+    /// let shard = ChildSpec::raw("shard-7", "shard", Vec::new())?.wait_for_node(Duration::from_mins(1))?;
+    /// assert_eq!(shard.spec().waits_for_node(), Some(Duration::from_mins(1)));
     /// # Ok::<(), haulout::SpecError>(())
     /// ```
     ///

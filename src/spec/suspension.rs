@@ -76,6 +76,8 @@ impl Spec {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::proto::testing::spec;
 
@@ -100,6 +102,6 @@ mod tests {
     fn a_suspension_needs_room() {
         let full = spec("id").node_selector((0..8).map(|n| (n.to_string(), ""))).unwrap();
         let suspended = full.spec().with_suspension(Some(Suspension { since: 0, is_listed: false, by: "" }));
-        assert!(matches!(suspended, Err(SpecError::NodeSelector { labels: 9, .. })));
+        assert_matches!(suspended, Err(SpecError::NodeSelector { labels: 9, .. }));
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// The timeout of every wait. It is generous, for loaded machines.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
 
 /// Waits until a condition holds. Panics after the deadline, with the last reason why it did not hold.
 pub(crate) async fn until(what: &str, mut check: impl AsyncFnMut() -> Result<(), String>) {

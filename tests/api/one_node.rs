@@ -1,5 +1,6 @@
 //! One node over real sockets, and its guarantees to the process that embeds it.
 
+use std::assert_matches;
 use std::future::Future;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -105,11 +106,11 @@ async fn a_child_runs_is_listed_and_ends_when_it_is_terminated() {
     assert_eq!((local[0].id.to_string().as_str(), &local[0].state), ("seal", &ChildState::Running));
 
     let other = supervisor.start_child(spec("seal", Act::Fail)).await.unwrap_err();
-    assert!(matches!(other, StartError::AlreadyStarted { existing } if *existing == *live.spec()));
+    assert_matches!(other, StartError::AlreadyStarted { existing } if *existing == *live.spec());
 
     supervisor.terminate_child("seal").await.unwrap();
     let exit = event(&mut events, |event| matches!(event, Event::ChildExited { .. })).await;
-    assert!(matches!(exit, Event::ChildExited { outcome: Outcome::Stopped, .. }), "{exit:?}");
+    assert_matches!(exit, Event::ChildExited { outcome: Outcome::Stopped, .. });
     assert_eq!(supervisor.whereis("seal").await.unwrap(), None);
     assert_eq!(supervisor.terminate_child("seal").await, Err(TerminateError::NotFound));
     node.leave().await.unwrap();
@@ -188,7 +189,7 @@ async fn a_kind_that_nobody_knows_is_accepted_and_shown_as_unplaced() {
     let stranger = ChildSpec::raw("stranger", "unheard-of", vec![]).unwrap();
     let error = supervisor.start_child(stranger).running(Duration::from_millis(50)).await.unwrap_err();
     assert_eq!(error, StartError::NotRunning(WaitError::Timeout));
-    assert!(matches!(state(&supervisor, "stranger").await, Some(ChildState::Unplaced(_))));
+    assert_matches!(state(&supervisor, "stranger").await, Some(ChildState::Unplaced(_)));
     node.leave().await.unwrap();
 }
 
@@ -198,13 +199,13 @@ async fn bad_input_is_an_error_at_the_call() {
     let supervisor = join(&node).await;
     assert!(ChildSpec::new("", &Act::Live).is_err());
     assert!(ChildSpec::raw("id", "kind", vec![0; (64 << 10) + 1]).is_err());
-    assert!(matches!(supervisor.terminate_child("").await, Err(TerminateError::Spec(_))));
+    assert_matches!(supervisor.terminate_child("").await, Err(TerminateError::Spec(_)));
     assert!(supervisor.whereis("x".repeat(256)).await.is_err());
-    assert!(matches!(supervisor.wait_until_running("", SOON).await, Err(WaitError::Spec(_))));
+    assert_matches!(supervisor.wait_until_running("", SOON).await, Err(WaitError::Spec(_)));
     let again = node.scope("scope").join().await;
-    assert!(matches!(again, Err(JoinScopeError::AlreadyJoined(_))), "{again:?}");
+    assert_matches!(again, Err(JoinScopeError::AlreadyJoined(_)));
     let twice = node.scope("other").kind::<Act>().kind::<Act>().join().await;
-    assert!(matches!(twice, Err(JoinScopeError::DuplicateKind(_))), "{twice:?}");
+    assert_matches!(twice, Err(JoinScopeError::DuplicateKind(_)));
     // The refused join harmed neither the first supervisor nor a later join.
     supervisor.start_child(spec("seal", Act::Live)).running(SOON).await.unwrap();
     node.scope("other").kind::<Act>().join().await.unwrap();
@@ -262,7 +263,7 @@ async fn leave_stops_the_children_closes_the_port_and_ends_every_handle() {
     assert_eq!(supervisor.which_children(Which::Global).await, Err(gone));
     assert_eq!(supervisor.start_child(spec("pup", Act::Live)).await, Err(StartError::Unavailable(gone)));
     assert_eq!(node.stats().await, Err(gone));
-    assert!(matches!(supervisor.events().recv().await, Err(broadcast::error::RecvError::Closed)));
+    assert_matches!(supervisor.events().recv().await, Err(broadcast::error::RecvError::Closed));
 }
 
 /// Starts a child that reports when its future is dropped.
@@ -316,9 +317,9 @@ fn shutting_the_runtime_down_ends_children_and_node() {
 async fn a_node_that_can_not_start_says_why() {
     let node = start(config()).await;
     let taken = Node::builder(Config { bind: node.addr(), ..config() }).start().await;
-    assert!(matches!(taken, Err(StartNodeError::AddressInUse { addr }) if addr == node.addr()), "{taken:?}");
+    assert_matches!(taken, Err(StartNodeError::AddressInUse { addr }) if addr == node.addr());
     let wrong = Node::builder(Config { cluster: String::new(), ..config() }).start().await;
-    assert!(matches!(wrong, Err(StartNodeError::Config(_))), "{wrong:?}");
+    assert_matches!(wrong, Err(StartNodeError::Config(_)));
     node.leave().await.unwrap();
 }
 
@@ -326,7 +327,7 @@ async fn a_node_that_can_not_start_says_why() {
 fn a_node_needs_a_runtime_for_its_children() {
     let mut starting = pin!(Node::builder(config()).start());
     let polled = starting.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-    assert!(matches!(polled, Poll::Ready(Err(StartNodeError::NoRuntime))));
+    assert_matches!(polled, Poll::Ready(Err(StartNodeError::NoRuntime)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -411,7 +412,7 @@ async fn whereis_is_answered_at_once_while_the_node_is_idle() {
     };
     assert_eq!(timeout(SOON, answer).await.expect("an idle node").addr, node.addr());
     node.leave().await.unwrap();
-    assert!(matches!(first_poll(supervisor.whereis("seal")), Some(Err(_))), "a node that has left returns an error");
+    assert_matches!(first_poll(supervisor.whereis("seal")), Some(Err(_)), "a node that has left returns an error");
 }
 
 /// Goal: while other children come and go, a listing in parts has each child once and in order, and reflects the handle's earlier commands.
@@ -445,7 +446,7 @@ async fn a_long_listing_has_every_child_once_while_others_come_and_go() {
         assert!(listed.iter().filter(|id| id.starts_with("child")).eq(&ids));
         supervisor.terminate_child(own.as_str()).await.unwrap();
         // It is listed as stopping until it has ended.
-        assert!(matches!(state(&supervisor, &own).await, None | Some(ChildState::Stopping)));
+        assert_matches!(state(&supervisor, &own).await, None | Some(ChildState::Stopping));
     }
     coming_and_going.abort();
     let _ = coming_and_going.await;

@@ -1,5 +1,6 @@
 //! What services do with specs across deployments: start them again, rename their kinds and inspect them.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::{
@@ -257,7 +258,7 @@ async fn specs_have_the_arguments_of_every_desired_child() {
     let last = listed.last().unwrap();
     let first = &listed[0];
     assert_eq!(first.child::<Copy>(), Ok(copy(0)));
-    assert!(matches!(last.child::<Copy>(), Err(SpecError::Deserialize(why)) if why.contains("\"unknown\"")));
+    assert_matches!(last.child::<Copy>(), Err(SpecError::Deserialize(why)) if why.contains("\"unknown\""));
 
     let moved = ChildSpec::new(first.id(), &copy(7)).unwrap();
     supervisor.update_child(moved.clone()).await.unwrap();

@@ -17,7 +17,7 @@ use crate::manifests::{Container, Kind, Manifests, Probe, STORE};
 use crate::pod::Pod;
 
 /// The timeout of every wait. It is generous, for loaded machines.
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_mins(1);
 
 /// How often a condition is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -16,7 +16,7 @@ use rustix::process::geteuid;
 const FOLDER: &str = "STAGE";
 
 /// The timeout of a test, far more than it takes.
-const STORY_MAX: Duration = Duration::from_secs(240);
+const STORY_MAX: Duration = Duration::from_mins(4);
 
 /// On a loopback device, every address of the subnet is local.
 const SETUP: &str = "mount --bind \"$STAGE/resolv.conf\" /etc/resolv.conf \

@@ -195,7 +195,7 @@ fn the_unit_fits_the_library() {
 async fn the_example_fails_when_its_node_is_gone() {
     let node = haulout::Node::builder(Config::default()).start().await.expect("it starts");
     let running =
-        tokio::time::timeout(Duration::from_secs(60), crate::jobs::run_until(std::future::pending::<()>(), &node));
+        tokio::time::timeout(Duration::from_mins(1), crate::jobs::run_until(std::future::pending::<()>(), &node));
     let (ended, left) = tokio::join!(running, node.leave());
     assert_eq!(
         (ended.expect("it ends").expect_err("it fails").to_string(), left),

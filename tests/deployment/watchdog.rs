@@ -13,7 +13,7 @@ const VARIABLE: &str = "STUCK_PROCESS";
 const STUCK_STATUS: i32 = 70;
 
 /// Far more than the 15 s that the checks need, so that a busy machine does not fail the tests.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(120);
+const EXIT_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Not a test: the entry point of a watched process. It blocks the only thread of its runtime, so only the watchdog can end it.
 #[tokio::test]

@@ -53,7 +53,7 @@ fn entries_in(file: &str) -> Vec<Entry> {
     let mut doc = String::new();
     for line in body.lines().map(str::trim) {
         if let Some(text) = line.strip_prefix("///") {
-            doc.push_str(text.strip_prefix(' ').unwrap_or(text));
+            doc.push_str(text.trim_prefix(' '));
             doc.push('\n');
         } else if !line.is_empty() && !line.starts_with("//") {
             // A former name may follow after ` = `.

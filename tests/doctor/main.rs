@@ -16,7 +16,7 @@ use network::{Tunnel, hinting_port};
 use ports::free_addr;
 
 /// The timeout of every wait, far longer than the doctor's own timeouts.
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_mins(1);
 
 fn keyring(keys: &[u8]) -> Security {
     let keys = keys.iter().map(|&byte| Key::new([byte; 32])).collect();

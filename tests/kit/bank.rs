@@ -3,6 +3,7 @@
 mod audit;
 mod children;
 
+use std::assert_matches;
 use std::ops::Range;
 
 use haulout::testing::{Cluster, Host, Test};
@@ -54,7 +55,7 @@ async fn bank(cluster: Cluster) -> Result<(), BoxError> {
     assert_eq!(Some(streamed), cluster.store().saved("a")?, "the stream of a");
     for (id, status) in ["clerk", "a"].into_iter().zip(watched) {
         let node = cluster.node_of("bank", id);
-        assert!(matches!(&status, Some(ChildStatus::Running(at)) if *at.node == *node.name()), "{id} is {status:?}");
+        assert_matches!(&status, Some(ChildStatus::Running(at)) if *at.node == *node.name(), "{id} is {status:?}");
     }
     check_idle(&cluster, &audit).await?;
     cluster.leave_all().await?;

@@ -1,5 +1,7 @@
 //! Dormant actors keep to the limits of their scope and their kind, follow changes of that kind, and are told apart for operators.
 
+use std::assert_matches;
+
 use haulout::actor::{Actor, ActorContext, ActorOptions, Handle};
 use haulout::admin::{Plan, ProblemKind};
 use haulout::testing::Host;
@@ -22,7 +24,7 @@ fn the_status_warns_before_the_scope_is_full_and_dormant_actors_then_make_room()
         let client = cluster.client("s").await?;
         touch_all(&cluster, &client).await?;
         let problems = client.status().await?.problems();
-        assert!(matches!(&problems[..], [problem] if problem.kind == ProblemKind::Capacity), "{problems:?}");
+        assert_matches!(&problems[..], [problem] if problem.kind == ProblemKind::Capacity);
 
         cluster.crash_all();
         cluster.restart_stopped().await?;

@@ -1,5 +1,6 @@
 //! The faults of nodes and of the network look to children and members as the real ones do.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -100,7 +101,7 @@ fn a_pause_holds_spawned_tasks_and_their_clock_jumps() {
         node.resume();
         cluster.advance(millis(150)).await;
         let after = ticks_on(&log, &node).split_off(before);
-        assert!(matches!(after[..], [long, usual, ..] if long >= secs(6) && usual == millis(100)), "{after:?}");
+        assert_matches!(after[..], [long, usual, ..] if long >= secs(6) && usual == millis(100));
         Ok(())
     });
 }
@@ -163,7 +164,7 @@ fn saved_state_survives_both_kinds_of_full_stop() {
         let account = cluster.client("bank").await?.on_demand(account("a"));
         account.call(Deposit { key: 1 }).await?;
         cluster.leave_all().await?;
-        assert!(matches!(account.call(Deposit { key: 2 }).await, Err(CallError::Undelivered(_))));
+        assert_matches!(account.call(Deposit { key: 2 }).await, Err(CallError::Undelivered(_)));
         cluster.restart_stopped().await?;
         assert_eq!(account.call(Deposit { key: 3 }).await?, 2);
         cluster.crash_all();
@@ -181,8 +182,8 @@ fn the_handles_of_a_crashed_node_fail() {
         let account = node.supervisor().on_demand(account("a"));
         let mut stream = account.subscribe(Follow { from: 0 }).await?;
         cluster.store().crash_after_next_save("a");
-        assert!(matches!(account.call(Deposit { key: 1 }).await, Err(CallError::InDoubt(_))));
-        assert!(matches!(stream.next().await, Some(Err(_))));
+        assert_matches!(account.call(Deposit { key: 1 }).await, Err(CallError::InDoubt(_)));
+        assert_matches!(stream.next().await, Some(Err(_)));
         assert!(account.call(Deposit { key: 2 }).await.is_err() && supervisor.ready().await.is_err());
         Ok(())
     });

@@ -1,5 +1,7 @@
 //! Nodes whose labels leave little or no room for those of haulout.
 
+use std::assert_matches;
+
 use haulout::testing::Host;
 use haulout::{ChildSpec, Config, JoinScopeError, Node, ScopeBuilder};
 
@@ -47,7 +49,7 @@ fn join_refuses_labels_that_leave_no_room() {
         ];
         for scope in too_full {
             let error = scope.join().await.unwrap_err();
-            assert!(matches!(error, JoinScopeError::RecordTooLarge { .. }), "{error}");
+            assert_matches!(error, JoinScopeError::RecordTooLarge { .. });
             assert!(error.to_string().contains("at most 13 labels"), "{error}");
         }
 

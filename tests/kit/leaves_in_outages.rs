@@ -2,6 +2,7 @@
 //!
 //! The actors have a type of task, so the timeout of each leave is 100 s.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::testing::{Cluster, Host, TestNode};
@@ -63,7 +64,7 @@ fn a_leave_that_waits_for_the_store_logs_that() {
         cluster.store().down();
         leave_during(&cluster, "plain/a", secs(8)).await.0?;
         let lines = warnings("the leave waits for the store");
-        assert!(matches!(&lines[..], [line] if line.contains("plain/a")), "{lines:?}");
+        assert_matches!(&lines[..], [line] if line.contains("plain/a"));
         Ok(())
     });
 }

@@ -1,5 +1,7 @@
 //! Tasks through an outage of the store in which no process fails.
 
+use std::assert_matches;
+
 use haulout::CallError;
 
 use crate::scripted_tasks::Step::Sleep;
@@ -18,7 +20,7 @@ fn tasks_run_once_whether_they_end_during_an_outage_or_after_it() {
         cluster.store().down();
         for key in 10..16 {
             let touched = client.actor::<Plain>(key).call(Order::Touch).await;
-            assert!(matches!(touched, Err(CallError::InDoubt(_))), "{touched:?}");
+            assert_matches!(touched, Err(CallError::InDoubt(_)));
         }
         cluster.advance(secs(40)).await;
         cluster.store().up();

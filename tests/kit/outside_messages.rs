@@ -1,6 +1,7 @@
 //! An idle scope finds a message from SQL at once, for a cost that grows neither with its nodes nor with the node's scopes, and falls
 //! after a minute. A backlog is moved in large steps while that delays no other kind.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::actor::{Actor, ActorContext, Handle};
@@ -116,7 +117,7 @@ fn another_node_checks_while_the_first_is_cut_off_from_the_store() {
 fn a_scope_without_messages_from_outside_makes_no_checks() {
     seeds(1, async |cluster| {
         cluster.start(1, async |host: Host| Ok(host.scope("shop").await?.actor::<Order>().join().await?)).await?;
-        assert!(matches!(idle_requests(&cluster).await?[..], [0..10]));
+        assert_matches!(idle_requests(&cluster).await?[..], [0..10]);
         Ok(())
     });
 }
@@ -126,11 +127,11 @@ fn with_a_long_interval_the_polls_find_the_messages() {
     seeds(1, async |cluster| {
         let service = async |host: Host| {
             let scope = host.scope("shop").await?.actor::<Order>();
-            let scope = scope.outside_messages().outside_check_interval(Duration::from_secs(60));
+            let scope = scope.outside_messages().outside_check_interval(Duration::from_mins(1));
             Ok(scope.join().await?)
         };
         cluster.start(1, service).await?;
-        assert!(matches!(idle_requests(&cluster).await?[..], [0..10]));
+        assert_matches!(idle_requests(&cluster).await?[..], [0..10]);
         assert!((millis(100)..millis(1_100)).contains(&longest_delay(&cluster).await?));
         Ok(())
     });
@@ -191,7 +192,7 @@ fn checks_slow_down_after_a_minute_until_the_next_message() {
             cluster.advance(secs(48)).await;
             assert!(idle_requests(&cluster).await?[0] > 50);
             cluster.advance(secs(8)).await;
-            assert!(matches!(idle_requests(&cluster).await?[0] - BESIDE_CHECKS, 7..=9));
+            assert_matches!(idle_requests(&cluster).await?[0] - BESIDE_CHECKS, 7..=9);
             // It does not count the first message.
             assert!(longest_delay(&cluster).await? <= millis(50));
         }

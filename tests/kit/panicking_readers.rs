@@ -1,5 +1,7 @@
 //! A `Deserialize` that panics fails only its own request, as if it had returned an error.
 
+use std::assert_matches;
+
 use haulout::actor::{Actor, ActorContext, Handle, HandleStream, Streamed, Subscriber};
 use haulout::testing::{Cluster, Host};
 use haulout::{
@@ -134,10 +136,7 @@ fn a_keyed_call_is_undelivered_and_leaves_its_key_unused() {
         let (supervisor, _) = start(&cluster).await?;
         let account = supervisor.actor::<Account>("a");
         let result = account.call(Pay(Valid(false), true)).key("k").await;
-        assert!(
-            matches!(&result, Err(CallError::Undelivered(why)) if why.to_string().contains("bad amount")),
-            "{result:?}"
-        );
+        assert_matches!(&result, Err(CallError::Undelivered(why)) if why.to_string().contains("bad amount"));
         account.call(Pay(Valid(true), true)).key("k").await?;
         Ok(())
     });
@@ -154,9 +153,9 @@ impl Child for Buyer {
         for id in ["till", "account/a"] {
             let receiver = ctx.supervisor().child(id);
             let reply = receiver.call(Pay(Valid(true), false)).await;
-            assert!(matches!(reply, Err(CallError::InDoubt(InDoubt::Unreadable(_)))), "{reply:?}");
+            assert_matches!(reply, Err(CallError::InDoubt(InDoubt::Unreadable(_))));
             let item = receiver.subscribe(Follow(Valid(true), false)).await?.next().await;
-            assert!(matches!(item, Some(Err(StreamError::Unreadable(_)))), "{item:?}");
+            assert_matches!(item, Some(Err(StreamError::Unreadable(_))));
         }
         Ok(())
     }

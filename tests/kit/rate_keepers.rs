@@ -1,5 +1,6 @@
 //! What the keeper of a shared rate does with waiters that give up, with holds, and with members that come and go.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::admin::ProblemKind;
@@ -144,7 +145,7 @@ fn a_hold_that_blocks_waiters_for_ten_minutes_is_a_problem() {
         }
         assert_eq!(permit_within(rates(&cluster).remove(0), millis(100)).await, None);
         let problems = client.status().await?.problems();
-        assert!(matches!(&problems[..], [problem] if problem.kind == ProblemKind::Rate), "{problems:?}");
+        assert_matches!(&problems[..], [problem] if problem.kind == ProblemKind::Rate);
 
         assert!(client.end_hold("provider").await?);
         assert_eq!(client.status().await?.problems(), []);
@@ -177,7 +178,7 @@ fn a_hold_is_shown_and_is_ended_on_every_node_without_a_burst() {
         let times = Vec::from_iter(waiters.join_all().await.into_iter().flatten());
         assert!(times[2] - times[0] >= millis(380));
         assert!(!nodes[0].supervisor().end_hold("provider").await?);
-        assert!(matches!(client.end_hold("other").await, Err(AdminError::Refused(_))));
+        assert_matches!(client.end_hold("other").await, Err(AdminError::Refused(_)));
 
         rates(&cluster)[0].hold(secs(2)).await?;
         assert_eq!(permit_within(rates(&cluster).remove(1), secs(1)).await, None);

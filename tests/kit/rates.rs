@@ -1,5 +1,6 @@
 //! Shared rates, in children and in any other code. `tasks/shared_rates.rs` has those of tasks.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ impl Uses {
     fn take_gaps(&self) -> (Duration, Duration) {
         let mut times = std::mem::take(&mut *self.0.lock().unwrap());
         times.sort();
-        let gaps = Vec::from_iter(times.windows(2).map(|pair| pair[1].duration_since(pair[0]).unwrap()));
+        let gaps = Vec::from_iter(times.array_windows().map(|[last, next]| next.duration_since(*last).unwrap()));
         (*gaps.iter().min().unwrap(), *gaps.iter().max().unwrap())
     }
 }
@@ -150,7 +151,7 @@ fn deploys_crashes_and_drains_never_exceed_the_rate() {
 
         let rate = running(&cluster)[0].supervisor().node().shared_rate("provider")?;
         timeout(secs(3), cluster.leave_all()).await??;
-        assert!(matches!(timeout(secs(1), rate.permit()).await?, Err(RateError::Unavailable(_))));
+        assert_matches!(timeout(secs(1), rate.permit()).await?, Err(RateError::Unavailable(_)));
         Ok(())
     });
 }
@@ -236,7 +237,7 @@ fn a_rate_must_be_declared_with_one_limit() {
         let node = cluster.nodes()[0].supervisor().node().clone();
         assert_eq!(node.shared_rate("other").unwrap_err(), RateError::Undeclared("other".into()));
         let joined = node.scope("t").shared_rate("provider", RateLimit::new(6, secs(1))).join().await;
-        assert!(matches!(joined, Err(JoinScopeError::InvalidRate { .. })));
+        assert_matches!(joined, Err(JoinScopeError::InvalidRate { .. }));
         node.scope("t").shared_rate("provider", RateLimit::new(5, secs(1))).join().await?;
         Ok(())
     });

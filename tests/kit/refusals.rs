@@ -2,7 +2,7 @@
 
 use haulout::actor::{Actor, ActorContext, Handle};
 use haulout::testing::Host;
-use haulout::{BoxError, CallError, ChildContext, ChildSpec, HandlerMonitor, Supervisor};
+use haulout::{BoxError, CallError, ChildContext, ChildSpec, Client, Config, HandlerMonitor, Supervisor};
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::{secs, seeds};
@@ -142,6 +142,23 @@ fn a_reply_that_cannot_be_serialized_is_never_a_temporary_error() {
         let error = parrot.call(Say::Unwritable(text.into())).await.unwrap_err();
         assert!(matches!(error, CallError::InDoubt(_)) && !error.is_temporary(), "{error}");
         assert!(error.to_string().ends_with(text), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_client_learns_why_no_node_accepts_it() {
+    seeds(1, async |cluster| {
+        cluster.start(1, service).await?;
+        let connect = async |config, scope| Client::connect_as_operator(config, scope, "ana").await.unwrap_err();
+
+        let error = connect(Config { cluster: "other".into(), ..cluster.config() }, "app").await;
+        assert!(error.is_mismatch() && !error.is_unknown_scope(), "{error}");
+        let error = connect(cluster.config(), "the keys differ").await;
+        assert!(!error.is_mismatch() && error.is_unknown_scope(), "{error}");
+        cluster.crash_all();
+        let error = connect(cluster.config(), "app").await;
+        assert!(!error.is_mismatch() && !error.is_unknown_scope(), "{error}");
         Ok(())
     });
 }

@@ -1,5 +1,7 @@
 //! The faults of the store.
 
+use std::assert_matches;
+
 use haulout::testing::{Test, seeds};
 use haulout::{CallError, Store, StoreError, StoreStatus};
 
@@ -16,10 +18,10 @@ fn a_fault_at_a_save_hits_its_side_of_the_commit() {
         store.lose_answer_to_next_save("a");
         assert_eq!((account.call(Fee { key: 1 }).await?, running()), (1, 3));
         store.crash_before_next_save("a");
-        assert!(matches!(account.call(Fee { key: 2 }).await, Err(CallError::InDoubt(_))));
+        assert_matches!(account.call(Fee { key: 2 }).await, Err(CallError::InDoubt(_)));
         assert_eq!((store.saved("a")?, running()), (Some(vec![1]), 2));
         store.crash_after_next_save("a");
-        assert!(matches!(account.call(Fee { key: 3 }).await, Err(CallError::InDoubt(_))));
+        assert_matches!(account.call(Fee { key: 3 }).await, Err(CallError::InDoubt(_)));
         assert_eq!((store.saved("a")?, running()), (Some(vec![1, 3]), 1));
         assert!(store.saved::<String>("a").is_err() && store.saved::<String>("b")?.is_none());
         Ok(())

@@ -220,8 +220,7 @@ async fn deliveries(cluster: Cluster, backlog: usize) -> Result<(), BoxError> {
     firsts.retain(|event_id| accepted_in_order.contains(event_id) && seen.insert(event_id.clone()));
     assert!(firsts.is_sorted_by_key(|event_id| event_id.parse::<u32>().unwrap()), "{firsts:?}");
     let log = cluster.store().rows("endpoint/ordered/busy", LOG);
-    for pair in log.windows(2) {
-        let [(_, (event_id, result)), (_, (next_id, _))] = pair else { continue };
+    for [(_, (event_id, result)), (_, (next_id, _))] in log.array_windows() {
         assert!(result == "delivered" || event_id == next_id, "{next_id} has overtaken {event_id}");
     }
     assert_eq!(messages.tasks(Some(&"endpoint/dead".try_into()?)).await?.len(), backlog);

@@ -46,7 +46,7 @@ pub(crate) async fn join(scope: ScopeBuilder) -> Result<Supervisor, BoxError> {
         Ok(())
     };
     // No interest is due during the test.
-    let options = ActorOptions::default().resource(Month(Duration::from_secs(30 * 86_400)));
+    let options = ActorOptions::default().resource(Month(Duration::from_hours(30 * 24)));
     Ok(scope.kind_fn("worker", work).children(workers).actor_with::<Account>(options).join().await?)
 }
 

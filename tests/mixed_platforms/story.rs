@@ -18,7 +18,7 @@ const FOREIGN: &str = "foreign";
 const NAMES: [&str; 3] = ["native-1", FOREIGN, "native-2"];
 /// So many that each node has some.
 const ACCOUNTS: usize = 40;
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_mins(1);
 
 struct Cluster<'a> {
     /// The command that runs the other build.

@@ -85,7 +85,10 @@ async fn each_period_is_billed_once_through_a_crash_and_a_full_stop() {
 
     let mut bills = billers.bills;
     bills.sort_by_key(|bill| bill.period);
-    assert!(bills.windows(2).all(|pair| pair[0].period < pair[1].period), "a period was billed twice: {bills:#?}");
+    assert!(
+        bills.array_windows().all(|[last, next]| last.period < next.period),
+        "a period was billed twice: {bills:#?}"
+    );
     // A process can be killed between its save and its line, so the totals show that no period was left out.
     for bill in &bills {
         assert_eq!((bill.until - bills[0].until).num_seconds(), bill.period - bills[0].period, "{bills:#?}");

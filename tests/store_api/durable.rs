@@ -1,5 +1,6 @@
 //! Children outlive their nodes, nodes find each other, and commands say what a failing store means for them.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::{
@@ -114,10 +115,10 @@ async fn a_change_that_is_not_committed_says_so() {
     let client = Client::connect(Config { seeds, ..config() }, SCOPE).await.unwrap();
     let lock = database.block_writes();
     let (by_node, by_client) = tokio::join!(member.supervisor.start_child(spec("a")), client.start_child(spec("b")));
-    assert!(matches!(by_node, Err(StartError::Store(DurabilityError::NotDurable(_)))), "{by_node:?}");
-    assert!(matches!(by_client, Err(ClientError::NotDurable(_))), "{by_client:?}");
+    assert_matches!(by_node, Err(StartError::Store(DurabilityError::NotDurable(_))));
+    assert_matches!(by_client, Err(ClientError::NotDurable(_)));
     assert_eq!(member.ids().await, ["a", "b"]);
-    assert!(matches!(member.supervisor.store_status().await, Ok(Some(StoreStatus::Failing(_)))));
+    assert_matches!(member.supervisor.store_status().await, Ok(Some(StoreStatus::Failing(_))));
     drop(lock);
     assert_eq!(soon(member.supervisor.start_child(spec("a"))).await, Ok(Started::Existing));
     member.leave().await;
@@ -128,7 +129,7 @@ async fn a_change_that_is_not_committed_says_so() {
 async fn a_lease_out_of_range_is_refused() {
     let store = Database::new().await.store.clone().lease(Duration::from_millis(10));
     let joined = Node::builder(config()).start().await.unwrap().scope(SCOPE).store(store).join().await;
-    assert!(matches!(joined, Err(JoinScopeError::Store(StoreError::Config(_)))), "{joined:?}");
+    assert_matches!(joined, Err(JoinScopeError::Store(StoreError::Config(_))));
 }
 
 /// Goal: M6. Method: the second node gets a copy of the file, from before the first one had a session.

@@ -57,7 +57,7 @@ async fn the_command_of_the_manual_leaves_no_erased_address() -> Result<(), BoxE
                 let note = "x".repeat(scattered(number * round) as usize % 200);
                 let edit = Customer { address: format!("person-{number}@example.org"), note };
                 let call = supervisor.actor::<Customer>(scattered(*number)).call(edit);
-                edits.spawn(call.within(Duration::from_secs(60)).into_future());
+                edits.spawn(call.within(Duration::from_mins(1)).into_future());
             }
             edits.join_all().await.into_iter().collect::<Result<(), _>>()?;
         }

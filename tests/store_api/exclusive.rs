@@ -1,5 +1,6 @@
 //! Exclusive children: their tokens, their moves, and the end of their lease.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::{
@@ -17,7 +18,7 @@ fn exclusive(id: &str) -> ChildSpec {
 #[tokio::test]
 async fn a_move_passes_the_lock_on_at_once() {
     let mut database = Database::new().await;
-    database.store = database.store.clone().lease(Duration::from_secs(3_600));
+    database.store = database.store.clone().lease(Duration::from_hours(1));
     let mut first = database.member().await;
     let old = first.run(exclusive("job").staying().unwrap()).await;
     let token = old.token().unwrap();
@@ -49,7 +50,7 @@ async fn a_run_ends_with_its_lease() {
     let why = async || -> Result<_, WaitError> { member.supervisor.why_not_running("job").await };
     until("it has no lease", async || why().await == Ok(Some(NotRunning::NoLease))).await;
     reply.send_raw("late");
-    assert!(matches!(call.await.unwrap(), Err(CallError::InDoubt(InDoubt::Unsent(_)))));
+    assert_matches!(call.await.unwrap(), Err(CallError::InDoubt(InDoubt::Unsent(_))));
 
     drop(lock);
     let new = member.next_run().await;
@@ -62,7 +63,7 @@ async fn an_exclusive_child_needs_a_store() {
     let reason = SpecError::ExclusiveWithoutStore;
     assert_eq!(member.supervisor.start_child(exclusive("job")).await, Err(StartError::Spec(reason.clone())));
     let applied = member.supervisor.apply("set", 1, [exclusive("set/job")]).await;
-    assert!(matches!(applied, Err(ApplyError::Spec { .. })), "{applied:?}");
+    assert_matches!(applied, Err(ApplyError::Spec { .. }));
     let node = Node::builder(config()).start().await.unwrap();
     assert_eq!(node.scope(SCOPE).children([exclusive("job")]).join().await.err(), Some(JoinScopeError::Spec(reason)));
 }

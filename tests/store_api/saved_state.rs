@@ -1,5 +1,7 @@
 //! Loading, saving and deleting the state of a child.
 
+use std::assert_matches;
+
 use haulout::{Config, LoadError, SaveError, StopReason};
 
 use crate::support::{Database, Member, SCOPE, config, spec, until};
@@ -34,7 +36,7 @@ async fn state_that_does_not_decode_is_never_overwritten() {
     let run = member.run(spec("a")).await;
     run.load::<String>().await.unwrap();
     run.save("text").await.unwrap();
-    assert!(matches!(run.load::<u64>().await, Err(LoadError::Deserialize { .. })));
+    assert_matches!(run.load::<u64>().await, Err(LoadError::Deserialize { .. }));
     assert_eq!(run.save(&0_u64).await, Err(SaveError::NotLoaded));
     assert_eq!(run.load().await, Ok(Some("text".to_owned())));
 }

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use crate::support::{config, soon, until};
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Worker {

@@ -99,7 +99,7 @@ pub(crate) fn read_journal(path: &Path) -> Vec<Entry> {
 
 /// Checks that no run was authorised after a later one had begun, and that no period was billed twice.
 pub(crate) fn check_journal(journal: &[Entry]) {
-    for pair in journal.windows(2) {
+    for pair in journal.array_windows::<2>() {
         assert!(pair[0].token <= pair[1].token, "two authorised runs: {pair:?}");
         assert!(pair[0].token < pair[1].token || pair[0].node == pair[1].node, "two nodes share a token: {pair:?}");
         assert!(pair[0].period < pair[1].period, "a period was billed again: {pair:?}");
@@ -113,7 +113,7 @@ pub(crate) async fn check_table(table: &Client, journal: &[Entry]) {
     let rows = table.query("SELECT period, token FROM invoices ORDER BY line", &[]).await.expect("the table is there");
     let number = |row: &tokio_postgres::Row, column| row.get::<_, i64>(column).cast_unsigned();
     let invoices: Vec<(u64, u64)> = rows.iter().map(|row| (number(row, 0), number(row, 1))).collect();
-    for pair in invoices.windows(2) {
+    for pair in invoices.array_windows::<2>() {
         assert_eq!(pair[0].0 + 1, pair[1].0, "a period was skipped or billed again: {pair:?}");
         assert!(pair[0].1 <= pair[1].1, "a stale token was accepted: {pair:?}");
     }

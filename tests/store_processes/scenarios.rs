@@ -123,7 +123,7 @@ async fn deploy(bank: &mut Bank) {
     }
     bank.recovers("the rolling deploy").await;
     let journal = bank.journal();
-    let moves = journal.windows(2).filter(|pair| pair[0].at > since && pair[0].token != pair[1].token);
+    let moves = journal.array_windows().filter(|[last, next]| last.at > since && last.token != next.token);
     bank.say(&format!("the job's moves took {:.2?}", Vec::from_iter(moves.map(|pair| pair[1].at - pair[0].at))));
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{PAYLOAD_BYTES, Payload, call_echo};
 use crate::clock;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// An echo that ends when it is idle, and also answers with streams.
 #[derive(Serialize, Deserialize)]

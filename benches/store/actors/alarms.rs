@@ -15,7 +15,7 @@ const TICKERS: usize = 100;
 const PENDING: usize = 1_000_000;
 const BACKLOG: usize = 100_000;
 /// Longer than the benchmark.
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 /// How long statements are counted.
 const WINDOW: Duration = Duration::from_secs(10);
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, DEADLINE, has, until};
 
-const HOUR: Duration = Duration::from_secs(3_600);
+const HOUR: Duration = Duration::from_hours(1);
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Account {

@@ -15,7 +15,7 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::service::{JOBS, SCOPES};
 
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
 pub(crate) const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
 pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {

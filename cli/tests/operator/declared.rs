@@ -27,7 +27,7 @@ async fn the_answers_say_what_becomes_of_a_declared_child() -> Result<(), BoxErr
     let node = start_node().await?;
     let rows = async || Ok(vec![(1, ())]);
     let scope = node.scope("jobs").singleton("cleaner", idle).kind_fn("feed", |ctx, _| idle(ctx));
-    let scope = scope.child_per_row("rows", Duration::from_secs(3_600), rows, |_, ctx| idle(ctx));
+    let scope = scope.child_per_row("rows", Duration::from_hours(1), rows, |_, ctx| idle(ctx));
     let supervisor = scope.children([ChildSpec::raw("news", "feed", "")?.staying()?]).join().await?;
     supervisor.refresh_rows("rows").await?;
 

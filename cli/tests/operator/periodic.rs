@@ -60,7 +60,7 @@ async fn json_has_the_id_of_a_job_as_it_is() -> Result<(), BoxError> {
     let security = Security::Keyring { keys: vec![KEY.parse()?], file: None, env: None };
     let node = Node::builder(Config { security, ..Config::default() }).start().await?;
     let store = Store::connect(&format!("sqlite:{}", cluster.folder.join("store.db").display())).await?;
-    let schedule = Schedule::from_fn(|after| Some(after + Duration::from_secs(86_400)));
+    let schedule = Schedule::from_fn(|after| Some(after + Duration::from_hours(24)));
     node.scope("jobs").store(store).periodic("report ", schedule, async |_, _| Ok(())).join().await?.ready().await?;
 
     until("the job has a next tick", async || has(&cluster.run("haulout jobs").await.text, "in 23h")).await;

@@ -51,7 +51,7 @@ async fn each_change_has_one_line_without_its_payload() {
     // A change that is cancelled is on record too.
     operator.start_child(haulout::ChildSpec::raw("stuck", "echo", "stuck").unwrap()).await.unwrap();
     let stuck = operator.child("stuck");
-    tokio::time::timeout(Duration::from_millis(300), stuck.call_raw("hang", "", Duration::from_secs(60)))
+    tokio::time::timeout(Duration::from_millis(300), stuck.call_raw("hang", "", Duration::from_mins(1)))
         .await
         .unwrap_err();
     has(&until_recorded(&cluster, 24).await[23], r#"action="call hang" subject="stuck" outcome="unknown"#).unwrap();

@@ -84,7 +84,7 @@ async fn node() -> Result<(), BoxError> {
     let mut terminate = signal(SignalKind::terminate())?;
     let node = Node::builder(Config::from_env()?).start().await?;
     if scopes.is_empty() {
-        return Ok(tokio::time::timeout(Duration::from_secs(600), terminate.recv()).await.map(drop)?);
+        return Ok(tokio::time::timeout(Duration::from_mins(10), terminate.recv()).await.map(drop)?);
     }
     for name in scopes.to_string_lossy().split(',') {
         let scope = node.scope(name).store(store.clone()).version("1.4.0").label("host", node.name());
@@ -108,6 +108,6 @@ async fn node() -> Result<(), BoxError> {
     }
     println!("\nlistening on {}", node.addr());
     // It also ends if the test has died without killing it.
-    tokio::time::timeout(Duration::from_secs(600), terminate.recv()).await?;
+    tokio::time::timeout(Duration::from_mins(10), terminate.recv()).await?;
     Ok(node.leave().await?)
 }

@@ -51,7 +51,7 @@ impl Handle<Order> for Report {
 
 impl Handle<OrderTomorrow> for Report {
     async fn handle(&mut self, _: OrderTomorrow, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
-        ctx.start_task_at("pay", ctx.now() + Duration::from_secs(86_400), Render { fails: false });
+        ctx.start_task_at("pay", ctx.now() + Duration::from_hours(24), Render { fails: false });
         Ok(())
     }
 }

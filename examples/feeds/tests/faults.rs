@@ -65,7 +65,7 @@ impl Service {
     fn request(&self, process: u32, line: &str, body: &str) {
         let url = self.replicas.wait_for_url(process);
         let mut socket = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        socket.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
         write!(socket, "{line} HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
         let mut response = String::new();
         socket.read_to_string(&mut response).unwrap();

@@ -27,7 +27,7 @@ fn no_transfer_is_lost_or_doubled() {
         };
         tokio::join!(cluster.chaos(Duration::from_secs(20)), transfers);
 
-        cluster.skip(Duration::from_secs(3_600)).await; // delivers the messages that wait for a retry
+        cluster.skip(Duration::from_hours(1)).await; // delivers the messages that wait for a retry
         assert_eq!((alice.call(Balance {}).await?, bob.call(Balance {}).await?), (80, 20));
         Ok(())
     });

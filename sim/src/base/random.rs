@@ -196,7 +196,7 @@ mod tests {
             ("1ms", Range::millis(1, 1)),
             ("0s", Range::ZERO),
             ("300us..60ms", Range::new(Duration::from_micros(300), Duration::from_millis(60))),
-            ("1ms500us..2m", Range::new(Duration::from_micros(1_500), Duration::from_secs(120))),
+            ("1ms500us..2m", Range::new(Duration::from_micros(1_500), Duration::from_mins(2))),
         ] {
             assert_eq!(range.to_string(), text);
             assert_eq!(text.parse(), Ok(range));

@@ -25,7 +25,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const LISTINGS_COMPARED_MAX: usize = 16;
 
 /// How long blame may last after the last fault: the longest pause of a quarantined child, its wait for a second node, and its trial.
-const BLAME_MAX: Duration = Duration::from_secs(45 * 60);
+const BLAME_MAX: Duration = Duration::from_mins(45);
 
 /// The children that all nodes agree on, by scope.
 pub type Listings = BTreeMap<ScopeId, Vec<ChildInfo>>;

@@ -11,7 +11,7 @@ use crate::NodeIdx;
 use crate::network::{Class, Severity};
 
 /// How long a node stays silent after it has found another process at its address.
-pub(crate) const CONFLICT_PAUSE: Duration = Duration::from_secs(60);
+pub(crate) const CONFLICT_PAUSE: Duration = Duration::from_mins(1);
 
 /// A command from a user.
 #[derive(Clone, Debug)]

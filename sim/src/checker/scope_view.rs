@@ -64,6 +64,7 @@ impl<'a> View<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use haulout::ChildSpec;
@@ -98,6 +99,6 @@ mod tests {
         }
         assert!(cluster.members_in(c, second).is_empty() && cluster.members_in(a, second).len() == 2);
         let alone = Cluster::new(Options::seeded(1));
-        assert!(matches!(View::of(&alone, alone.scope()).journal, Cow::Borrowed(_)));
+        assert_matches!(View::of(&alone, alone.scope()).journal, Cow::Borrowed(_));
     }
 }

@@ -103,13 +103,13 @@ mod tests {
         let usual = bounds(&config, 5);
         let slower = [
             bounds(&Config { profile: Profile::Wan, ..config.clone() }, 5),
-            bounds(&Config { sync_interval: Duration::from_secs(60), ..config.clone() }, 5),
+            bounds(&Config { sync_interval: Duration::from_mins(1), ..config.clone() }, 5),
             bounds(&config, 1_000),
         ];
         for slower in slower {
             assert!(slower.reach > usual.reach && slower.telling > usual.telling && slower.healing > usual.healing);
         }
-        let patient = bounds(&Config { backoff_max: Duration::from_secs(600), ..config }, 5);
+        let patient = bounds(&Config { backoff_max: Duration::from_mins(10), ..config }, 5);
         assert!(patient.healing > usual.healing && patient.reach == usual.reach);
     }
 

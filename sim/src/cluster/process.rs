@@ -355,10 +355,10 @@ mod tests {
         let [a, _] = ["a", "b"].map(|name| cluster.add_node(name));
         cluster.converge(Duration::from_secs(30));
         cluster.pause(a);
-        cluster.run_for(Duration::from_secs(600));
+        cluster.run_for(Duration::from_mins(10));
         let unaccepted = cluster.slots[a.0].process.as_ref().map(super::Process::unaccepted);
         assert_eq!(unaccepted, Some(3));
         cluster.resume(a);
-        cluster.converge(Duration::from_secs(60));
+        cluster.converge(Duration::from_mins(1));
     }
 }

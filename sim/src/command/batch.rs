@@ -19,7 +19,7 @@ use super::args::{Given, reproduce};
 use super::run::undecided;
 
 /// A seed that takes this long is named, because it may never end.
-const SLOW_AFTER: Duration = Duration::from_secs(120);
+const SLOW_AFTER: Duration = Duration::from_mins(2);
 
 /// The arguments of `batch`.
 #[derive(Args)]

@@ -9,7 +9,7 @@ use haulout_sim::deploys::{Deploy, measure, measure_waiting};
 use super::Wrong;
 
 /// How long children wait for their node in the rows where they wait. This is longer than a restart takes.
-const WAIT: Duration = Duration::from_secs(60);
+const WAIT: Duration = Duration::from_mins(1);
 
 /// One way to deploy, which has a row for each value of `--at-once`.
 struct Variant {

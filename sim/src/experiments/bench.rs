@@ -31,17 +31,17 @@ pub struct Case {
 
 /// The default cases. Each takes a few seconds of wall time.
 pub const CASES: [Case; 3] = [
-    Case { nodes: 10, children: 100, duration: Duration::from_secs(3_600) },
-    Case { nodes: 100, children: 10_000, duration: Duration::from_secs(240) },
+    Case { nodes: 10, children: 100, duration: Duration::from_hours(1) },
+    Case { nodes: 100, children: 10_000, duration: Duration::from_mins(4) },
     Case { nodes: 1_000, children: 1_000, duration: Duration::from_secs(10) },
 ];
 
 /// Commands per simulated second under load. Half start a child, and half terminate one.
 const CALLS_PER_SECOND: u32 = 4;
 /// Under load, one node crashes per interval and restarts after half of it.
-const CRASH_INTERVAL: Duration = Duration::from_secs(60);
+const CRASH_INTERVAL: Duration = Duration::from_mins(1);
 /// How long a cluster may take to form and converge. This is far longer than any needs.
-const CONVERGE_TIMEOUT: Duration = Duration::from_secs(600);
+const CONVERGE_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The measurements of one phase of a case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use crate::base::random::Random;
 use crate::cluster::{Cluster, Options};
 
 /// Longer than any planned change takes, and than a new node waits for an older one to leave.
-const REST: Duration = Duration::from_secs(60);
+const REST: Duration = Duration::from_mins(1);
 /// How long an orchestrator takes to stop an old process after the new one is ready.
 const STOPS_AFTER: Duration = Duration::from_secs(2);
 

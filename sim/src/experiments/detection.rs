@@ -37,7 +37,7 @@ const BEFORE: Duration = Duration::from_secs(10);
 /// The time between two deaths.
 const BETWEEN_DEATHS: Range = Range::new(Duration::from_secs(2), Duration::from_secs(5));
 /// A silent node counts as never detected if its children do not run elsewhere within this time.
-const NOTICED_WITHIN_MAX: Duration = Duration::from_secs(60);
+const NOTICED_WITHIN_MAX: Duration = Duration::from_mins(1);
 /// The polling interval for children running elsewhere.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 

@@ -12,7 +12,7 @@ use crate::base::parallel;
 use crate::cluster::{Cluster, Options};
 
 /// Longer than any planned change takes.
-const REST: Duration = Duration::from_secs(60);
+const REST: Duration = Duration::from_mins(1);
 /// At most this many children are started one by one.
 const SINGLE_MAX: usize = 10;
 

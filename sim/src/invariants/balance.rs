@@ -17,9 +17,9 @@ const REST: Duration = Duration::from_secs(590);
 /// For how long after a change of members, or a command, a move may be due to that.
 const AFTERMATH: Duration = Duration::from_secs(45);
 /// How long the loads and the members must be unchanged until nothing may hold the balancer up: a rest, and five minutes.
-const BALANCED_AFTER: Duration = Duration::from_secs(900);
+const BALANCED_AFTER: Duration = Duration::from_mins(15);
 /// How long a node takes to pass on light children after it was handed a heavy one: until its load shows, and has lasted for 4 minutes.
-const RELIEVED_AFTER: Duration = Duration::from_secs(360);
+const RELIEVED_AFTER: Duration = Duration::from_mins(6);
 /// For how long a load is part of what a node knows about a child: a minute, a sample and a turn.
 const AVERAGED_FOR: Duration = Duration::from_secs(80);
 /// How long a move may take until its new node has counted the child's load.

@@ -736,7 +736,7 @@ mod tests {
         cluster.run_for(Duration::from_secs(40));
         let apart = cluster.now();
         cluster.heal();
-        cluster.converge(Duration::from_secs(60));
+        cluster.converge(Duration::from_mins(1));
         cluster.run_for(Duration::from_secs(1));
         let view = View::of(&cluster, cluster.scope());
         let bounds = Bounds::new(&cluster.options().config, 2, cluster.options().link);

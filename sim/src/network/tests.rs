@@ -132,7 +132,7 @@ fn bad_periods_lose_what_is_sent_in_them_and_do_not_depend_on_how_much_that_is()
     let lost = lost_to(&fates, LostTo::Noise);
     // A quarter of the time is bad: 100 of 400 ms on average.
     assert!((4_000..6_000).contains(&lost), "{lost}");
-    let changes = fates.windows(2).filter(|pair| is_plain_arrival(&pair[0]) != is_plain_arrival(&pair[1])).count();
+    let changes = fates.array_windows().filter(|[last, next]| is_plain_arrival(last) != is_plain_arrival(next)).count();
     assert!((60..140).contains(&changes), "{changes} changes: losses come in bursts");
 
     let mut sparse = Network::new(7, link);

@@ -93,7 +93,7 @@ const MAY_BE_MISSING: &[(&str, &str)] = &[
 ];
 
 /// Faults that last this long get an additional counter.
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 const YEAR_MS: u64 = 31_557_600_000;
 
 /// Counts the faults of each kind, and the starts and ends of instances.

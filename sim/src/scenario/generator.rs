@@ -100,7 +100,7 @@ impl Draw {
             nodes: None,
             children: None,
             scopes: None,
-            duration: Duration::from_secs(60),
+            duration: Duration::from_mins(1),
             profile: Profile::Swarm,
             timings: None,
             sync_interval: None,
@@ -414,7 +414,7 @@ impl Draw {
         };
         add("flaky", flaky.len() > 1, plan(false, flaky));
         // Longer than any `start_timeout`.
-        let hanging = RunPlan { start_delay: Range::fixed(Duration::from_secs(3_600)), ..RunPlan::default() };
+        let hanging = RunPlan { start_delay: Range::fixed(Duration::from_hours(1)), ..RunPlan::default() };
         add("hanging", has("hang-start"), plan(false, vec![RunPlan::default(), hanging]));
         add("slow", has("slow-stop"), plan(true, vec![slow]));
         add("stubborn", has("ignore-stop"), plan(true, vec![stubborn]));
@@ -499,7 +499,7 @@ fn round(duration: Duration) -> Duration {
 
 /// Returns random times for an event with this rate per minute.
 fn times(random: &mut Random, per_minute: f64, duration: Duration) -> Vec<Duration> {
-    let gap = Duration::from_secs(60).div_f64(per_minute.clamp(0.001, 100_000.0));
+    let gap = Duration::from_mins(1).div_f64(per_minute.clamp(0.001, 100_000.0));
     let mut at = Duration::ZERO;
     let mut times = Vec::new();
     loop {
@@ -592,7 +592,7 @@ mod tests {
             let draw = Draw::seeded(seed);
             let faults = draw.faults();
             let scenario = draw.scenario();
-            assert!(scenario.duration >= Duration::from_secs(60));
+            assert!(scenario.duration >= Duration::from_mins(1));
             let of = |family| faults.keys().filter(move |name| faults::named(name).is_some_and(|f| f.family == family));
             let struck = super::network::events(&draw, &faults, &["a".into(), "b".into()], &scenario.config).len();
             let network = of(Family::Network).count();

@@ -152,6 +152,8 @@ pub(super) fn warn(warning: String) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Returns the converted scenario and its warnings.
@@ -178,7 +180,7 @@ mod tests {
             (without("'who-looks-lives'"), without("'ProbersAreAlive'"), "is now called ProbersAreAlive"),
         ] {
             let (scenario, warnings) = converted(&old);
-            assert!(matches!(&warnings[..], [only] if only.contains(warning)), "{old}: {warnings:?}");
+            assert_matches!(&warnings[..], [only] if only.contains(warning), "{old}: {warnings:?}");
             assert_eq!((scenario, Vec::new()), converted(&current), "{old}");
         }
     }

@@ -115,7 +115,7 @@ mod tests {
             assert_eq!(format(duration), text);
             assert_eq!(parse(text), Ok(duration));
         }
-        assert_eq!(parse("1h 30m"), Ok(Duration::from_secs(5_400)));
+        assert_eq!(parse("1h 30m"), Ok(Duration::from_mins(90)));
         assert_eq!(parse("0.5m"), Ok(Duration::from_secs(30)));
         assert_eq!(parse("0.011h"), Ok(Duration::from_millis(39_600)));
         assert_eq!(parse("20.333333333333s"), Ok(Duration::from_nanos(20_333_333_333)));

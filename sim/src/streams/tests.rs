@@ -1,5 +1,7 @@
 //! Two machines, one network and a queue: what do the ends of a connection receive, and when?
 
+use std::assert_matches;
+
 use super::*;
 use crate::base::event_queue::Queue;
 use crate::base::random::Range;
@@ -103,7 +105,7 @@ fn frames_arrive_in_order_however_unequal_their_delays_and_the_end_comes_last() 
     }
     pair.send(accepted, b"x");
     pair.with(|streams, world| streams.close(world, DIALLED));
-    pair.run(Duration::from_secs(60));
+    pair.run(Duration::from_mins(1));
     let mut expected = frames(0..100);
     expected.push(Heard::Closed);
     assert_eq!(pair.heard_by(accepted), expected);
@@ -118,7 +120,7 @@ fn what_is_sent_before_the_dial_is_answered_arrives_after_it() {
     pair.send(DIALLED, b"early");
     pair.run(Duration::from_secs(1));
     let heard: Vec<&Heard> = pair.heard.iter().filter(|(_, end, _)| end.node == B).map(|(_, _, heard)| heard).collect();
-    assert!(matches!(heard[..], [Heard::Accepted(_), Heard::Frame(_)]), "{heard:?}");
+    assert_matches!(heard[..], [Heard::Accepted(_), Heard::Frame(_)]);
 }
 
 #[test]

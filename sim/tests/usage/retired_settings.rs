@@ -1,5 +1,6 @@
 //! The program runs what was written for an earlier release of the simulator, and warns about the settings that it ignores.
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::Command;
 
@@ -34,5 +35,5 @@ fn a_file_with_older_nodes_passes_with_warnings() {
 fn the_fault_upgrade_is_ignored_with_a_warning() {
     let warnings =
         warnings_of(&["run", "--seed", "1", "--profile", "rest", "--duration", "5s", "--fault", "upgrade=1"]);
-    assert!(matches!(&warnings[..], [only] if only.contains("the fault `upgrade` is ignored")), "{warnings:?}");
+    assert_matches!(&warnings[..], [only] if only.contains("the fault `upgrade` is ignored"));
 }

@@ -203,5 +203,5 @@ pub(crate) fn assert_stays_idle(cluster: &mut Cluster, during: Duration) {
 /// Asserts that epochs rise from run to run.
 #[track_caller]
 pub(crate) fn assert_epochs_rise(runs: &[Run]) {
-    assert!(runs.windows(2).all(|pair| pair[0].epoch < pair[1].epoch), "{runs:?}");
+    assert!(runs.array_windows().all(|[last, next]| last.epoch < next.epoch), "{runs:?}");
 }

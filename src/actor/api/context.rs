@@ -37,7 +37,7 @@ use crate::{BoxError, ChildContext, ChildSpec, Request};
 /// fn pay(account: &mut Account, ctx: &mut ActorContext<Account>) {
 ///     account.cents -= 100;
 ///     ctx.actor::<Account>("shop").send(Credit { cents: 100 });
-///     ctx.alarm("cashback", ctx.now() + std::time::Duration::from_secs(3_600), Credit { cents: 1 });
+///     ctx.alarm("cashback", ctx.now() + std::time::Duration::from_hours(1), Credit { cents: 1 });
 /// }
 /// ```
 pub struct ActorContext<A> {

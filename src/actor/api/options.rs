@@ -56,7 +56,7 @@ type SpecChange = Arc<dyn Fn(ChildSpec) -> Result<ChildSpec, SpecError> + Send +
 impl Default for ActorOptions {
     fn default() -> Self {
         ActorOptions {
-            idle_timeout: Duration::from_secs(120),
+            idle_timeout: Duration::from_mins(2),
             handler_timeout: None,
             skips_slow_members: false,
             resources: Vec::new(),

@@ -37,14 +37,14 @@ pub struct TaskOptions {
 }
 
 /// Longer times are cut to this, which no timer overflows with.
-pub(super) const TIME_MAX: Duration = Duration::from_secs(365 * 86_400);
+pub(super) const TIME_MAX: Duration = Duration::from_hours(365 * 24);
 
 impl Default for TaskOptions {
     fn default() -> Self {
         TaskOptions {
             attempts_max: 5,
-            backoff: Backoff { min: Duration::from_secs(1), max: Duration::from_secs(60) },
-            timeout: Duration::from_secs(5 * 60),
+            backoff: Backoff { min: Duration::from_secs(1), max: Duration::from_mins(1) },
+            timeout: Duration::from_mins(5),
             grace_period: Duration::from_secs(90),
             running_max: None,
             rate_max: None,

@@ -108,6 +108,8 @@ impl Error for Chosen {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::for_actors::with_sources;
 
@@ -127,7 +129,7 @@ mod tests {
             (Wrapper::WithContext(Retry::never("gone")).into(), "posting: gone"),
         ];
         for (error, text) in errors {
-            assert!(matches!(Choice::of(&*error), Choice::Never));
+            assert_matches!(Choice::of(&*error), Choice::Never);
             assert_eq!(with_sources(&*error), text);
         }
     }

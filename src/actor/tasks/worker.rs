@@ -51,15 +51,15 @@ use crate::for_actors::{
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The first and the longest backoff after repeated crashes, so that a task which ends its process does not do so without pause.
-const CRASH_BACKOFF: Backoff = Backoff { min: SECOND, max: Duration::from_secs(3_600) };
+const CRASH_BACKOFF: Backoff = Backoff { min: SECOND, max: Duration::from_hours(1) };
 /// The first and the longest wait before a `finish` that has failed is called again.
-const FINISH_BACKOFF: Backoff = Backoff { min: SECOND, max: Duration::from_secs(60) };
+const FINISH_BACKOFF: Backoff = Backoff { min: SECOND, max: Duration::from_mins(1) };
 /// After this many crashes in a row a task is a *suspect*: it may be what ends the process, so it is retried apart from other suspects
 /// (K12). After one crash it runs again at once, because most crashes have other causes.
 const SUSPECT_CRASHES_MIN: u32 = 2;
 /// How long a running suspect keeps other suspects waiting, at first and at most. The time doubles with each crash, in case the task takes
 /// long to end its process.
-const SUSPECT_TURN: Backoff = Backoff { min: Duration::from_secs(10), max: Duration::from_secs(600) };
+const SUSPECT_TURN: Backoff = Backoff { min: Duration::from_secs(10), max: Duration::from_mins(10) };
 /// An outcome that has waited this long for its `finish` is stored, because a handler may hang until the run is aborted.
 const STORE_AFTER: Duration = SECOND;
 /// How much of an error the head keeps.

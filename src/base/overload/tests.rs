@@ -75,9 +75,7 @@ impl Queue {
     /// Lets a millisecond pass. A request that begins in it takes `cost`.
     fn step(&mut self, cost: u64) {
         let now = at(self.now);
-        while self.waiting.front().is_some_and(|made| stay(*made).withdrawn_at() <= now)
-            && let Some(made) = self.waiting.pop_front()
-        {
+        while let Some(made) = self.waiting.pop_front_if(|made| stay(*made).withdrawn_at() <= now) {
             self.end(made, End::Expired);
             self.overload.get_or_insert(Overload::new(now)).note_expired(now, stay(made));
         }
@@ -224,7 +222,7 @@ fn misses_of_patient_callers_are_persistent_after_five_seconds() {
     let mut misses = Misses::default();
     for second in 0..=5 {
         assert!(!misses.are_persistent(), "after {second} s");
-        misses.note(at(60_000 + second * 1_000), Duration::from_secs(60), OVER_AFTER);
+        misses.note(at(60_000 + second * 1_000), Duration::from_mins(1), OVER_AFTER);
     }
     assert!(misses.are_persistent());
 }

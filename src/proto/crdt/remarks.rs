@@ -105,7 +105,7 @@ impl Claim {
     }
 
     /// Returns why the saved state has made the member decline the child.
-    #[cfg(feature = "runtime")]
+    #[cfg(any(test, feature = "runtime"))]
     pub(crate) fn load_failure(&self) -> Option<&LoadFailure> {
         match self.remark() {
             Some(Remark::Load(failure)) => Some(failure),

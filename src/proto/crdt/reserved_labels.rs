@@ -99,7 +99,7 @@ impl MemberRecord {
     pub(crate) fn set_drained(&mut self, is_drained: bool) {
         let has_room = record_bytes(&self.version, &self.kinds, &self.labels) + 2 * DRAINED.len() <= RECORD_BYTES_MAX;
         if let Some((_, value)) = self.labels.iter_mut().find(|(name, _)| name == FEATURES) {
-            let rest = value.strip_prefix(DRAINED).unwrap_or(value);
+            let rest = value.trim_prefix(DRAINED);
             *value = if is_drained && has_room { format!("{DRAINED}{rest}") } else { rest.into() };
         }
     }

@@ -19,7 +19,7 @@ use suspicion::{JURORS, Suspicion, Suspicions};
 /// How late a heartbeat may be, in question periods. Datagrams and processes are sometimes delayed that long.
 const GRACE: u32 = 2;
 /// The longest heartbeat interval that a member can announce.
-const EXPECTED_WITHIN_MAX: Duration = Duration::from_secs(60);
+const EXPECTED_WITHIN_MAX: Duration = Duration::from_mins(1);
 
 /// Tracks the heartbeats that this node expects and the members that it suspects.
 #[derive(Debug, Default)]

@@ -23,7 +23,7 @@ pub(super) const WATCHERS: usize = 3;
 const CHOICE_DELAY: Duration = Duration::from_millis(200);
 /// The backoff after a watcher was unreachable, had no room or was soon lost again. It doubles up to the maximum, so a port that is
 /// never reachable costs almost nothing.
-const RETRY: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(300) };
+const RETRY: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_mins(5) };
 /// A connection that stayed open this long does not count as a failure.
 const STABLE_AFTER: Duration = Duration::from_secs(30);
 

@@ -22,7 +22,7 @@ use senders::Senders;
 pub(crate) use senders::{CHALLENGES_MAX, Trust};
 
 /// How often refused input is reported for each reason.
-const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
+const REFUSAL_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Decides which packets this node accepts.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use crate::proto::{Output, Time};
 use crate::status::{Event, Standing};
 
 /// How often the log repeats why this node is not a member of a cluster.
-const LOG_INTERVAL: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Publishes changes of the join status.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use crate::proto::{Stats, Time};
 /// do other work in between.
 const NEWCOMERS_PER_SECOND_MAX: usize = 1_024;
 /// How often each warning about the limit is repeated.
-const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
+const WARN_INTERVAL: Duration = Duration::from_hours(1);
 
 /// The limits on the number of members and on their rate of arrival.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use crate::config::Profile;
 use crate::proto::packet::SWIM_BYTES_MAX;
 
 /// Down members must be remembered for longer than any packet or partition can plausibly last.
-pub(super) const REMOVE_DOWN_AFTER: Duration = Duration::from_secs(24 * 3600);
+pub(super) const REMOVE_DOWN_AFTER: Duration = Duration::from_hours(24);
 
 /// The conditions that foca's parameters depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

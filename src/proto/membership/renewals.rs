@@ -14,7 +14,7 @@ const RENEWALS_MAX: usize = 5;
 const WINDOW: Duration = Duration::from_secs(10);
 /// How long this node is then muted before it tries again. The time doubles up to the maximum, so a conflict that has ended keeps the node
 /// out for about as long again, and one that lasts disturbs the other process once a minute.
-const PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(60) };
+const PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_mins(1) };
 
 #[derive(Debug)]
 struct Renewal {
@@ -109,6 +109,8 @@ impl Renewals {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Goal: a restart, a false suspicion and two processes at one address are distinguished. Method: new identities before and after this
@@ -117,13 +119,13 @@ mod tests {
     fn the_reasons_for_a_new_identity_are_distinguished() {
         let mut renewals = Renewals::new(Profile::Lan, Rules::default());
         let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
-        assert!(matches!(renewals.note(at(1)), Change::Succeeded));
+        assert_matches!(renewals.note(at(1)), Change::Succeeded);
         renewals.note_accepted(at(1));
-        assert!(matches!(renewals.note(at(2)), Change::Succeeded), "too soon for a death");
+        assert_matches!(renewals.note(at(2)), Change::Succeeded, "too soon for a death");
         renewals.note_cause(true);
-        assert!(matches!(renewals.note(at(5)), Change::Succeeded));
+        assert_matches!(renewals.note(at(5)), Change::Succeeded);
         assert!((19..24).all(|second| matches!(renewals.note(at(second)), Change::Rejoined)));
-        assert!(matches!((renewals.note(at(24)), renewals.note(at(25))), (Change::Rejoined, Change::AddressConflict)));
+        assert_matches!((renewals.note(at(24)), renewals.note(at(25))), (Change::Rejoined, Change::AddressConflict));
         assert!(renewals.is_muted(at(29)) && !renewals.is_muted(at(30)));
     }
 

@@ -13,7 +13,7 @@ use crate::proto::{Identity, Time};
 
 /// How long a member counts as recently gone. All members learn of a death within seconds, after which the active sets are equal again. It
 /// must not be forever, or a newcomer that never knew the dead member would never agree with the others.
-const GONE_FOR: Duration = Duration::from_secs(60);
+const GONE_FOR: Duration = Duration::from_mins(1);
 /// Equal to the limit on newcomers per second.
 const GONE_MAX: usize = 1_024;
 /// The number of remembered sets (2 kB). In a cluster of a thousand, the set can change that often within a second or two.

@@ -270,7 +270,7 @@ impl Nodes {
     /// Advances the time until a condition holds, for an hour at most.
     #[track_caller]
     pub(crate) fn run_until(&mut self, is_so: impl Fn(&Nodes) -> bool) {
-        let end = self.now + Duration::from_secs(3_600);
+        let end = self.now + Duration::from_hours(1);
         while !is_so(self) {
             assert!(self.step(end), "not within an hour");
         }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::proto::crdt::ChildKey;
@@ -78,7 +79,7 @@ fn a_hello_of_a_distant_release_is_refused() {
         if let Some(refusal) = refusal {
             assert_eq!(message, Message::Refuse(refusal), "{number:?}");
         } else {
-            assert!(matches!(message, Message::Welcome(_)), "{number:?}: {message:?}");
+            assert_matches!(message, Message::Welcome(_), "{number:?}: {message:?}");
             assert_eq!(postcard::from_bytes(after), Ok(Message::Protocol(Protocol::CURRENT)));
         }
     }

@@ -14,7 +14,7 @@ const GAIN_MIN: f64 = 0.03;
 /// A child with less than this part of its node's share is as good as idle, and not worth a restart.
 const LOAD_MIN: f64 = 1e-5;
 /// How long a node must be too busy before it begins. A move can't follow work that lasts only a few minutes.
-const PATIENCE: Duration = Duration::from_secs(240);
+const PATIENCE: Duration = Duration::from_mins(4);
 /// A node takes no children while this part of its share has moved to it and has not shown there.
 pub(crate) const UNSHOWN_MAX: f64 = 0.2;
 /// The most children that one step moves.

@@ -161,8 +161,8 @@ mod tests {
         Claim { state, version, epoch: Epoch::default(), since_ms: 5, restarts: 2, details }
     }
 
-    fn sent<T: serde::de::DeserializeOwned>(claim: &Claim) -> postcard::Result<T> {
-        postcard::from_bytes(&postcard::to_vec(claim).unwrap())
+    fn sent<T: serde::de::DeserializeOwned>(claim: &Claim) -> Option<T> {
+        postcard::from_bytes(&postcard::to_vec(claim).unwrap()).ok()
     }
 
     fn own_remarks() -> Vec<(ClaimState, Remark)> {
@@ -210,8 +210,8 @@ mod tests {
     fn the_failure_of_a_load_is_recognised_whatever_it_says() {
         for failure in [LoadFailure::Unreadable("reworded".into()), LoadFailure::Newer("reworded".into())] {
             let arrived = sent::<Claim>(&claim(ClaimState::Declined, Remark::Load(failure.clone()))).unwrap();
-            let Some(Remark::Load(arrived)) = arrived.remark() else { panic!("{arrived:?}") };
-            assert_eq!(std::mem::discriminant(arrived), std::mem::discriminant(&failure));
+            let is_newer = |failure: &LoadFailure| matches!(failure, LoadFailure::Newer(_));
+            assert_eq!(arrived.load_failure().map(is_newer), Some(is_newer(&failure)));
         }
     }
 

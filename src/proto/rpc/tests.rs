@@ -1,5 +1,6 @@
 //! Tests with two manually driven nodes. A child runs on the second, and the first calls it.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use super::*;
@@ -319,7 +320,7 @@ fn a_local_child_needs_no_connection() {
     assert!(pair.nodes[0].take(at(0), &child("c"), run(1, 1), || "run").is_none());
     pair.call(1, "inside");
     pair.nodes[0].found(at(0), &child("c"), Ok(me(0)), &unsure);
-    assert!(matches!(pair.nodes[0].poll_output(), Some(CallOutput::Wake("run"))));
+    assert_matches!(pair.nodes[0].poll_output(), Some(CallOutput::Wake("run")));
     let taken = pair.nodes[0].take(at(0), &child("c"), run(1, 1), || "run").unwrap();
     pair.nodes[0].reply(at(0), taken.back, Ok(Bytes::from_static(b"ok")));
     pair.follow(0);

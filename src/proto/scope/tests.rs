@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::error::StartError;
@@ -21,12 +22,12 @@ fn a_command_waits_until_the_node_has_settled() {
 #[test]
 fn a_command_on_one_node_takes_effect_on_all() {
     let mut nodes = Nodes::settled(2);
-    assert!(matches!(nodes.start(0, spec("one")), Some(Reply::Started(Ok(true)))));
+    assert_matches!(nodes.start(0, spec("one")), Some(Reply::Started(Ok(true))));
     assert_eq!(nodes.runs_of("one").len(), 1);
-    assert!(matches!(nodes.start(1, spec("one")), Some(Reply::Started(Ok(false)))), "it already exists");
+    assert_matches!(nodes.start(1, spec("one")), Some(Reply::Started(Ok(false))), "it already exists");
     let other = spec("one").max_restarts(1, Duration::from_secs(1));
-    assert!(matches!(nodes.start(1, other), Some(Reply::Started(Err(StartError::AlreadyStarted { .. })))));
-    assert!(matches!(nodes.terminate(1, "one"), Some(Reply::Terminated(Ok(())))));
+    assert_matches!(nodes.start(1, other), Some(Reply::Started(Err(StartError::AlreadyStarted { .. }))));
+    assert_matches!(nodes.terminate(1, "one"), Some(Reply::Terminated(Ok(()))));
     assert_eq!(nodes.runs_of("one").len(), 0);
     assert_eq!(nodes.whereis(0, "one"), None);
 }
@@ -69,6 +70,6 @@ fn losers_are_removed_once() {
         }
     }
     let before = nodes.scope(0).delivery.next_token();
-    assert!(matches!(nodes.terminate(0, "one"), Some(Reply::Terminated(Ok(())))));
+    assert_matches!(nodes.terminate(0, "one"), Some(Reply::Terminated(Ok(()))));
     assert_eq!(nodes.scope(0).delivery.next_token() - before - 1, 6);
 }

@@ -9,17 +9,17 @@ use super::message_id::MessageId;
 use crate::proto::crdt::ChildKey;
 
 /// How long a key is kept by default.
-pub const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 86_400);
+pub const RETENTION_DEFAULT: Duration = Duration::from_hours(7 * 24);
 /// The largest reply to a call with a key.
 pub const REPLY_BYTES_MAX: usize = 64 << 10;
 /// An expired key is kept this much longer, for a copy of its message that was sent in time and is not committed yet (O3).
-pub const EXPIRY_MARGIN: Duration = Duration::from_secs(600);
+pub const EXPIRY_MARGIN: Duration = Duration::from_mins(10);
 
 /// How long the database may work on a delete with keys. Millions of them take longer than other requests may.
-pub const ERASE_WITH_KEYS_MAX: Duration = Duration::from_secs(120);
+pub const ERASE_WITH_KEYS_MAX: Duration = Duration::from_mins(2);
 
 /// How long the [mark of an erasure](RequestKey::erasure_mark) is kept.
-pub const ERASURE_RETENTION: Duration = Duration::from_secs(3_600);
+pub const ERASURE_RETENTION: Duration = Duration::from_hours(1);
 
 /// How a generated key begins, and its length. A key that is text never begins like that.
 pub const GENERATED_PREFIX: u8 = 0xff;

@@ -26,7 +26,7 @@ struct Outermost<'a> {
 
 impl<'a> Outermost<'a> {
     fn of(value: &'a [u8]) -> Option<Self> {
-        let mut content = value.strip_prefix(&EXTENDED).unwrap_or(value);
+        let mut content = value.trim_prefix(&EXTENDED);
         let prefix = &value[..value.len() - content.len()];
         // The private forms of serde_json are recognised by their bytes.
         if content.starts_with(NUMBER_HEAD) || content.starts_with(RAW_VALUE_HEAD) {
@@ -77,7 +77,7 @@ pub fn add_stamp(value: &[u8], stamp: &[u8]) -> Bytes {
 
 /// Reverses [`add_stamp`]. It walks over the whole value, because the value itself may end like a stamp.
 pub fn split_stamp(state: &[u8]) -> (&[u8], Option<&[u8]>) {
-    let mut rest = state.strip_prefix(&EXTENDED).unwrap_or(state);
+    let mut rest = state.trim_prefix(&EXTENDED);
     match take_value(&mut rest).and_then(|_| rest.strip_prefix(&STAMP_PREFIX)) {
         Some(stamp) => (&state[..state.len() - rest.len()], Some(stamp)),
         None => (state, None),

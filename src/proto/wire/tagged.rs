@@ -121,7 +121,7 @@ mod tests {
         let details = Remark::Wait(ClaimWait::Room).into_details();
         assert_eq!(details.to_fields(), ROOM);
         assert_eq!(ClaimDetails::default().with_fields(ROOM).as_ref(), Some(&*details));
-        assert_eq!(ClaimDetails::default().to_fields(), []);
+        assert!(ClaimDetails::default().to_fields().is_empty());
     }
 
     /// Goal: what a later release adds is skipped, and passed on. Method: a new tag, a new variant, and a value that has grown.

@@ -59,9 +59,7 @@ pub(crate) struct RateUsage {
 impl RateUsage {
     /// Forgets the attempts that have begun more than a period ago. Call it before the other methods, with the same time.
     pub(crate) fn expire(&mut self, rate: Rate, now: u64) {
-        while self.begins.front().is_some_and(|begin| begin + rate.period <= now) {
-            self.begins.pop_front();
-        }
+        while self.begins.pop_front_if(|begin| *begin + rate.period <= now).is_some() {}
         // Times in the future mean that the store's clock was set back. They would block the rate until the clock has caught up.
         for begin in self.begins.iter_mut().rev().take_while(|begin| **begin > now) {
             *begin = now;

@@ -12,7 +12,7 @@ use crate::runtime::sync::Watched;
 use crate::spec::ChildId;
 
 /// How far ahead each node reads the tasks that wait for a time.
-pub(crate) const LOOKAHEAD: Duration = Duration::from_secs(60);
+pub(crate) const LOOKAHEAD: Duration = Duration::from_mins(1);
 
 /// The start of an actor for its next task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use crate::spec::{ChildSpec, Spec};
 use crate::status::StoreStatus;
 
 /// A longer send is cut to this, which bounds how long its key is kept.
-pub(in crate::runtime) const SEND_WITHIN_MAX: Duration = Duration::from_secs(86_400);
+pub(in crate::runtime) const SEND_WITHIN_MAX: Duration = Duration::from_hours(24);
 
 /// Returns `None` if the node has not answered. The error is a refusal, which a retry would get again.
 ///

@@ -25,7 +25,7 @@ const TASKS_MAX: usize = 100;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The interval at which an operator asks for the progress of a change that takes longer, and how long that may stand still.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-const STANDSTILL_MAX: Duration = Duration::from_secs(60);
+const STANDSTILL_MAX: Duration = Duration::from_mins(1);
 
 /// Keeps one entry for each name, that of a run if there is one. Then it keeps the failing tasks, the one that holds up an ordered
 /// queue, and the oldest.

@@ -23,7 +23,7 @@ use crate::runtime::sync::BoxCall;
 use crate::runtime::system::random::random;
 
 /// A generated key is good for this much longer than its send, because the estimate of the store's clock may be behind.
-const DEADLINE_SLACK: Duration = Duration::from_secs(60);
+const DEADLINE_SLACK: Duration = Duration::from_mins(1);
 /// The pauses before further attempts.
 const RETRY_PAUSE: Backoff = Backoff { min: Duration::from_millis(10), max: Duration::from_millis(500) };
 

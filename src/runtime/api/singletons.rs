@@ -37,7 +37,7 @@ const NAME_BYTES_MAX: usize = 200;
 /// The shortest interval between listings, so that 0 is no busy loop.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// Enough for a failover of the lister and a slow listing.
-const REFRESH_TIMEOUT: Duration = Duration::from_secs(60);
+const REFRESH_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// # Singletons
 impl ScopeBuilder {

@@ -49,13 +49,13 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The wait after a read that has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// The time between two scans of a whole cluster in which nothing happens.
-const SCAN_INTERVAL: Duration = Duration::from_secs(60);
+const SCAN_INTERVAL: Duration = Duration::from_mins(1);
 /// The interval at which a node looks ahead. It is far shorter than the distance, so that a slow read delays no task.
 const LOOKAHEAD_INTERVAL: Duration = Duration::from_secs(30);
 /// The interval at which the stored tasks that the status reports are read again.
 const REPORTED_INTERVAL: Duration = Duration::from_secs(10);
 /// How far back a node looks after the members have changed, for starts that a failed member has missed before that was noticed.
-const LOOKBACK: Duration = Duration::from_secs(60);
+const LOOKBACK: Duration = Duration::from_mins(1);
 /// How many members scan when another has gone. More than one, because some may not know the tasks.
 const SCANNERS_MAX: usize = 3;
 /// How long Kubernetes lets a pod terminate by default.

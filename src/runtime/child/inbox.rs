@@ -121,7 +121,7 @@ impl Inbox {
     /// # use haulout::{BoxError, ChildContext};
     /// async fn run(ctx: ChildContext) -> Result<(), BoxError> {
     ///     let mut requests: u64 = ctx.load().await?.unwrap_or_default();
-    ///     let mut inbox = ctx.inbox().idle_timeout(Duration::from_secs(120));
+    ///     let mut inbox = ctx.inbox().idle_timeout(Duration::from_mins(2));
     ///     while inbox.next().await.is_some() {
     ///         requests += 1;
     ///     }

@@ -88,7 +88,7 @@ pub(crate) fn is_only_if_exists(body: &[u8]) -> bool {
 
 /// Returns a body from its MessagePack on, if it has that.
 pub(crate) fn without_prefix(body: &[u8]) -> &[u8] {
-    body.strip_prefix(IF_EXISTS_PREFIX).unwrap_or(body)
+    body.trim_prefix(IF_EXISTS_PREFIX)
 }
 
 fn without_envelopes(json: &[u8]) -> Result<Cow<'_, [u8]>, String> {

@@ -67,7 +67,7 @@ fn has_more_levels(value: &[u8], levels: usize, is_level: impl Fn(Token) -> bool
         return false;
     }
 
-    let mut rest = value.strip_prefix(&EXTENDED).unwrap_or(value);
+    let mut rest = value.trim_prefix(&EXTENDED);
     // How many values the innermost level still has, and the same for each level around it.
     let mut left: usize = 1;
     let mut outer = SmallVec::<usize, SHALLOW_LEVELS>::new();

@@ -83,7 +83,7 @@ fn take_object(from: &mut &[u8]) -> Option<Vec<u8>> {
 
 /// Moves the decimal point by the exponent. All digits are kept, also zeros at the end.
 fn print_number(number: &str) -> Option<String> {
-    let unsigned = number.strip_prefix('-').unwrap_or(number);
+    let unsigned = number.trim_prefix('-');
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
     let exponent: i16 = exponent.parse().ok()?;
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));

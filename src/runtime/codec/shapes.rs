@@ -15,7 +15,7 @@ const ROOT: u64 = 0;
 
 /// Returns an encoded value from its first token on. Its marks stay.
 pub(crate) fn tokens_of(encoded: &[u8]) -> &[u8] {
-    encoded.strip_prefix(&EXTENDED).unwrap_or(encoded)
+    encoded.trim_prefix(&EXTENDED)
 }
 
 fn hash(seed: u64, bytes: &[u8]) -> u64 {

@@ -9,42 +9,41 @@
 pub(super) const DEEP_STACK_BYTES: usize = 256 << 20;
 
 // The same condition is in Cargo.toml.
-#[cfg(any(
-    all(unix, any(target_arch = "x86_64", target_arch = "aarch64")),
-    all(target_os = "linux", any(target_arch = "x86", target_arch = "arm", target_arch = "riscv64")),
-    all(windows, target_arch = "x86_64"),
-))]
-mod platform {
-    use std::sync::Mutex;
+cfg_select! {
+    any(
+        all(unix, any(target_arch = "x86_64", target_arch = "aarch64")),
+        all(target_os = "linux", any(target_arch = "x86", target_arch = "arm", target_arch = "riscv64")),
+        all(windows, target_arch = "x86_64"),
+    ) => {
+        mod platform {
+            use std::sync::Mutex;
 
-    use corosensei::stack::DefaultStack;
+            use corosensei::stack::DefaultStack;
 
-    use crate::runtime::sync::lock;
+            use crate::runtime::sync::lock;
 
-    /// Mapping a stack takes longer than reading most values. Two are kept, because work on one stack may read a value on another.
-    const SPARES_MAX: usize = 2;
+            /// Mapping a stack takes longer than reading most values. Two are kept, because work on one stack may read a value on another.
+            const SPARES_MAX: usize = 2;
 
-    static SPARES: Mutex<Vec<DefaultStack>> = Mutex::new(Vec::new());
+            static SPARES: Mutex<Vec<DefaultStack>> = Mutex::new(Vec::new());
 
-    pub(super) fn switch(work: &mut dyn FnMut()) {
-        let spare = lock(&SPARES).pop();
-        let Ok(mut stack) = spare.map_or_else(|| DefaultStack::new(super::DEEP_STACK_BYTES), Ok) else { return };
-        corosensei::on_stack(&mut stack, work);
+            pub(super) fn switch(work: &mut dyn FnMut()) {
+                let spare = lock(&SPARES).pop();
+                let Ok(mut stack) = spare.map_or_else(|| DefaultStack::new(super::DEEP_STACK_BYTES), Ok) else { return };
+                corosensei::on_stack(&mut stack, work);
 
-        let mut spares = lock(&SPARES);
-        if spares.len() < SPARES_MAX {
-            spares.push(stack);
+                let mut spares = lock(&SPARES);
+                if spares.len() < SPARES_MAX {
+                    spares.push(stack);
+                }
+            }
         }
     }
-}
-
-#[cfg(not(any(
-    all(unix, any(target_arch = "x86_64", target_arch = "aarch64")),
-    all(target_os = "linux", any(target_arch = "x86", target_arch = "arm", target_arch = "riscv64")),
-    all(windows, target_arch = "x86_64"),
-)))]
-mod platform {
-    pub(super) fn switch(_: &mut dyn FnMut()) {}
+    _ => {
+        mod platform {
+            pub(super) fn switch(_: &mut dyn FnMut()) {}
+        }
+    }
 }
 
 /// Calls `work` on a deep stack, and passes a panic on. Returns `false` without calling it if the platform or the memory limits of the

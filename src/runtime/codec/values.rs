@@ -92,7 +92,7 @@ pub(super) fn with_room_for<T: Serialize + ?Sized, R>(value: &T, mut work: impl 
 
 /// Like [`read`], but slower and with half the machine code. Every service links the readers of the requests that a node answers itself.
 pub(crate) fn read_own<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    reader::read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes))
+    reader::read(bytes.trim_prefix(&EXTENDED))
 }
 
 /// Whether each place gets its mark.
@@ -169,7 +169,7 @@ impl Check {
 }
 
 fn read_back(bytes: &[u8], read: &dyn Fn(&[u8]) -> ReadBack) -> ReadBack {
-    let read = catch_unwind(AssertUnwindSafe(|| read(bytes.strip_prefix(&EXTENDED).unwrap_or(bytes))));
+    let read = catch_unwind(AssertUnwindSafe(|| read(bytes.trim_prefix(&EXTENDED))));
     read.unwrap_or_else(|panic| ReadBack {
         places: Err(format!("reading it panicked: {}", panic_text(&*panic))),
         report: Report::default(),

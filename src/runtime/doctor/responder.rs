@@ -25,7 +25,7 @@ use crate::runtime::net::framed::FramedConnection;
 const VISITS_MAX: usize = 64;
 
 /// The time limit of a connection: enough to examine the peer, with all timeouts.
-const VISIT_MAX: Duration = Duration::from_secs(60);
+const VISIT_MAX: Duration = Duration::from_mins(1);
 
 /// The largest datagram that the network can carry.
 const DATAGRAM_BYTES_MAX: usize = 64 * 1024;

@@ -18,7 +18,7 @@ use crate::spec::Kind;
 /// A result is used for this many times as long as its walk took, so that walks take a small share of the time.
 const REUSE_FACTOR: u32 = 200;
 /// The limit of that time, because a walk also takes long if the process is paused meanwhile.
-const REUSE_MAX: Duration = Duration::from_secs(60);
+const REUSE_MAX: Duration = Duration::from_mins(1);
 /// The most kinds of a scope that get series. Any client can start children of kinds that no node has.
 const KINDS_MAX: usize = 256;
 

@@ -12,7 +12,7 @@ use crate::status::MemberInfo;
 /// The runtime counts as blocked when a task has waited this long for it.
 const BLOCKED_AFTER: Duration = Duration::from_millis(1_500);
 /// How long keepers stay away after a block. Each block that finds one here stops its rate for some seconds.
-const AWAY_FOR: Duration = Duration::from_secs(60);
+const AWAY_FOR: Duration = Duration::from_mins(1);
 const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A recent block of the runtime.

@@ -57,7 +57,7 @@ mod tests {
         assert!(lag.lateness() >= Duration::from_millis(2), "it has not turned once");
         lag.note_waiting(None);
         assert_eq!(lag.lateness(), Duration::ZERO);
-        lag.note_waiting(Some(clock.now() + Duration::from_secs(3_600)));
+        lag.note_waiting(Some(clock.now() + Duration::from_hours(1)));
         assert_eq!(lag.lateness(), Duration::ZERO);
         lag.note_waiting(Some(Time::ZERO));
         assert!(lag.lateness() >= Duration::from_millis(2), "it sleeps past its time");

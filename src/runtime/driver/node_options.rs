@@ -6,7 +6,7 @@ use crate::config::ConfigError;
 use crate::proto::rpc::BODY_BYTES_MAX;
 use crate::proto::{Rules, STATE_BYTES_DEFAULT, STATE_BYTES_MAX, STATE_TIMEOUT};
 
-const STATE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+const STATE_TIMEOUT_MAX: Duration = Duration::from_mins(1);
 
 /// The settings of a node that are not in its `Config`.
 #[derive(Clone, Copy, Debug)]

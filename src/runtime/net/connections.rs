@@ -40,7 +40,7 @@ const FLUSH_MAX: Duration = Duration::from_secs(5);
 const LINGER: Duration = Duration::from_secs(1);
 
 /// How often lasting accept failures are logged, and after how long without a failure the next one counts as new.
-const WARN_INTERVAL: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_mins(1);
 const SHORTAGE_OVER: Duration = Duration::from_secs(1);
 
 /// The pause after a failed accept, which usually means that file descriptors have run out.

@@ -102,6 +102,7 @@ fn read_key(word: &str, place: impl Fn() -> String) -> Result<Key, StartNodeErro
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::*;
@@ -205,6 +206,6 @@ mod tests {
             fs::remove_file(path).expect("it is there");
         }
         let mut empty = Security::Keyring { keys: Vec::new(), file: None, env: None };
-        assert!(matches!(load(&mut empty), Err(StartNodeError::KeyCount { count: 0 })));
+        assert_matches!(load(&mut empty), Err(StartNodeError::KeyCount { count: 0 }));
     }
 }

@@ -18,7 +18,7 @@ use crate::runtime::system::sockets::source_towards;
 use crate::runtime::system::tcp::TcpStream;
 
 /// The minimum interval between warnings about one seed.
-const WARN_INTERVAL: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
 /// How long a local port may take to refuse a connection. Windows takes two seconds.
 const REFUSED_WITHIN: Duration = Duration::from_secs(3);

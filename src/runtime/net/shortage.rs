@@ -10,7 +10,7 @@ use crate::proto::Time;
 /// How long a shortage counts after the last failure. Watch connections are tried again within that time.
 const LASTS: Duration = Duration::from_secs(10);
 /// How often a lasting shortage is logged.
-const WARN_INTERVAL: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_mins(1);
 /// `ENFILE` and `EMFILE`, or on Windows `WSAEMFILE` and `WSAENOBUFS`. The standard library has no `ErrorKind` for them.
 const CODES: [i32; 2] = if cfg!(windows) { [10_024, 10_055] } else { [23, 24] };
 

@@ -7,7 +7,7 @@ use crate::admin::Minute;
 use crate::base::sort::sort_by;
 use crate::proto::{Stats, Time};
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 /// An hour, and the minute that has begun.
 const MINUTES_MAX: usize = 61;
 

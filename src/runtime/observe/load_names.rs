@@ -10,7 +10,7 @@ use crate::spec::ChildId;
 
 /// How many new children of a scope are named in any [`PERIOD`].
 const NEW_MAX: usize = 16;
-const PERIOD: Duration = Duration::from_secs(60 * 60);
+const PERIOD: Duration = Duration::from_hours(1);
 /// How many of them may come at once. The others are spread over the period, or a burst would hide the heaviest child for an hour.
 const BURST_MAX: usize = 12;
 const SPACING: Duration = Duration::from_secs(PERIOD.as_secs() / (NEW_MAX - BURST_MAX + 1) as u64);
@@ -70,8 +70,8 @@ mod tests {
                 admitted.push(now);
             }
         }
-        assert!(admitted.windows(17).all(|times| times[16].since(times[0]) > Duration::from_secs(3_600)));
-        assert!(admitted.windows(2).all(|times| times[1].since(times[0]) <= Duration::from_secs(12 * 60) + STEP));
+        assert!(admitted.windows(17).all(|times| times[16].since(times[0]) > Duration::from_hours(1)));
+        assert!(admitted.array_windows().all(|[last, next]| next.since(*last) <= Duration::from_mins(12) + STEP));
         assert_eq!(names.named.len(), REMEMBERED_MAX);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::proto::Time;
 
 /// For how long a node reports a hold after the keeper has last named it. A crash may have ended it since.
-const HEARD_FOR: Duration = Duration::from_secs(600);
+const HEARD_FOR: Duration = Duration::from_mins(10);
 
 /// When the holds end. The node enforces and repeats only its own, and the others are for operators.
 #[derive(Default)]

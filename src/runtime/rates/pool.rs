@@ -277,9 +277,7 @@ impl Claim {
 
     fn next_step(&self, state: &mut State, now: Time) -> Step {
         let lateness_max = self.pool.limit.lateness_max();
-        while state.permits.front().is_some_and(|due| *due + lateness_max < now) {
-            state.permits.pop_front();
-        }
+        while state.permits.pop_front_if(|due| *due + lateness_max < now).is_some() {}
         let Some(&due) = state.permits.front() else { return state.end.map_or(Step::AwaitGrant, Step::Fail) };
         if due > now {
             return Step::Sleep(due.since(now));

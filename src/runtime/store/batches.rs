@@ -96,9 +96,7 @@ impl Batches {
         let (caller, outcome) = oneshot::channel();
         let waiting = &mut lock(&self.queue).waiting;
         // While the store is silent, those who have given up must not pile up.
-        while waiting.front().is_some_and(|request| request.caller.is_closed()) {
-            waiting.pop_front();
-        }
+        while waiting.pop_front_if(|request| request.caller.is_closed()).is_some() {}
         waiting.push_back(Waiting { scope: scope.clone(), operation, caller });
         outcome
     }

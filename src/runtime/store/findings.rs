@@ -7,7 +7,7 @@ use super::now;
 use crate::runtime::sync::lock;
 
 /// A store does not watch the servers that it has passed over, so only time ends that problem.
-const CHOICE_LISTED_FOR: Duration = Duration::from_secs(3_600);
+const CHOICE_LISTED_FOR: Duration = Duration::from_hours(1);
 
 /// The back end writes them, and the nodes that use the store read them.
 #[derive(Clone, Default)]

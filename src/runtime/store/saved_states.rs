@@ -22,7 +22,7 @@ use crate::runtime::system::random::random;
 use crate::spec::ChildId;
 
 /// Enough for a page of 24 MiB over a slow link.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How often a delete tries again at once, because a running child's save has locked the row or its next run has loaded.
 const DELETE_ATTEMPTS: u64 = 20;

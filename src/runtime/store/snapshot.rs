@@ -12,7 +12,7 @@ use crate::proto::store::transactions::Result;
 use crate::proto::store::{Answer, ID_UNKNOWN, Operation, Snapshot};
 
 /// A snapshot ends if it is not read for this long, because the database keeps every old row for it.
-pub(super) const IDLE_MAX: Duration = Duration::from_secs(300);
+pub(super) const IDLE_MAX: Duration = Duration::from_mins(5);
 
 /// Answers requests until the store is dropped or the snapshot has ended. Dropping `read` must end the transaction.
 pub(super) async fn serve(mut requests: Requests, mut read: impl AsyncFnMut(&ScopeName, &Operation) -> Result<Answer>) {

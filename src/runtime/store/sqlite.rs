@@ -34,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const COMMIT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How often the write-ahead log is emptied, so that deleted data leaves the disk. A node writes every second, which makes this happen.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// After writing for this long, the thread pauses. Otherwise other processes would hardly ever find the lock free.
 const TURN: Duration = Duration::from_millis(40);

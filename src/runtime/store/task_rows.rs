@@ -40,7 +40,7 @@ pub(crate) const VALUE_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 /// A larger input has a row of its own, so that heads are cheap to scan and to rewrite.
 pub(crate) const INLINE_BYTES_MAX: usize = 512;
 /// The longest time for which a head is held. After a rollback, a version that knows no pause or order finds the task by then.
-pub(crate) const HOLD_MAX: Duration = Duration::from_secs(86_400);
+pub(crate) const HOLD_MAX: Duration = Duration::from_hours(24);
 /// A task needs attention after this many crashes in a row. Two can be bad luck.
 pub(crate) const REPORTED_CRASHES_MIN: u32 = 3;
 

@@ -29,6 +29,8 @@ mod snapshots;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 pub(super) mod support;
 
+use std::assert_matches;
+
 use super::*;
 
 /// Runs each test with each back end.
@@ -69,7 +71,7 @@ fn the_first_variable_that_is_set_names_the_store() {
     assert_eq!(url(&["PGHOST", "DATABASE_URL", "HAULOUT_STORE"]).unwrap(), "HAULOUT_STORE");
     assert_eq!(url(&["PGHOST", "DATABASE_URL"]).unwrap(), "DATABASE_URL");
     assert_eq!(url(&["PGHOST"]).unwrap(), "postgres://");
-    assert!(matches!(url(&["PGUSER"]), Err(StoreError::Config(_))));
+    assert_matches!(url(&["PGUSER"]), Err(StoreError::Config(_)));
 }
 
 #[test]
@@ -96,14 +98,14 @@ async fn a_url_whose_feature_is_off_names_the_feature() {
         (cfg!(feature = "postgres"), "host=127.0.0.1", "\"postgres\""),
     ];
     for (_, url, feature) in urls.into_iter().filter(|(is_on, ..)| !is_on) {
-        assert!(matches!(Store::connect(url).await, Err(StoreError::Config(text)) if text.contains(feature)));
+        assert_matches!(Store::connect(url).await, Err(StoreError::Config(text)) if text.contains(feature));
     }
 }
 
 #[test]
 fn only_plain_names_of_schemas_reach_sql() {
     for name in ["", "a\"b", "a'b", "A", "a b", "a$", "pg_x", &"a".repeat(64)] {
-        assert!(matches!(Store::schema_sql(name), Err(StoreError::Config(_))), "{name}");
+        assert_matches!(Store::schema_sql(name), Err(StoreError::Config(_)), "{name}");
     }
     let sql = Store::schema_sql("user").unwrap();
     assert!(sql.contains("CREATE TABLE \"user\".slots"));

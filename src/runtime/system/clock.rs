@@ -6,12 +6,16 @@
 //!
 //! `--cfg haulout_not_linux` builds the portable implementation on Linux, so that `.ci/run` can lint and test it.
 
-#[cfg(all(any(target_os = "linux", target_os = "android"), not(haulout_not_linux)))]
-#[path = "clock/linux.rs"]
-mod real;
-#[cfg(not(all(any(target_os = "linux", target_os = "android"), not(haulout_not_linux))))]
-#[path = "clock/other.rs"]
-mod real;
+cfg_select! {
+    all(any(target_os = "linux", target_os = "android"), not(haulout_not_linux)) => {
+        mod linux;
+        use linux as real;
+    }
+    _ => {
+        mod other;
+        use other as real;
+    }
+}
 
 use std::future::poll_fn;
 use std::io;

@@ -143,6 +143,8 @@ fn datagrams(addr: SocketAddr, buffer_bytes: usize) -> io::Result<Socket> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn open(bind: SocketAddr) -> Result<Sockets, StartNodeError> {
@@ -173,7 +175,7 @@ mod tests {
     fn a_port_that_another_node_has_is_refused_by_name() {
         let first = open(ANY_PORT).unwrap();
         let error = open(first.addr).unwrap_err();
-        assert!(matches!(error, StartNodeError::AddressInUse { addr } if addr == first.addr), "{error:?}");
+        assert_matches!(error, StartNodeError::AddressInUse { addr } if addr == first.addr);
         assert!(error.to_string().contains(&first.addr.to_string()), "{error}");
     }
 
@@ -181,7 +183,7 @@ mod tests {
     fn a_port_that_is_taken_for_udp_only_is_refused_and_tcp_is_given_back() {
         // A port that is free for UDP alone may belong to a TCP connection.
         let Sockets { datagrams: udp, addr, .. } = open(ANY_PORT).unwrap();
-        assert!(matches!(open(addr), Err(StartNodeError::AddressInUse { .. })));
+        assert_matches!(open(addr), Err(StartNodeError::AddressInUse { .. }));
         drop(udp);
         assert_eq!(open(addr).unwrap().addr, addr);
     }
@@ -190,7 +192,7 @@ mod tests {
     fn an_address_of_another_machine_says_what_to_change() {
         let elsewhere = SocketAddr::from(([192, 0, 2, 1], 0));
         let error = open(elsewhere).unwrap_err();
-        assert!(matches!(error, StartNodeError::Bind { .. }), "{error:?}");
+        assert_matches!(error, StartNodeError::Bind { .. });
         assert!(error.to_string().contains("set bind to"), "{error}");
     }
 }

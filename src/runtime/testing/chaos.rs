@@ -89,7 +89,7 @@ impl Cluster {
     /// # use std::time::Duration;
     /// # async fn make_deposits() -> u64 { 0 }
     /// # async fn example(cluster: haulout::testing::Cluster) {
-    /// let ((), acknowledged) = tokio::join!(cluster.chaos(Duration::from_secs(60)), make_deposits());
+    /// let ((), acknowledged) = tokio::join!(cluster.chaos(Duration::from_mins(1)), make_deposits());
     /// # }
     /// ```
     pub async fn chaos(&self, duration: Duration) {

@@ -10,11 +10,11 @@ use crate::runtime::sync::lock;
 
 /// How long a skip waits before it looks for what is due. Every node reads the store's clock in that time.
 const SKIP_WAIT: Duration = Duration::from_secs(2);
-const SKIP_WAIT_MAX: Duration = Duration::from_secs(60);
+const SKIP_WAIT_MAX: Duration = Duration::from_mins(1);
 /// How often a step looks whether its work is done.
 const STEP_CHECK: Duration = Duration::from_millis(200);
 /// Tokens follow the store's clock, and would run out after 275 years.
-const SKIPPED_MAX: Duration = Duration::from_secs(200 * 366 * 86_400);
+const SKIPPED_MAX: Duration = Duration::from_hours(73_200 * 24);
 
 impl Cluster {
     /// Sets the store's clock forward, so that alarms and messages become due, and the start times, backoffs and rates of tasks pass,
@@ -33,7 +33,7 @@ impl Cluster {
     /// # Example
     /// ```
     /// # async fn example(cluster: haulout::testing::Cluster) {
-    /// assert!(cluster.skip(std::time::Duration::from_secs(365 * 86_400)).await);
+    /// assert!(cluster.skip(std::time::Duration::from_hours(365 * 24)).await);
     /// # }
     /// ```
     #[doc(alias = "time_travel", alias = "fast_forward")]
@@ -67,7 +67,7 @@ impl Cluster {
     /// # Example
     /// ```
     /// # async fn example(cluster: haulout::testing::Cluster) {
-    /// assert!(cluster.skip_in_steps(std::time::Duration::from_secs(7 * 86_400)).await);
+    /// assert!(cluster.skip_in_steps(std::time::Duration::from_hours(7 * 24)).await);
     /// # }
     /// ```
     pub async fn skip_in_steps(&self, duration: Duration) -> bool {

@@ -63,7 +63,7 @@ impl Default for Test {
 impl Test {
     /// Returns a test with the default limits.
     pub fn new() -> Self {
-        Test { time_limit: Duration::from_secs(15 * 60), watchdog: Duration::from_secs(20) }
+        Test { time_limit: Duration::from_mins(15), watchdog: Duration::from_secs(20) }
     }
 
     /// Sets the virtual time after which a run fails as hung. Default: 15 minutes.

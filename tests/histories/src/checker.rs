@@ -21,7 +21,7 @@ use model::Verdict;
 use rows::{Row, View};
 
 /// How long the search may take for a row that must hold. It usually takes milliseconds.
-const REQUIRED_TIMEOUT: Duration = Duration::from_secs(60);
+const REQUIRED_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The same for the other rows, which decide nothing.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(1);

@@ -21,7 +21,7 @@ const TICK: Duration = Duration::from_millis(50);
 const WARM_UP: Duration = Duration::from_secs(4);
 
 /// The real time for which a node may be busy. It is generous, because the build is unoptimised and the machine may be busy.
-const WATCHDOG: Duration = Duration::from_secs(120);
+const WATCHDOG: Duration = Duration::from_mins(2);
 
 /// Everything that decides a run.
 #[derive(Clone, Debug)]

@@ -1,5 +1,7 @@
 //! Messages between actors: their order, and what happens when they fail.
 
+use std::assert_matches;
+
 use super::puppet::Step::*;
 use super::puppet::{Puppet, note, pending, saved, service, start, steps};
 use super::stats;
@@ -43,7 +45,7 @@ fn a_failing_message_backs_off_holds_up_no_other_and_is_reported() {
         let requests = [steps([FailBefore(4), NoteDelay]), steps([FailBefore(7), Note(2)]), steps([Panic]), note(1)];
         a.call(steps(requests.map(|request| Send('b', request)))).await?;
         cluster.advance(secs(40)).await;
-        assert!(matches!(saved(&cluster, 'b').as_deref(), Some([1, 7_000..7_500])), "after 1, 2 and 4 s");
+        assert_matches!(saved(&cluster, 'b').as_deref(), Some([1, 7_000..7_500]), "after 1, 2 and 4 s");
         let [second, third] = &messages.page(None, None).await?[..] else { panic!("two are left") };
         assert_eq!((second.attempts(), second.error(), second.overdue().is_some()), (6, Some("as asked"), true));
         let before = stats(&cluster).await;

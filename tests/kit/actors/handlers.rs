@@ -1,5 +1,7 @@
 //! Handlers are atomic, share commits, and show nothing that is not committed.
 
+use std::assert_matches;
+
 use haulout::actor::{Actor, ActorContext, Handle};
 use haulout::testing::seeds;
 use haulout::{BoxError, CallError, ChildSpec, Undelivered, Which};
@@ -30,10 +32,7 @@ fn a_failed_handler_leaves_no_trace_and_disturbs_no_other() {
             let good = begin(a.call(note(number)));
             let bad = begin(a.call(steps(effects.into_iter().chain(failure))));
             let bad = bad.await?;
-            assert!(
-                matches!(&bad, Err(CallError::Undelivered(Undelivered::Refused(why))) if why.contains(expected)),
-                "{bad:?}"
-            );
+            assert_matches!(&bad, Err(CallError::Undelivered(Undelivered::Refused(why))) if why.contains(expected));
             assert_eq!(good.await??, Vec::from_iter(1..=number));
         }
         assert_eq!((Some(a.call(steps([])).await?), None), (saved(&cluster, 'a'), saved(&cluster, 'b')));
@@ -153,13 +152,13 @@ fn a_plain_handle_reaches_an_actor() {
         let client = cluster.client("s").await?;
         let plain = client.on_demand(ChildSpec::raw("puppet/a", "puppet", "")?);
         assert_eq!(plain.call_raw("other", "", secs(5)).await, Err(Undelivered::UnknownRequest.into()));
-        assert!(matches!(
+        assert_matches!(
             plain.call_raw("do", "?", secs(5)).await,
             Err(CallError::Undelivered(Undelivered::Unreadable(_)))
-        ));
+        );
         assert_eq!(plain.call(note(1)).await?, [1]);
         let too_long = client.actor::<Puppet>("x".repeat(250)).call(note(1)).await;
-        assert!(matches!(too_long, Err(CallError::Undelivered(Undelivered::Spec(_)))));
+        assert_matches!(too_long, Err(CallError::Undelivered(Undelivered::Spec(_))));
         Ok(())
     });
 }

@@ -1,5 +1,6 @@
 //! Handlers that hang, fail or are aborted are visible to operators, callers and tests.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::io;
 
@@ -129,7 +130,7 @@ fn a_hung_call_is_named_after_30_seconds_until_a_restart() {
         assert_eq!(a.call(note(3)).await, Err(Undelivered::NotTaken.into()));
         cluster.advance(secs(18)).await;
         assert_eq!((client.status().await?.problems(), warnings("hangs")), (vec![], vec![]));
-        assert!(matches!(&client.describe("puppet/a").await?.handlers[..], [running] if !running.is_hung()));
+        assert_matches!(&client.describe("puppet/a").await?.handlers[..], [running] if !running.is_hung());
 
         cluster.advance(secs(5)).await;
         let [problem] = &client.status().await?.problems()[..] else { panic!("not one problem") };
@@ -306,7 +307,7 @@ fn only_the_errors_of_handlers_count_as_refused() {
             assert_eq!(a.call(steps([FailBefore(9)])).await.unwrap_err().handler_error(), Some("as asked"));
             for step in [Panic, Sleep(HOUR), too_large.clone()] {
                 let error = a.call(steps([step])).await.unwrap_err();
-                assert!(matches!(error, CallError::Undelivered(Undelivered::Refused(_))), "{error}");
+                assert_matches!(error, CallError::Undelivered(Undelivered::Refused(_)));
                 assert_eq!((error.handler_error(), error.to_string().contains("not processed")), (None, false));
             }
             // The handler has passed this one on as its own.

@@ -1,6 +1,7 @@
 //! A copy of an actor that another node has replaced acknowledges nothing, and does not outlast its partition. Only `ReadOnly`
 //! calls work while the database is away.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -230,7 +231,7 @@ fn an_outdated_copy_without_its_store_acknowledges_nothing() {
         cluster.store().cut_off(&nodes.host);
         for _ in 0..6 {
             let result = plan(&nodes.host).call(Change::Revoke(7)).await;
-            assert!(matches!(result, Err(CallError::InDoubt(_))), "{result:?}");
+            assert_matches!(result, Err(CallError::InDoubt(_)));
         }
         Ok(())
     });
@@ -564,7 +565,7 @@ fn an_actor_leaves_a_node_that_cannot_check_its_token() {
                 assert!(cluster.elapsed() < secs(45), "the actor is stuck");
             }
             assert!(cluster.node_of("s", ID) == nodes.other);
-            assert!(matches!(waiting.await?, Err(CallError::InDoubt(_))));
+            assert_matches!(waiting.await?, Err(CallError::InDoubt(_)));
             Ok(())
         });
     }

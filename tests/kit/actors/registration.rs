@@ -1,5 +1,6 @@
 //! What a user is told who has forgotten to register an actor, or to give it a resource.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use haulout::actor::{Actor, ActorContext, ActorOptions, Handle, ResourceType};
@@ -38,7 +39,7 @@ fn a_join_fails_until_the_actor_has_all_declared_resources() {
             let join = |options| node.scope("s").store(host.store()).actor_with::<Till>(options).join();
             let options = ActorOptions::default().resource(1_u8).resource(Arc::new(Price(3)));
             let error = join(options.clone()).await.expect_err("an Arc is another type");
-            assert!(matches!(error, JoinScopeError::MissingResource { .. }));
+            assert_matches!(error, JoinScopeError::MissingResource { .. });
             assert!(error.to_string().contains("\"till\" needs a resource of type kit::actors::registration::Price"));
             Ok(join(options.resource(Price(5))).await?)
         };

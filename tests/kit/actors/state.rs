@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_types, reason = "states of users have maps and sets, whose order differs each time")]
 
+use std::assert_matches;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -211,7 +212,7 @@ fn a_large_state_that_is_unreadable_undoes_the_later_requests_of_its_commit_once
         let [Ok(()), Ok(()), Err(guilty), Err(later)] = &results[..] else { panic!("{results:?}") };
         assert!(guilty.contains("duplicate field `name`") && later.contains("with an earlier one"), "{results:?}");
         let results = set_all(&client, "a", &["four", "name", "five"]).await?;
-        assert!(matches!(results[..], [Ok(()), Err(_), Ok(())]), "{results:?}");
+        assert_matches!(results[..], [Ok(()), Err(_), Ok(())]);
         cluster.advance(secs(3)).await;
         let state = call(&client, "a", Op::Read).await?;
         assert_eq!(Vec::from_iter(state.as_object().unwrap().keys()).len(), 6);

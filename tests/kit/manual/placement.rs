@@ -1,5 +1,6 @@
 //! The examples of `docs/placement.md`.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -39,9 +40,9 @@ fn a_child_is_unplaced_without_a_node_that_has_its_labels() {
     seeds(1, async |cluster| {
         cluster.start(2, service).await?;
         cluster.start(1, service_with_gpu).await?;
-        assert!(matches!(settled_state(&cluster).await?, ChildState::Running));
+        assert_matches!(settled_state(&cluster).await?, ChildState::Running);
         cluster.node_of("media", "encoder").crash();
-        assert!(matches!(settled_state(&cluster).await?, ChildState::Unplaced(_)));
+        assert_matches!(settled_state(&cluster).await?, ChildState::Unplaced(_));
         Ok(())
     });
 }
@@ -86,13 +87,13 @@ fn a_staying_child_stays_when_nodes_join() {
 fn a_child_waits_for_its_node_until_the_time_runs_out() {
     seeds(1, async |cluster| {
         cluster.start(3, service).await?;
-        let shard = ChildSpec::new("shard-7", &Shard { number: 7 })?.wait_for_node(Duration::from_secs(60))?;
+        let shard = ChildSpec::new("shard-7", &Shard { number: 7 })?.wait_for_node(Duration::from_mins(1))?;
         cluster.nodes()[0].supervisor().start_child(shard).await?;
         cluster.advance(secs(5)).await;
         cluster.node_of("media", "shard-7").crash();
-        assert!(matches!(settled_state(&cluster).await?, ChildState::WaitingForNode(_)));
+        assert_matches!(settled_state(&cluster).await?, ChildState::WaitingForNode(_));
         cluster.advance(secs(60)).await;
-        assert!(matches!(settled_state(&cluster).await?, ChildState::Running));
+        assert_matches!(settled_state(&cluster).await?, ChildState::Running);
         Ok(())
     });
 }

@@ -47,7 +47,7 @@ impl Handle<Place> for Order {
     async fn handle(&mut self, Place { cents }: Place, ctx: &mut ActorContext<Self>) -> Result<(), BoxError> {
         let to = "alice".to_owned();
         ctx.start_task("payment", Pay { cents });
-        ctx.start_task_at("reminder", ctx.now() + Duration::from_secs(86_400), SendReminder { to });
+        ctx.start_task_at("reminder", ctx.now() + Duration::from_hours(24), SendReminder { to });
         Ok(())
     }
 }

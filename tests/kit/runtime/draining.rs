@@ -1,5 +1,6 @@
 //! Calls in flight while their connections are closed on purpose.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::{
@@ -124,8 +125,8 @@ fn a_client_keeps_working_while_keys_and_nodes_are_replaced() {
 
         cluster.end().await;
         let watched = soon("the watch ends", client.child("a").ended()).await;
-        assert!(matches!(watched, Err(WatchError::Client(ClientError::NoNode(_)))), "{watched:?}");
+        assert_matches!(watched, Err(WatchError::Client(ClientError::NoNode(_))));
         let called = client.child("a").call(Place).within(Duration::from_millis(100)).await;
-        assert!(matches!(called, Err(CallError::Undelivered(Undelivered::NoNode(_)))), "{called:?}");
+        assert_matches!(called, Err(CallError::Undelivered(Undelivered::NoNode(_))));
     });
 }

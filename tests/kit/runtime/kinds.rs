@@ -1,5 +1,7 @@
 //! Nodes run only children whose kind they know and whose arguments they can decode.
 
+use std::assert_matches;
+
 use haulout::{CallError, ChildSpec, ChildState, Undelivered, Unplaced};
 
 use super::in_virtual_time;
@@ -76,7 +78,7 @@ fn undecodable_arguments_leave_the_child_unplaced_with_the_reason() {
             // A call does not wait for its timeout.
             let child = member.supervisor.child("odd");
             let called = tokio::time::timeout(DEADLINE, child.call_raw("any", "", 10 * DEADLINE)).await.unwrap();
-            assert!(matches!(called, Err(CallError::Undelivered(Undelivered::NotRunning(_)))), "{called:?}");
+            assert_matches!(called, Err(CallError::Undelivered(Undelivered::NotRunning(_))));
         }
         cluster[2].supervisor.update_child(cluster.journal.spec("odd", Act::Live)).await.unwrap();
         cluster.quiet(&["odd"]).await;

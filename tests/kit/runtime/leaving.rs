@@ -1,5 +1,6 @@
 //! Leaves that wait for children which are slow to stop, and how other members report a leave.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::{Event, StartError, Unavailable};
@@ -94,7 +95,7 @@ fn only_a_member_that_has_left_is_reported_as_left() {
         nodes[3].crash();
         for expected in [true, true, false] {
             let down = event(&mut events, "a member is down", |event| matches!(event, Event::MemberDown(_))).await;
-            assert!(matches!(&down, Event::MemberDown(member) if member.left == expected), "{down:?}");
+            assert_matches!(&down, Event::MemberDown(member) if member.left == expected);
         }
         Ok(())
     });
@@ -113,7 +114,7 @@ fn a_member_that_crashes_with_children_while_it_leaves_has_not_left() {
         assert!(tokio::time::timeout(Duration::from_secs(1), leaver.leave()).await.is_err());
         leaver.crash();
         let down = event(&mut events, "it is down", |event| matches!(event, Event::MemberDown(_))).await;
-        assert!(matches!(&down, Event::MemberDown(member) if member.draining && !member.left), "{down:?}");
+        assert_matches!(&down, Event::MemberDown(member) if member.draining && !member.left);
         Ok(())
     });
 }

@@ -9,7 +9,7 @@ use haulout::{BoxError, RolloutError};
 use super::app::{App, Listing, Release, any, long_seeds, problems};
 use crate::{secs, seeds};
 
-const HANGS: Listing = Listing::Takes(Duration::from_secs(3_600));
+const HANGS: Listing = Listing::Takes(Duration::from_hours(1));
 
 async fn run_number(cluster: &Cluster, id: &str) -> Result<u32, BoxError> {
     Ok(any(cluster).explain(id).await?.child.info.epoch.run)

@@ -1,5 +1,6 @@
 //! The recipes of docs/singletons.md.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -52,7 +53,7 @@ fn the_leader_flag_is_never_set_twice() {
             cluster.advance(millis(50)).await;
             assert!(leaders().len() <= 1);
         }
-        assert!(matches!(leaders()[..], [next] if next != first));
+        assert_matches!(leaders()[..], [next] if next != first);
         Ok(())
     });
 }

@@ -448,7 +448,7 @@ fn a_job_that_is_not_exclusive_keeps_its_pace_while_the_store_is_away() {
         cluster.crash_all();
         cluster.restart_stopped().await?;
         advance_to(&cluster, 110).await;
-        assert!(report.finished().windows(2).all(|pair| pair[0] < pair[1]));
+        assert!(report.finished().array_windows().all(|[last, next]| last < next));
         Ok(())
     });
 }

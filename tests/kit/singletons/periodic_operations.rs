@@ -1,5 +1,6 @@
 //! What operators see of periodic jobs, and what they can ask of them.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 
@@ -144,7 +145,7 @@ fn a_request_waits_for_a_failover_and_is_not_acknowledged_in_an_outage() {
         assert_eq!(outcomes(&cluster).await?, [Succeeded]);
 
         cluster.store().down();
-        assert!(matches!(any(&cluster).run_job("report").await, Err(haulout::commands::AdminError::Unanswered { .. })));
+        assert_matches!(any(&cluster).run_job("report").await, Err(haulout::commands::AdminError::Unanswered { .. }));
         cluster.advance(secs(15)).await;
         assert!(any(&cluster).run_job("report").await.unwrap_err().to_string().contains("its store is away"));
         assert_eq!(any(&cluster).run_job("nothing").await, Err(haulout::commands::AdminError::NotFound));

@@ -1,5 +1,7 @@
 //! The rules of a singleton.
 
+use std::assert_matches;
+
 use haulout::actor::{Actor, ActorContext, Handle};
 use haulout::singletons::ChildOptions;
 use haulout::testing::Host;
@@ -108,13 +110,13 @@ fn join_refuses_collisions_and_invalid_names() {
         let rows = || scope().child_per_row("a", secs(1), async || Ok(vec![(1, ())]), |_, ctx| idle(ctx));
         let child = |id| [ChildSpec::raw(id, "kind", "").unwrap()];
         let twice = scope().singleton("a", idle).singleton("a", idle);
-        assert!(matches!(refusal(twice).await, JoinScopeError::DuplicateKind(_)));
+        assert_matches!(refusal(twice).await, JoinScopeError::DuplicateKind(_));
         for same_id in [rows().singleton("a", idle), scope().singleton("a", idle).children(child("a"))] {
-            assert!(matches!(refusal(same_id).await, JoinScopeError::DuplicateChild(_)));
+            assert_matches!(refusal(same_id).await, JoinScopeError::DuplicateChild(_));
         }
         let invalid = ["", "a/b", &"x".repeat(201)].map(|name| scope().singleton(name, idle));
         for scope in invalid.into_iter().chain([rows().children(child("a/1")), rows().actor::<Namesake>()]) {
-            assert!(matches!(refusal(scope).await, JoinScopeError::InvalidName { .. }));
+            assert_matches!(refusal(scope).await, JoinScopeError::InvalidName { .. });
         }
         rows().children(child("ab/1")).join().await?;
         Ok(supervisor)

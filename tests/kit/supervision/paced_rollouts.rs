@@ -286,7 +286,8 @@ fn prepared_feeds_stay_up_through_a_join_and_an_update_and_keep_the_rate() {
         let books = fleet.provider.books();
         assert_eq!((books.connects.len(), books.closed.len()), (moved + 160, 0));
         assert!(books.downtime_max < millis(100), "{:?}", books.downtime_max);
-        let closest = books.connects.windows(2).map(|pair| pair[1].duration_since(pair[0]).unwrap_or_default()).min();
+        let closest =
+            books.connects.array_windows().map(|[last, next]| next.duration_since(*last).unwrap_or_default()).min();
         assert!(closest >= Some(INTERVAL * 9 / 10), "{closest:?}");
         Ok(())
     });

@@ -1,5 +1,6 @@
 //! A child that ends its process is found and quarantined.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::testing::Host;
@@ -110,15 +111,12 @@ fn a_quarantined_child_is_named_and_each_remedy_grants_it_one_trial() {
         // By then it is in its first long pause, and all nodes are back.
         orchestrator.run_for(secs(120)).await;
         let problems = problems(&cluster).await?;
-        assert!(
-            matches!(&problems[..], [only] if only.starts_with("p/0 is failing: it is quarantined")),
-            "{problems:?}"
-        );
+        assert_matches!(&problems[..], [only] if only.starts_with("p/0 is failing: it is quarantined"));
         let summary = any(&cluster).explain(KILLER).await?.summary;
         assert!(summary.contains("quarantined") && summary.contains("next trial"), "{summary}");
         let metrics = any(&cluster).node().prometheus_text().await?;
         let named: Vec<_> = metrics.lines().filter(|line| line.starts_with("haulout_child_quarantined")).collect();
-        assert!(matches!(named[..], [only] if only.ends_with(r#"child="p/0"} 1"#)), "{named:?}");
+        assert_matches!(named[..], [only] if only.ends_with(r#"child="p/0"} 1"#));
 
         let before = orchestrator.crashes;
         for remedy in 0..3 {

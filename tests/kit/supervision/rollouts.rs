@@ -1,5 +1,6 @@
 //! `ready_for_rollout` stops a rolling update of a broken release, and no other.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::admin::ProblemKind;
@@ -80,7 +81,7 @@ fn assert_stops(order: Order, connects_in_run: bool) {
         let refused = cluster.nodes().pop().expect("a new node");
         refused.supervisor().ready().await?;
         let error = refused.supervisor().ready_for_rollout().await.expect_err("its version is broken");
-        assert!(matches!(&error, RolloutError::CannotStart { kind, .. } if kind.as_str() == "link"), "{error}");
+        assert_matches!(&error, RolloutError::CannotStart { kind, .. } if kind.as_str() == "link");
         let rolled_back = cluster.start(1, fleet.service("1")).await?.remove(0);
         timeout(millis(500), rolled_back.supervisor().ready_for_rollout()).await??;
         Ok(())

@@ -1,5 +1,6 @@
 //! Deleting idempotency keys, with their actor or one by one (O8).
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::testing::{Cluster, Test};
@@ -168,7 +169,7 @@ fn the_retry_of_a_call_from_before_the_erasure_does_not_run_again() {
             }
             cluster.advance(secs(6)).await;
             let signed_up = sign_up.await;
-            assert!(matches!(signed_up, Err(CallError::InDoubt(_))), "{eraser:?}: {signed_up:?}");
+            assert_matches!(signed_up, Err(CallError::InDoubt(_)), "{eraser:?}: {signed_up:?}");
             assert!(cluster.store().saved::<Clerk>("clerk/a")?.is_none());
 
             assert_eq!(clerk.call(note(2)).key("sign-up").await?.0, [2], "a new call with that key is new");

@@ -1,5 +1,7 @@
 //! Calls with an idempotency key, and the listing of actors.
 
+use std::assert_matches;
+
 use haulout::testing::Host;
 use haulout::{BoxError, CallError, ChildContext, ChildId, ChildSpec, Undelivered};
 
@@ -150,7 +152,7 @@ fn a_failure_records_nothing_and_does_not_end_a_doubt() {
         let call = tokio::spawn(clerk.call(steps([Step::Sleep(500), Step::Fail])).key("late").into_future());
         cluster.advance(millis(100)).await;
         cluster.node_of("s", "clerk/a").crash();
-        assert!(matches!(call.await?, Err(CallError::InDoubt(_))));
+        assert_matches!(call.await?, Err(CallError::InDoubt(_)));
         Ok(())
     });
 }
@@ -177,10 +179,7 @@ fn a_plain_child_refuses_a_key() {
         let child = cluster.client("s").await?.on_demand(ChildSpec::raw("p", "plain", "")?);
         child.call(note(1)).await?;
         let result = child.call(note(1)).key("k").await;
-        assert!(
-            matches!(&result, Err(CallError::Undelivered(Undelivered::Refused(why))) if why.contains("not an actor")),
-            "{result:?}"
-        );
+        assert_matches!(&result, Err(CallError::Undelivered(Undelivered::Refused(why))) if why.contains("not an actor"));
         Ok(())
     });
 }

@@ -1,5 +1,7 @@
 //! Messages from outside.
 
+use std::assert_matches;
+
 use haulout::BoxError;
 use haulout::messages::{OutsideMessage, SendError};
 use haulout::testing::{Cluster, Host, Test};
@@ -115,7 +117,7 @@ fn messages_that_no_node_moves_are_a_problem_and_keep_only_their_own_key() {
         cluster.advance(secs(30)).await;
         let status = client.status().await?;
         assert!(status.unmoved_messages().is_some_and(|it| it.count == 1 && it.oldest > secs(20)), "{status:?}");
-        assert!(matches!(&status.problems()[..], [problem] if problem.text.contains("waits to be moved")));
+        assert_matches!(&status.problems()[..], [problem] if problem.text.contains("waits to be moved"));
         let stats = cluster.nodes()[0].supervisor().stats().await?;
         assert!(stats.messages_unmoved == 1 && stats.unmoved_nanos_max > 0);
         assert_eq!(warnings("wait to be moved").len(), 1);
@@ -123,7 +125,7 @@ fn messages_that_no_node_moves_are_a_problem_and_keep_only_their_own_key() {
         cluster.skip(RETENTION * 2).await;
         cluster.advance(secs(70)).await;
         let keys = cluster.store().handle().messages("haulout", "s").keys(None).await?;
-        assert!(matches!(&keys[..], [key] if key.is_of_message() && key.key() == b"repeated"), "{keys:?}");
+        assert_matches!(&keys[..], [key] if key.is_of_message() && key.key() == b"repeated");
         cluster.deploy(service).await?;
         cluster.advance(secs(10)).await;
         assert_eq!((notes(&cluster, 'a').len(), client.status().await?.problems()), (3, vec![]));

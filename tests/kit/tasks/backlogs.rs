@@ -1,5 +1,7 @@
 //! A backlog harms nobody: not other actors, not the calls of its own, and not the store while it waits.
 
+use std::assert_matches;
+
 use haulout::AdminError;
 use haulout::actor::TaskOptions;
 use haulout::admin::TaskWait;
@@ -43,7 +45,7 @@ fn actors_take_turns_under_the_rate_of_their_node() {
         let begun = world.begun();
         assert_eq!(world.count_of("t"), 5);
         assert!(begun.len() >= 16, "{}", begun.len());
-        for pair in begun.windows(2) {
+        for pair in begun.array_windows::<2>() {
             assert!(pair[1].at.duration_since(pair[0].at)? >= millis(100), "{pair:?}");
         }
         Ok(())
@@ -65,7 +67,7 @@ fn an_even_pace_reaches_its_rate_on_a_slow_store_and_a_crash_is_held_against_no_
             cluster.advance(secs(2)).await;
             let begun = world.begun();
             assert!(begun.len() - before >= 180, "{}", begun.len() - before);
-            for pair in begun.windows(2) {
+            for pair in begun.array_windows::<2>() {
                 assert!(pair[1].at.duration_since(pair[0].at)? >= millis(10), "{pair:?}");
             }
 
@@ -264,10 +266,7 @@ fn an_interrupted_cancel_says_so_and_can_be_repeated() {
             cluster.node_of("s", "tenant/t").crash();
         };
         let (cancelled, ()) = tokio::join!(client.cancel_tasks("tenant/t", None), crash);
-        assert!(
-            matches!(&cancelled, Err(AdminError::Refused(why)) if why.contains("interrupted after")),
-            "{cancelled:?}"
-        );
+        assert_matches!(&cancelled, Err(AdminError::Refused(why)) if why.contains("interrupted after"));
         cluster.store().up();
         assert!(client.cancel_tasks("tenant/t", None).await? > 0);
         cluster.advance(secs(1)).await;

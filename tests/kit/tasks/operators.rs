@@ -1,5 +1,6 @@
 //! What operators see of tasks, and do to them.
 
+use std::assert_matches;
 use std::sync::atomic::Ordering;
 
 use haulout::AdminError;
@@ -34,7 +35,7 @@ fn a_retry_ends_backoffs_and_a_start_time_only_by_name() {
         assert_eq!(saved(&cluster, 'f').len(), 4);
 
         let refusal = client.retry_tasks("other/f", None).await;
-        assert!(matches!(&refusal, Err(AdminError::Refused(why)) if why.contains("KIND/KEY")), "{refusal:?}");
+        assert_matches!(&refusal, Err(AdminError::Refused(why)) if why.contains("KIND/KEY"));
         Ok(())
     });
 }

@@ -1,5 +1,7 @@
 //! The options of a plain child, given to an actor.
 
+use std::assert_matches;
+
 use haulout::actor::{ActorOptions, TaskOptions};
 use haulout::testing::Host;
 use haulout::{BoxError, JoinScopeError, Node, Shutdown, Supervisor};
@@ -55,9 +57,9 @@ fn invalid_options_fail_the_join() {
             let scope = node.scope("s").store(host.store());
             let error =
                 scope.actor_with::<Foreman>(ActorOptions::default().task::<u8>(TaskOptions::default())).join().await;
-            assert!(matches!(error, Err(JoinScopeError::UnknownTask { task_type, .. }) if &*task_type == "u8"));
+            assert_matches!(error, Err(JoinScopeError::UnknownTask { task_type, .. }) if &*task_type == "u8");
             let scope = node.scope("s").store(host.store()).actor_with::<Foreman>(ActorOptions::default().in_group(""));
-            assert!(matches!(scope.join().await, Err(JoinScopeError::Spec(_))));
+            assert_matches!(scope.join().await, Err(JoinScopeError::Spec(_)));
             Ok(node.scope("s").join().await?)
         };
         cluster.start(1, checks).await.map(drop)

@@ -29,7 +29,7 @@ async fn start(cluster: &Cluster, nodes: usize, limit: RateLimit) -> Result<(Cli
 fn shortest_gap(world: &World) -> Duration {
     let mut times = Vec::from_iter(world.begun().iter().map(|begun| begun.at));
     times.sort();
-    times.windows(2).map(|pair| pair[1].duration_since(pair[0]).unwrap()).min().unwrap()
+    times.array_windows().map(|[last, next]| next.duration_since(*last).unwrap()).min().unwrap()
 }
 
 #[test]

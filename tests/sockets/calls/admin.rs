@@ -1,5 +1,6 @@
 //! The operators' methods of a supervisor, and the metadata and metrics of calls. The tests of the program cover those of a client.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::admin::{ChildFilter, Condition, HistoryEvent, Plan};
@@ -130,7 +131,7 @@ async fn metadata_reaches_the_child_and_calls_are_counted() {
         );
         assert_eq!(child.call(Ask {}).await.unwrap().1, []);
         let too_much = child.call(Ask {}).metadata("baggage", &"x".repeat(1_024)).await;
-        assert!(matches!(too_much, Err(CallError::Undelivered(Undelivered::Unwritable(_)))), "{too_much:?}");
+        assert_matches!(too_much, Err(CallError::Undelivered(Undelivered::Unwritable(_))));
     }
     assert!(supervisor.child("nobody").call(Ask {}).await.is_err());
     assert_eq!((client.members().await.unwrap().len(), client.why_not_running("one").await), (3, Ok(None)));

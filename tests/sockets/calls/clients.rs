@@ -1,5 +1,7 @@
 //! Clients, which use a cluster from outside. `delivery.rs` tests the results of their calls, and `watches.rs` their watches.
 
+use std::assert_matches;
+
 use haulout::{CallError, ChildSpec, Client, ClientError, Config, Limits, NotRunning, Security, Started, Undelivered};
 
 use crate::calls::watches::next_run;
@@ -36,12 +38,9 @@ async fn a_client_starts_updates_lists_and_terminates() {
 
     client.start_child(ChildSpec::raw("nowhere", "unknown", "").unwrap().in_group("g").unwrap()).await.unwrap();
     let ended = client.child("nowhere").call(Place).await;
-    assert!(
-        matches!(ended, Err(CallError::Undelivered(Undelivered::NotRunning(NotRunning::Unplaced(_))))),
-        "{ended:?}"
-    );
+    assert_matches!(ended, Err(CallError::Undelivered(Undelivered::NotRunning(NotRunning::Unplaced(_)))));
     let misfit = client.start_child(account("misfit").in_group("g").unwrap()).await;
-    assert!(matches!(&misfit, Err(ClientError::Refused(why)) if why.contains("group g")), "{misfit:?}");
+    assert_matches!(&misfit, Err(ClientError::Refused(why)) if why.contains("group g"));
 
     cluster[0].supervisor.apply("set", 1, (0..600).map(|number| account(&format!("set/{number}")))).await.unwrap();
     until("the client lists what a node does", async || {

@@ -1,5 +1,6 @@
 //! Calls to children, between nodes in one process over real sockets.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::{CallError, ChildContext, ChildRef, ChildSpec, Client, InDoubt, Key, Node, Security, Undelivered};
@@ -51,7 +52,7 @@ async fn calls_end_as_they_should(handle: impl Fn(&str) -> ChildRef) {
     assert_eq!(child.call(UnknownRequest).await, Err(Undelivered::UnknownRequest.into()));
     assert_eq!(child.send(Deposit(0)).await, Ok(()));
     assert_eq!(handle("nobody").call(Place).await, Err(Undelivered::NotFound.into()));
-    assert!(matches!(handle("").call(Place).await, Err(CallError::Undelivered(Undelivered::Spec(_)))));
+    assert_matches!(handle("").call(Place).await, Err(CallError::Undelivered(Undelivered::Spec(_))));
 }
 
 /// Goal: a request that makes a run fail ends only that run. Method: every run returns `Err` without reading it.
@@ -61,10 +62,7 @@ async fn a_request_that_a_failed_run_took_is_not_redelivered() {
     cluster[0].start_running(account("a")).await;
     let child = cluster[0].supervisor.child("a");
     let (poison, next) = tokio::join!(child.call(Poison).into_future(), child.call(Place).into_future());
-    assert!(
-        matches!(&poison, Err(CallError::Undelivered(Undelivered::Refused(why))) if why.contains("failed")),
-        "{poison:?}"
-    );
+    assert_matches!(&poison, Err(CallError::Undelivered(Undelivered::Refused(why))) if why.contains("failed"));
     assert_eq!(next.unwrap().1, "1.2");
 }
 
@@ -153,7 +151,7 @@ async fn every_call_ends_in_time() {
         let ended = member.supervisor.child("deaf").call(Place).within(within).await;
         assert_eq!(ended, Err(Undelivered::NoInbox.into()));
         let ended = member.supervisor.child("nowhere").call(Place).await;
-        assert!(matches!(ended, Err(CallError::Undelivered(Undelivered::NotRunning(_)))), "{ended:?}");
+        assert_matches!(ended, Err(CallError::Undelivered(Undelivered::NotRunning(_))));
     }
 }
 
@@ -268,7 +266,7 @@ async fn a_node_enforces_the_limits_of_its_builder() {
     supervisor.start_child(account("a")).await.unwrap();
     let large = supervisor.child("a").call_raw("large", vec![0; 101], DEADLINE).await;
     assert_eq!(large, Err(Undelivered::TooLarge { bytes: 101, max: 100 }.into()));
-    assert!(matches!(supervisor.child("a").call(Odd::Long(101)).await, Err(CallError::InDoubt(InDoubt::Unsent(_)))));
+    assert_matches!(supervisor.child("a").call(Odd::Long(101)).await, Err(CallError::InDoubt(InDoubt::Unsent(_))));
     supervisor
         .start_child(ChildSpec::raw("h", "heavy", "").unwrap().restart(haulout::Restart::Temporary))
         .await

@@ -1,5 +1,6 @@
 //! Streaming replies, to the child's own node, to another one and to a client.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
@@ -130,8 +131,8 @@ async fn a_stream_never_ends_silently() {
     }
     let room = rooms.room("room", LASTING);
     let (mut sender, mut subscription) = open(&mut rooms, &room).await;
-    assert!(matches!(sender.try_send("x".repeat(17 << 20)), Err(SendItemError::Unwritable(_))));
-    assert!(matches!(rest(&mut subscription).await.1, Some(StreamError::Unsent(_))));
+    assert_matches!(sender.try_send("x".repeat(17 << 20)), Err(SendItemError::Unwritable(_)));
+    assert_matches!(rest(&mut subscription).await.1, Some(StreamError::Unsent(_)));
 }
 
 /// Goal: an open stream does not delay a leave, and tells its subscribers that the child has moved.

@@ -1,5 +1,7 @@
 //! Starting, updating and reusing ids, from any node.
 
+use std::assert_matches;
+
 use haulout::{StartError, Started, UpdateError};
 
 use crate::support::cluster::ids;
@@ -30,7 +32,7 @@ async fn a_child_requested_on_every_node_at_the_same_moment_runs_once_and_nothin
 
 /// Returns how often a child moved because nodes left at the end of a test.
 fn moves(cluster: &Cluster, id: &str) -> usize {
-    cluster.journal.runs_of(id).windows(2).filter(|pair| pair[0].node != pair[1].node).count()
+    cluster.journal.runs_of(id).array_windows().filter(|[last, next]| last.node != next.node).count()
 }
 
 /// Goal: a second start never harms the first. Method: start, then the same and another spec from every node.
@@ -131,7 +133,7 @@ async fn of_two_different_specs_started_at_once_one_wins_on_every_node() {
         calls.spawn(async move { supervisor.start_child(spec).await });
     }
     for started in calls.join_all().await {
-        assert!(matches!(started, Ok(_) | Err(StartError::AlreadyStarted { .. })), "{started:?}");
+        assert_matches!(started, Ok(_) | Err(StartError::AlreadyStarted { .. }));
     }
     cluster.quiet(&ids).await;
     cluster.journal.assert_no_overlap();

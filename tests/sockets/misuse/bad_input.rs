@@ -1,5 +1,6 @@
 //! Invalid input from users, operators and the network. See also `tests/api/`.
 
+use std::assert_matches;
 use std::future::IntoFuture;
 use std::net::SocketAddr;
 
@@ -59,7 +60,7 @@ async fn an_occupied_port_is_refused_by_name() {
     for taken in [cluster[0].node.addr(), tcp.local_addr().unwrap(), udp.local_addr().unwrap()] {
         let config = Config { bind: taken, ..cluster.config.clone() };
         let refused = Node::builder(config).start().await;
-        assert!(matches!(refused, Err(StartNodeError::AddressInUse { addr }) if addr == taken), "{refused:?}");
+        assert_matches!(refused, Err(StartNodeError::AddressInUse { addr }) if addr == taken);
     }
     cluster.know_each_other().await;
     cluster.end().await;

@@ -1,5 +1,6 @@
 //! User code that holds or blocks resources shared with the library never stops a node.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -101,7 +102,7 @@ async fn a_captured_value_that_blocks_when_it_is_dropped_stops_no_node() {
         async { Ok(()) }
     });
     let refused = timeout(ANSWERED, again.join()).await.expect("it is answered").expect_err("it is refused");
-    assert!(matches!(refused, JoinScopeError::AlreadyJoined(_)), "{refused}");
+    assert_matches!(refused, JoinScopeError::AlreadyJoined(_));
     soon("the value is dropped", is_dropped).await.expect("it is dropped");
     use_for_a_while(&mut cluster, "n1").await;
     go_on.send(()).expect("it is still being dropped");

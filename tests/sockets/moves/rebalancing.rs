@@ -22,8 +22,8 @@ fn assert_clean_moves(cluster: &Cluster, ids: &[String], moved: &[String]) {
     for id in ids {
         let runs = cluster.journal.runs_of(id);
         assert_eq!(runs.len(), 1 + usize::from(moved.contains(id)), "{runs:?}");
-        for pair in runs.windows(2) {
-            let gap = pair[1].began - pair[0].ended.unwrap();
+        for [last, next] in runs.array_windows() {
+            let gap = next.began - last.ended.unwrap();
             assert!(gap <= nanos(FEW_ROUND_TRIPS), "{id} ran nowhere for {gap} ns: {runs:?}");
         }
     }

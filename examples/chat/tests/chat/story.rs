@@ -16,7 +16,7 @@ use crate::users::{ROOMS, Users};
 
 const FIRST: &str = env!("CARGO_BIN_EXE_chat");
 const NEXT: &str = env!("CARGO_BIN_EXE_chat-next");
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_mins(1);
 
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let poll = async {

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 pub const SERVICE: &str = env!("CARGO_BIN_EXE_consumers");
 
 /// Longer than the first two trials of a quarantined child.
-const DEADLINE: Duration = Duration::from_secs(180);
+const DEADLINE: Duration = Duration::from_mins(3);
 
 /// Waits until `check` returns a value.
 #[track_caller]

@@ -104,5 +104,5 @@ fn measure(fault: &Fault, replicas: &mut Replicas, database: &Database) -> Durat
     sleep(AFTERMATH);
     // A gap that is still open would not be counted.
     replicas.next_step("worker");
-    replicas.steps_since(began).windows(2).map(|pair| pair[1].at - pair[0].at).max().unwrap()
+    replicas.steps_since(began).array_windows().map(|[last, next]| next.at - last.at).max().unwrap()
 }

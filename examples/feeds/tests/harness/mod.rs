@@ -10,7 +10,7 @@ pub use replicas::{Replicas, Step};
 
 /// Polls until `probe` returns something, and panics after a minute.
 pub fn until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_mins(1);
     loop {
         if let Some(found) = probe() {
             return found;

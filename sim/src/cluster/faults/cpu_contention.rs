@@ -46,9 +46,7 @@ impl Processor {
     pub(in crate::cluster) fn count(&mut self, now: Time, node: NodeIdx) {
         let second = second(now);
         self.taken.push_back((second, node));
-        while self.taken.front().is_some_and(|(taken, _)| taken + MEASURED < second) {
-            self.taken.pop_front();
-        }
+        while self.taken.pop_front_if(|(taken, _)| *taken + MEASURED < second).is_some() {}
     }
 
     /// Whether a node gets less processor time than it needs.
@@ -212,7 +210,7 @@ mod tests {
         cluster.share_processor(&[other], 0.01);
         cluster.slow(node, Some(Range::millis(0, 0)));
         let again = cluster.start(node, spec);
-        cluster.run_for(Duration::from_secs(60));
+        cluster.run_for(Duration::from_mins(1));
         let answers = [started, again].map(|call| format!("{:?}", cluster.wait(call)));
         assert_eq!(answers, ["Started(Ok(true))", "Started(Ok(false))"]);
     }

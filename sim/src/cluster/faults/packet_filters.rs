@@ -208,6 +208,6 @@ mod tests {
         cluster.sift(Vec::new());
         let fault = cluster.history().faults.first().expect("it is on record");
         assert!(fault.kind == FaultKind::Sifted(a, b) && fault.to.is_some());
-        cluster.converge(Duration::from_secs(60));
+        cluster.converge(Duration::from_mins(1));
     }
 }

@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 /// The longest time between two polls of a child.
 const WAKE_MAX: Duration = Duration::from_secs(30);
 /// The end of a run does not wait for messages that are due later than this.
-const HORIZON: Duration = Duration::from_secs(86_400);
+const HORIZON: Duration = Duration::from_hours(24);
 
 /// Returns the saves of a request, with or without messages.
 pub(super) fn saves_of(operation: &Operation) -> Vec<&Save> {

@@ -18,7 +18,7 @@ pub struct Request(pub RequestId);
 pub(in crate::cluster) const LOOK: RequestId = RequestId(u64::MAX);
 
 /// How long the simulator waits for a reply. This exceeds every timeout of a node.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(300);
+const REPLY_TIMEOUT: Duration = Duration::from_mins(5);
 
 impl Cluster {
     /// Sends a command to a node. If the node is down, the reply is `NodeGone` at once.

@@ -75,7 +75,7 @@ impl Cluster {
     /// ```no_run
     /// # fn example(cluster: &mut haulout_sim::Cluster) {
     /// // Each run works five times as hard in its first five minutes.
-    /// cluster.scale_loads(5.0, None, Some(std::time::Duration::from_secs(300)));
+    /// cluster.scale_loads(5.0, None, Some(std::time::Duration::from_mins(5)));
     /// # }
     /// ```
     pub fn scale_loads(&mut self, factor: f64, on: Option<NodeIdx>, younger_than: Option<Duration>) {

@@ -10,8 +10,8 @@ use haulout_sim::{Cluster, NodeIdx, Options};
 /// How often the loads change and are measured.
 const STEP: Duration = Duration::from_secs(10);
 /// When the measurement begins, and when the loads of [`Shape::Change`] do.
-const BEGIN: Duration = Duration::from_secs(900);
-const END: Duration = Duration::from_secs(2_700);
+const BEGIN: Duration = Duration::from_mins(15);
+const END: Duration = Duration::from_mins(45);
 /// How much busier than in the best placement a node may be.
 const RATIO_MAX: f64 = 1.25;
 
@@ -132,12 +132,12 @@ pub(super) fn measure(shape: Shape, nodes: usize, children: usize, seed: u64) ->
     for number in 0..nodes {
         cluster.add_node_with(&format!("node-{seed}-{number}"), options.clone());
     }
-    cluster.converge(Duration::from_secs(60));
+    cluster.converge(Duration::from_mins(1));
     let ids = Vec::from_iter((0..children).map(|number| number.to_string()));
     for id in &ids {
         _ = cluster.start(NodeIdx(0), ChildSpec::raw(id.as_str(), "kind", Vec::new()).expect("a spec"));
     }
-    cluster.converge(Duration::from_secs(60));
+    cluster.converge(Duration::from_mins(1));
 
     let hashed = loads.ratio(&hosts(&cluster, children), nodes, Duration::ZERO);
     let mut ratios = Vec::new();

@@ -155,7 +155,7 @@ fn config(profile: Profile, nodes: usize) -> Config {
         num_indirect_probes: members(3),
         max_transmissions: NonZeroU8::new(15).unwrap_or(NonZeroU8::MIN),
         suspect_to_down_after: profile.suspect_to_down_after().mul_f64(suspicion),
-        remove_down_after: Some(Duration::from_secs(24 * 3_600)),
+        remove_down_after: Some(Duration::from_hours(24)),
         max_packet_size: members(haulout::proto::packet::SWIM_BYTES_MAX),
         notify_down_members: true,
         periodic_announce: periodic(Duration::from_secs(30), 1),

@@ -20,7 +20,7 @@ use crate::checker::scope_view::View;
 /// How long a process must live for the others to know it as a settled member.
 const SETTLED_WITHIN: Duration = Duration::from_secs(4);
 /// The longest time as a reserve, and the longest gap between two downs that can make one.
-pub(in crate::invariants) const RESERVE_MAX: Duration = Duration::from_secs(5 * 60);
+pub(in crate::invariants) const RESERVE_MAX: Duration = Duration::from_mins(5);
 /// How long the news of a reserve may take to reach a start that is under way.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
 

@@ -201,8 +201,7 @@ fn never_go_back(asked: &Asked<'_>) -> Checked {
         // Replies that arrived together stay in the order of their calls.
         replies.sort_by_key(|reply| reply.at);
 
-        for pair in replies.windows(2) {
-            let [Served { run: before, .. }, Served { ask, at, run: now }] = pair else { continue };
+        for [Served { run: before, .. }, Served { ask, at, run: now }] in replies.array_windows() {
             cases.judged += 1;
             // Run numbers are comparable only within a version. All versions of a start-up child have the logical clock 0.
             let is_same_version = before.epoch.birth == now.epoch.birth && before.epoch.birth != 0;

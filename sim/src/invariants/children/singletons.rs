@@ -113,7 +113,7 @@ fn agreed_entry<'a>(members: &[&'a ScopeSetup], id: &ChildId) -> Option<&'a Chil
 /// Whether a child is a singleton, a lister or a row whose kind no member has, and all members with a list agree on it.
 fn is_dropped(members: &[&ScopeSetup], child: &ChildInfo) -> bool {
     let lists = Vec::from_iter(members.iter().map(|member| &member.children).filter(|list| !list.is_empty()));
-    let is_agreed = lists.windows(2).all(|pair| pair[0] == pair[1]);
+    let is_agreed = lists.array_windows().all(|[last, next]| last == next);
     let follows_lists = is_singleton(&child.kind) || child.kind.as_str().starts_with(ROW_PREFIX);
     follows_lists && is_agreed && !members.iter().any(|member| member.kinds.contains(&child.kind))
 }

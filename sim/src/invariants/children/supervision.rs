@@ -66,9 +66,7 @@ impl Intensity {
     fn gap_min(&mut self, failed: &Run, ended: Time, bounds: &Bounds, drift_ppm: i32) -> Duration {
         let Spec { max_restarts, max_restart_window: window, .. } = *failed.spec;
         let is_outside = |since: Time| by_clock(ended.since(since), drift_ppm) > window;
-        while self.at_once.front().is_some_and(|restart| is_outside(*restart)) {
-            self.at_once.pop_front();
-        }
+        while self.at_once.pop_front_if(|restart| is_outside(*restart)).is_some() {}
         // A run that has lasted for a whole window resets the backoff.
         if failed.started.is_some() && is_outside(failed.began) {
             self.pauses = 0;

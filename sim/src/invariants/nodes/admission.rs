@@ -223,7 +223,7 @@ mod tests {
     /// Goal: a node that resolves no seed runs nothing, and violates no invariant by waiting. Method: no name appears for ten minutes.
     #[test]
     fn a_node_that_resolves_no_seed_waits() {
-        let missing_until = Time::ZERO + Duration::from_secs(600);
+        let missing_until = Time::ZERO + Duration::from_mins(10);
         let names = NameService { missing_until, ..NameService::default() };
         let (cluster, verdict) = judged(Rules::default(), |_, around| around.names = names);
         verdict.expect("it could ask nobody");

@@ -91,7 +91,7 @@ pub(in crate::invariants) fn members_are_as_they_joined(evidence: &Evidence<'_>)
 }
 
 /// Members that are down are remembered for a day. Fast clocks shorten that a little.
-const REMEMBERED: Duration = Duration::from_secs(23 * 3_600);
+const REMEMBERED: Duration = Duration::from_hours(23);
 
 /// Checks that an identity that an observer saw go down does not return while it is remembered. Each time an instance comes up again,
 /// it must have renewed its identity once more.
@@ -243,7 +243,7 @@ fn crashed_processes_have_ended(facts: &Facts<'_>, witnesses_are_heard: bool) ->
 /// Checks that a node reports blocked packets between itself and a member only if a fault affected them during detection.
 fn blocked_ways_are_real(facts: &Facts<'_>) -> Checked {
     /// How long detection may take.
-    const FOUND_OUT_IN: Duration = Duration::from_secs(300);
+    const FOUND_OUT_IN: Duration = Duration::from_mins(5);
     for Report { at, node, event, .. } in &facts.reports {
         let Event::MemberUnreached { member: MemberInfo { instance, name, .. }, blocked } = event else { continue };
         let Some(life) = facts.life(*instance) else { continue };

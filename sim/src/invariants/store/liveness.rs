@@ -179,7 +179,7 @@ pub(in crate::invariants) fn one_cluster(evidence: &Evidence<'_>) -> Checked {
             let renewals = &session.renewals[first..];
             let times: Vec<Time> =
                 renewals.iter().copied().filter(|at| *at < founding.at).chain([founding.at]).collect();
-            let is_renewed = times.windows(2).all(|pair| pair[1].since(pair[0]) <= RENEWED_WITHIN);
+            let is_renewed = times.array_windows().all(|[last, next]| next.since(*last) <= RENEWED_WITHIN);
             let lives = life_of(view, session.instance).is_some_and(|life| life.to.is_none_or(|to| to > founding.at));
             session.scope == view.scope && session.ended > founding.at && is_renewed && lives
         };

@@ -17,9 +17,9 @@ fn the_history_of_a_child_has_commands_runs_cuts_views_and_duplicates_in_order()
     cluster.converge(Duration::from_secs(20));
     let runner = cluster.journal().alive().next().expect("it runs").node;
     cluster.split(&[runner]);
-    cluster.expect(Duration::from_secs(120), "a second run", |cluster| cluster.journal().alive().count() == 2);
+    cluster.expect(Duration::from_mins(2), "a second run", |cluster| cluster.journal().alive().count() == 2);
     cluster.heal();
-    cluster.converge(Duration::from_secs(120));
+    cluster.converge(Duration::from_mins(2));
 
     let id = ChildId::new("x").expect("an id");
     let at = cluster.journal().overlaps()[0].from;

@@ -58,7 +58,7 @@ fn moved() -> Cluster {
     cluster.converge(Duration::from_secs(20));
     let runner = cluster.journal().alive().next().expect("it runs").node;
     cluster.crash(runner);
-    cluster.converge(Duration::from_secs(60));
+    cluster.converge(Duration::from_mins(1));
     cluster
 }
 

@@ -17,7 +17,7 @@ const CHILDREN_AT: Duration = Duration::from_secs(8);
 const CHANGES: Range = Range::millis(60_000, 600_000);
 /// After the last change and its moves, an old load that never shows counts for 15 minutes. Its end can make a node too busy, which then
 /// waits 4 minutes before it moves children.
-const DURATION: Duration = Duration::from_secs(1_920);
+const DURATION: Duration = Duration::from_mins(32);
 
 impl Draw {
     /// Generates a scenario in which nodes balance children whose loads change, while members crash, leave, join and are cut off. It ignores

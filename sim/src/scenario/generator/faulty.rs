@@ -14,7 +14,7 @@ use crate::scenario::{Act, Scenario, SpecPlan};
 const CHILDREN_AT: Duration = Duration::from_secs(8);
 /// When the trouble begins.
 const TROUBLE_AT: Duration = Duration::from_secs(15);
-const DURATION: Duration = Duration::from_secs(300);
+const DURATION: Duration = Duration::from_mins(5);
 
 impl Draw {
     /// Generates a scenario with a child that ends its process or fails everywhere, a host on which runs fail, nodes that keep going

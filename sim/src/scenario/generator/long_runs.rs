@@ -37,7 +37,7 @@ impl Long {
     /// Whether it is so long that the `local` timings would cost minutes. They probe three times as often as `lan`, but forget after
     /// the same day.
     pub(super) fn is_days(self) -> bool {
-        self.lasts > Duration::from_secs(2 * 3_600)
+        self.lasts > Duration::from_hours(2)
     }
 
     /// Returns a pause of one node for the whole time, a split with nodes on both sides, or both.
@@ -124,7 +124,7 @@ fn may_last(act: &Act, nodes: usize) -> bool {
 mod tests {
     use super::*;
 
-    const HOUR: Duration = Duration::from_secs(3_600);
+    const HOUR: Duration = Duration::from_hours(1);
 
     /// Goal: a long seed is valid, and lasts for hours with faults and commands. Method: in twenty seeds, count the events that last at
     /// least an hour, and look for commands in between.
@@ -138,7 +138,7 @@ mod tests {
         for scenario in (0..20).map(drawn) {
             assert_eq!(scenario.check(), Ok(()));
             assert!(scenario.duration > HOUR && scenario.network.replay_after.max >= HOUR);
-            let later = |timed: &&Timed| timed.at > Duration::from_secs(60) && timed.at + HOUR / 2 < scenario.duration;
+            let later = |timed: &&Timed| timed.at > Duration::from_mins(1) && timed.at + HOUR / 2 < scenario.duration;
             assert!(scenario.events.iter().filter(later).any(|timed| timed.act.is_call()));
             let lasts = |timed: &Timed| timed.act.lasting().is_some_and(|lasting| lasting >= HOUR);
             lasted += usize::from(scenario.events.iter().any(lasts));

@@ -12,7 +12,7 @@ use crate::scenario::store::{MESSAGES_LABEL, OUTSIDE_LABEL};
 use crate::scenario::{AccountStep, Act, Action, MessagePlan, STORE_HOST, Scenario, SpecPlan, Timed, span};
 
 /// An alarm with this delay outlasts the run.
-const NEXT_MONTH: Duration = Duration::from_secs(30 * 86_400);
+const NEXT_MONTH: Duration = Duration::from_hours(30 * 24);
 /// How many messages may follow from each other.
 const DEPTH_MAX: usize = 2;
 

@@ -1,5 +1,7 @@
 //! Rules for on-demand children of several kinds, at their limit, and being deleted.
 
+use std::assert_matches;
+
 use haulout::proto::store::Operation;
 use haulout::proto::{Command, Reply, Rule, Rules};
 use haulout::{CallError, ChildSpec, Undelivered};
@@ -167,7 +169,7 @@ fn a_delete_ends_a_run_that_has_loaded_meanwhile() {
         let request = delete(&mut cluster, id);
         cluster.run_for(millis(200));
         assert_eq!(call(&mut cluster, spec(id, SAVES)), Ok(1));
-        assert!(matches!(cluster.wait(request), Reply::Terminated(Ok(()))));
+        assert_matches!(cluster.wait(request), Reply::Terminated(Ok(())));
         let mut accesses = cluster.store_log().accesses.iter();
         assert!(accesses.any(|it| it.run == 1 && matches!(it.result, AccessResult::Loaded(Some(_)))));
         match call(&mut cluster, spec(id, SAVES)) {

@@ -1,5 +1,7 @@
 //! Rules for calls that are delayed on their connection while their child moves.
 
+use std::assert_matches;
+
 use haulout::proto::{Command, Rule, Rules};
 use haulout::{Config, Key, Security};
 use haulout_sim::{Cluster, NodeIdx, Options, PacketClass, Treatment};
@@ -127,7 +129,7 @@ fn the_wait_for_the_last_replies_is_bounded() {
     let mut cluster = with_overtaken_reply(Rules::default());
     assert_eq!(results(&cluster)[1..], [None, None]);
     cluster.run_for(millis(800));
-    assert!(matches!(results(&cluster)[1..], [None, Some(Ok(_))]), "{:?}", results(&cluster));
+    assert_matches!(results(&cluster)[1..], [None, Some(Ok(_))], "{:?}", results(&cluster));
 }
 
 /// Goal: a reply is used even if the report that its node has left overtakes it. Method: the reply is delayed until then.

@@ -1,5 +1,7 @@
 //! Rules that keep a node that was not admitted from doing harm.
 
+use std::assert_matches;
+
 use haulout::proto::{Reply, Rule, Rules};
 use haulout::{Standing, Unavailable};
 use haulout_sim::journal::Run;
@@ -43,7 +45,7 @@ fn a_refusal_ends_with_the_session_of_its_address() {
 
         let next = cluster.add_node_with("b", options);
         cluster.run_for(secs(5));
-        assert!(matches!(cluster.node(next).unwrap().standing(), Standing::Refused { .. }));
+        assert_matches!(cluster.node(next).unwrap().standing(), Standing::Refused { .. });
         cluster.run_for(secs(20));
         match cluster.node(next).unwrap().standing() {
             Standing::Alone => Ok(()),
@@ -129,9 +131,9 @@ fn a_node_that_can_use_no_seed_runs_nothing() {
         let newcomer = cluster.add_node_with("c", options);
         cluster.run_for(secs(60));
         no_overlap(&cluster)?;
-        assert!(matches!(cluster.standing(newcomer), Standing::OtherIpVersion { .. }));
+        assert_matches!(cluster.standing(newcomer), Standing::OtherIpVersion { .. });
         let start = cluster.start(newcomer, spec("other", ""));
-        assert!(matches!(cluster.wait(start), Reply::Unavailable(Unavailable::OtherIpVersion)));
+        assert_matches!(cluster.wait(start), Reply::Unavailable(Unavailable::OtherIpVersion));
         Ok(())
     });
 }
@@ -152,7 +154,7 @@ fn a_node_whose_seeds_do_not_resolve_runs_nothing() {
         no_overlap(&cluster)?;
         let start = cluster.start(newcomer, spec("other", ""));
         let reply = cluster.wait(start);
-        assert!(matches!(reply, Reply::Unavailable(Unavailable::Unresolved { seed: "10.0.0.1:7946" })), "{reply:?}");
+        assert_matches!(reply, Reply::Unavailable(Unavailable::Unresolved { seed: "10.0.0.1:7946" }));
         cluster.run_for(secs(25));
         assert_eq!(*cluster.standing(newcomer), Standing::Member);
         Ok(())
@@ -173,7 +175,7 @@ fn a_node_with_a_name_in_use_says_so() {
     cluster.run_for(secs(40));
     let start = cluster.start(twin, spec("other", ""));
     let reply = cluster.wait(start);
-    assert!(matches!(reply, Reply::Unavailable(Unavailable::Duplicate)), "{reply:?}");
+    assert_matches!(reply, Reply::Unavailable(Unavailable::Duplicate));
 }
 
 /// Goal: addresses of the other IP version do no harm next to usable ones, even if those resolve later. Method: the seeds have both
@@ -187,7 +189,7 @@ fn a_node_joins_as_soon_as_a_seed_has_a_usable_address() {
     let missing_until = cluster.now() + secs(60);
     cluster.set_name_service(newcomer, NameService { missing_until, missing: vec![0], ..NameService::default() });
     cluster.run_for(secs(59));
-    assert!(matches!(cluster.standing(newcomer), Standing::OtherIpVersion { .. }));
+    assert_matches!(cluster.standing(newcomer), Standing::OtherIpVersion { .. });
     cluster.run_for(secs(3));
     assert_eq!(*cluster.standing(newcomer), Standing::Member);
 }

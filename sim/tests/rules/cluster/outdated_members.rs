@@ -2,6 +2,8 @@
 //!
 //! A node without `Rule::ProtocolIsPublished` stands for such a member: only its record differs. `tests/released` has a real one.
 
+use std::assert_matches;
+
 use haulout::Unavailable;
 use haulout::proto::{Reply, Rule, Rules};
 use haulout_sim::{Cluster, NodeIdx};
@@ -47,7 +49,7 @@ fn a_node_runs_nothing_beside_an_outdated_member() {
             return Err("children have moved to the new node".into());
         }
         let start = cluster.start(B, spec("other", ""));
-        assert!(matches!(cluster.wait(start), Reply::Unavailable(Unavailable::OutdatedMember)));
+        assert_matches!(cluster.wait(start), Reply::Unavailable(Unavailable::OutdatedMember));
 
         cluster.crash(A);
         cluster.run_for(RECOVERY);

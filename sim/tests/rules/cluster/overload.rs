@@ -1,5 +1,6 @@
 //! Rules for nodes that are short of CPU time.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -210,7 +211,7 @@ fn leaves_in_time(rules: Rules, seed: u64) -> Guarantee {
         cluster.run_for(STEP);
         backlog.set(backlog.get().saturating_sub(STEP));
     }
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
 
     cluster.run_for(secs(3));
     let journal = cluster.journal();

@@ -1,5 +1,7 @@
 //! Rules for suspended and moved children.
 
+use std::assert_matches;
+
 use haulout::proto::wire::ScopeMessage;
 use haulout::proto::{Command, Override, Reply, Rule, Rules};
 use haulout::{AdminError, ChildId, ChildState};
@@ -75,8 +77,8 @@ fn a_suspend_and_a_concurrent_update_are_combined() {
             cluster.converge(RECOVERY);
             let suspend = order(&mut cluster, suspender, "x", Override::Suspend);
             let update = cluster.update(updater, spec("x", "new"));
-            assert!(matches!(cluster.wait(suspend), Reply::Overridden(Ok(true))));
-            assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+            assert_matches!(cluster.wait(suspend), Reply::Overridden(Ok(true)));
+            assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
             is_suspended(&mut cluster, "x")?;
             assert_eq!(carry_out(&mut cluster, C, "x", Override::Resume), Ok(true));
             runs_once(&mut cluster, "x", "new")

@@ -1,5 +1,6 @@
 //! Rules for state transfer: over links with limited bandwidth, from leaving nodes, and the reporting of lost states.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::proto::{Reply, Rule, Rules};
@@ -191,7 +192,7 @@ fn a_state_goes_to_the_next_successor() {
     let leave = cluster.leave(A);
     cluster.run_for(millis(300));
     cluster.lose_power(B);
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
     all_inherit(&cluster, 1).unwrap();
 }
 

@@ -1,5 +1,7 @@
 //! Rules that keep commands in order.
 
+use std::assert_matches;
+
 use haulout::Config;
 use haulout::proto::wire::{Message, ScopeMessage};
 use haulout::proto::{Command, Reply, Rule, Rules};
@@ -40,7 +42,7 @@ fn an_update_returns_when_all_members_have_it() {
         let scope = cluster.scope();
         let update = Command::Update { scope, spec: spec("child", "new"), replicated: 0 };
         let updated = cluster.call(B, update);
-        assert!(matches!(updated, Reply::Updated(Ok(true))), "{updated:?}");
+        assert_matches!(updated, Reply::Updated(Ok(true)));
         let found = cluster.call(C, Command::Start { scope, spec: spec("child", "new"), replicated: 0 });
         if matches!(found, Reply::Started(Ok(false))) { Ok(()) } else { Err(format!("c answers {found:?}")) }
     });

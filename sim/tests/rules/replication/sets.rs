@@ -1,5 +1,6 @@
 //! Rules for the order in which revisions of a set are applied, and for the delivery of their starts.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -73,7 +74,7 @@ fn assert_terminates_without_a_pull(cluster: &mut Cluster, count: usize) {
     cluster.drop_if(|packet| has_message(packet, |message| matches!(message, ScopeMessage::Exchange(_))));
     let request = apply(cluster, C, 9, &[]);
     let reply = cluster.wait(request);
-    assert!(matches!(&reply, Reply::Applied(Ok(applied)) if applied.terminated == count), "{reply:?}");
+    assert_matches!(&reply, Reply::Applied(Ok(applied)) if applied.terminated == count);
 }
 
 /// Goal: once a revision is applied, lower ones are refused everywhere, even if its record lost to that of a lower one. Method: two users
@@ -90,11 +91,11 @@ fn a_revision_counts_also_where_its_record_loses() {
     let _ = apply(&mut cluster, winner, 3, &["set/a"]);
     let higher = apply(&mut cluster, loser, 5, &[]);
     let applied = cluster.wait(higher);
-    assert!(matches!(applied, Reply::Applied(Ok(_))), "{applied:?}");
+    assert_matches!(applied, Reply::Applied(Ok(_)));
     let lower = apply(&mut cluster, winner, 4, &["set/b"]);
     cluster.run_for(millis(1));
     let refused = cluster.reply(lower);
-    assert!(matches!(refused, Some(Reply::Applied(Err(ApplyError::Outdated { revision: 5 })))), "{refused:?}");
+    assert_matches!(refused, Some(Reply::Applied(Err(ApplyError::Outdated { revision: 5 }))));
 }
 
 /// Goal: the children of a set start promptly although the batch to their owner is lost. Method: every packet with a start that needs no
@@ -109,7 +110,7 @@ fn a_lost_batch_of_starts_is_resent() {
         });
         let ids: Vec<_> = (0..12).map(|number| format!("set/{number}")).collect();
         let call = apply(&mut cluster, A, 1, &ids.iter().map(String::as_str).collect::<Vec<_>>());
-        assert!(matches!(cluster.wait(call), Reply::Applied(Ok(_))));
+        assert_matches!(cluster.wait(call), Reply::Applied(Ok(_)));
         cluster.run_for(millis(100));
         ids.iter().find(|id| runs(&cluster, id).len() != 1).map_or(Ok(()), |id| Err(format!("{id} does not run")))
     });
@@ -128,7 +129,7 @@ fn a_batch_is_sent_as_deltas() {
     });
     let ids: Vec<_> = (0..300).map(|number| format!("set/{number}")).collect();
     let call = apply(&mut cluster, A, 1, &ids.iter().map(String::as_str).collect::<Vec<_>>());
-    assert!(matches!(cluster.wait(call), Reply::Applied(Ok(_))));
+    assert_matches!(cluster.wait(call), Reply::Applied(Ok(_)));
     cluster.run_for(millis(100));
     assert!(deltas.get() > 300, "{} deltas", deltas.get());
     let refused = [A, B, C].map(|node| cluster.stats(node).refused_malformed);

@@ -1,5 +1,6 @@
 //! Listings, locations, waits, members and events.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
@@ -44,7 +45,7 @@ fn which_children_global_agrees_on_every_node_and_is_complete() {
     let reported = steady.since.expect("it runs");
     let off = reported.duration_since(since).or_else(|_| since.duration_since(reported)).expect("one of them");
     assert!(off < millis(5), "since is off by {off:?}");
-    assert!(matches!(unplaced.state, ChildState::Unplaced(_)));
+    assert_matches!(unplaced.state, ChildState::Unplaced(_));
 }
 
 /// Goal: a local listing is what this node runs.
@@ -181,7 +182,7 @@ fn wait_until_running_answers_when_the_child_runs() {
 fn wait_until_running_says_when_there_is_no_such_child() {
     let mut cluster = cluster(5, 3);
     let unknown = cluster.wait_until_running(A, "unknown");
-    assert!(matches!(cluster.wait(unknown), Reply::Running(Err(WaitError::NotFound))));
+    assert_matches!(cluster.wait(unknown), Reply::Running(Err(WaitError::NotFound)));
     cluster.children().plan_args(b"child", Plan::failing("no disk"));
     start(&mut cluster, A, spec("child"));
     cluster.run_for(SOON);
@@ -190,7 +191,7 @@ fn wait_until_running_says_when_there_is_no_such_child() {
     assert!(waits.iter().all(|&wait| cluster.reply(wait).is_none()));
     terminate(&mut cluster, B, "child");
     for wait in waits {
-        assert!(matches!(cluster.wait(wait), Reply::Running(Err(WaitError::NotFound))));
+        assert_matches!(cluster.wait(wait), Reply::Running(Err(WaitError::NotFound)));
     }
 }
 

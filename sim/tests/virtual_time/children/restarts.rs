@@ -34,7 +34,7 @@ fn a_crashed_or_panicking_child_is_restarted_in_place_with_a_higher_epoch() {
         let runs = runs(&cluster, "child");
         assert_eq!(runs.len(), 3);
         assert!(runs.iter().all(|run| run.node == runs[0].node), "{runs:?}");
-        assert!(runs.windows(2).all(|pair| Some(pair[1].began) == pair[0].ended), "restarted at once: {runs:?}");
+        assert!(runs.array_windows().all(|[last, next]| Some(next.began) == last.ended), "restarted at once: {runs:?}");
         assert_epochs_rise(&runs);
     }
 }
@@ -87,7 +87,8 @@ fn assert_backs_off_alone(plan: Plan, reason: &str, at_once: usize) {
     assert!(runs.len() >= 4, "{} runs on {runner}", runs.len());
 
     // The delays: none for as many restarts as the spec allows, then half a second, doubling, with 25 % jitter.
-    let pauses: Vec<_> = runs.windows(2).map(|pair| pair[1].began.since(pair[0].ended.expect("ended"))).collect();
+    let pauses: Vec<_> =
+        runs.array_windows().map(|[last, next]| next.began.since(last.ended.expect("ended"))).collect();
     assert!(pauses[..at_once].iter().all(|pause| pause.is_zero()), "{pauses:?}");
     for (number, pause) in pauses[at_once..].iter().enumerate() {
         let base = millis(500 << number);

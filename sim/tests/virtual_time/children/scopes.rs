@@ -1,5 +1,7 @@
 //! Scopes do not see each other.
 
+use std::assert_matches;
+
 use haulout::proto::{Command, Reply, ScopeId};
 use haulout::{ChildSpec, JoinScopeError, Unavailable, Which};
 use haulout_sim::{Cluster, NodeIdx};
@@ -13,13 +15,13 @@ fn other() -> ScopeId {
 #[track_caller]
 fn join_other(cluster: &mut Cluster, node: NodeIdx, children: Vec<ChildSpec>) {
     let joined = cluster.join_scope(node, "other", &["kind"], children);
-    assert!(matches!(cluster.wait(joined), Reply::Joined(Ok(_))));
+    assert_matches!(cluster.wait(joined), Reply::Joined(Ok(_)));
 }
 
 #[track_caller]
 fn start_in_other(cluster: &mut Cluster, node: NodeIdx, child: &str) {
     let command = Command::Start { scope: other(), spec: spec(child), replicated: 0 };
-    assert!(matches!(cluster.call(node, command), Reply::Started(Ok(true))));
+    assert_matches!(cluster.call(node, command), Reply::Started(Ok(true)));
 }
 
 #[track_caller]
@@ -88,7 +90,7 @@ fn a_scope_runs_only_on_the_nodes_that_joined_it() {
 fn commands_on_an_unjoined_scope_and_invalid_joins_are_refused() {
     let mut cluster = cluster(3, 2);
     let reply = cluster.call(A, Command::WhichChildren { scope: other(), which: Which::Global });
-    assert!(matches!(reply, Reply::Unavailable(Unavailable::NodeGone)));
+    assert_matches!(reply, Reply::Unavailable(Unavailable::NodeGone));
     join_other(&mut cluster, A, Vec::new());
     let mut refusal = |name: &str, kinds: &[&str], children| {
         let joined = cluster.join_scope(A, name, kinds, children);
@@ -97,12 +99,12 @@ fn commands_on_an_unjoined_scope_and_invalid_joins_are_refused() {
             reply => panic!("{reply:?}"),
         }
     };
-    assert!(matches!(refusal("other", &["kind"], Vec::new()), JoinScopeError::AlreadyJoined(_)));
-    assert!(matches!(refusal("", &["kind"], Vec::new()), JoinScopeError::NameLength { len: 0 }));
-    assert!(matches!(refusal(&"x".repeat(256), &["kind"], Vec::new()), JoinScopeError::NameLength { len: 256 }));
-    assert!(matches!(refusal("third", &["kind", "kind"], Vec::new()), JoinScopeError::DuplicateKind(_)));
+    assert_matches!(refusal("other", &["kind"], Vec::new()), JoinScopeError::AlreadyJoined(_));
+    assert_matches!(refusal("", &["kind"], Vec::new()), JoinScopeError::NameLength { len: 0 });
+    assert_matches!(refusal(&"x".repeat(256), &["kind"], Vec::new()), JoinScopeError::NameLength { len: 256 });
+    assert_matches!(refusal("third", &["kind", "kind"], Vec::new()), JoinScopeError::DuplicateKind(_));
     let twice = vec![spec("child"), spec("child")];
-    assert!(matches!(refusal("third", &["kind"], twice), JoinScopeError::DuplicateChild(_)));
+    assert_matches!(refusal("third", &["kind"], twice), JoinScopeError::DuplicateChild(_));
 }
 
 /// Goal: the scopes of a node are bounded.
@@ -112,10 +114,10 @@ fn a_node_joins_at_most_as_many_scopes_as_its_limit_says() {
     let mut cluster = cluster(4, 2);
     for number in 1..64 {
         let joined = cluster.join_scope(A, &format!("scope-{number}"), &["kind"], Vec::new());
-        assert!(matches!(cluster.wait(joined), Reply::Joined(Ok(_))));
+        assert_matches!(cluster.wait(joined), Reply::Joined(Ok(_)));
     }
     let joined = cluster.join_scope(A, "one-too-many", &["kind"], Vec::new());
-    assert!(matches!(cluster.wait(joined), Reply::Joined(Err(JoinScopeError::TooManyScopes(64)))));
+    assert_matches!(cluster.wait(joined), Reply::Joined(Err(JoinScopeError::TooManyScopes(64))));
     start(&mut cluster, B, spec("child"));
     cluster.converge_to(secs(5), &["child"]);
 }
@@ -134,7 +136,7 @@ fn all_scopes_of_a_node_are_drained_and_taken_over() {
     }
     cluster.run_for(SOON);
     let leave = cluster.leave(B);
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
     assert!(running_in(&cluster, other()).len() == 20 && running_on(&cluster, B).is_empty());
     cluster.crash(C);
     cluster.run_for(DETECTION_MAX);

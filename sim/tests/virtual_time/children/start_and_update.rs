@@ -1,5 +1,6 @@
 //! A child can be started from any node, and runs once with the latest spec.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use haulout::proto::packet::Codec;
@@ -18,7 +19,7 @@ fn a_child_requested_on_every_node_at_the_same_moment_runs_once_and_nothing_rest
         let mut cluster = cluster(seed, 5);
         let requests: Vec<_> = cluster.up().into_iter().map(|node| cluster.start(node, spec("child"))).collect();
         for request in requests {
-            assert!(matches!(cluster.wait(request), Reply::Started(Ok(_))), "seed {seed}");
+            assert_matches!(cluster.wait(request), Reply::Started(Ok(_)), "seed {seed}");
         }
         cluster.converge_to(secs(10), &["child"]);
         cluster.run_for(secs(20));
@@ -73,7 +74,7 @@ fn update_child_replaces_the_spec_with_one_stop_and_one_start() {
         for (number, node) in cluster.up().into_iter().enumerate() {
             let new = spec("child").max_restarts(10 + number as u32, secs(5));
             let request = cluster.update(node, new.clone());
-            assert!(matches!(cluster.wait(request), Reply::Updated(Ok(true))));
+            assert_matches!(cluster.wait(request), Reply::Updated(Ok(true)));
             cluster.run_for(SOON);
             cluster.converge_to(SOON, &["child"]);
             assert_eq!(*alive(&cluster, "child").spec, *new.spec());
@@ -93,7 +94,7 @@ fn an_update_to_the_same_spec_restarts_nothing() {
     cluster.converge_to(SOON, &["child"]);
     for node in cluster.up() {
         let request = cluster.update(node, spec("child"));
-        assert!(matches!(cluster.wait(request), Reply::Updated(Ok(false))));
+        assert_matches!(cluster.wait(request), Reply::Updated(Ok(false)));
     }
     assert_stays_idle(&mut cluster, secs(20));
 }
@@ -105,7 +106,7 @@ fn an_update_of_an_unknown_child_says_so() {
     let mut cluster = cluster(4, 3);
     for node in cluster.up() {
         let request = cluster.update(node, spec("child"));
-        assert!(matches!(cluster.wait(request), Reply::Updated(Err(UpdateError::NotFound))));
+        assert_matches!(cluster.wait(request), Reply::Updated(Err(UpdateError::NotFound)));
     }
     assert_stays_idle(&mut cluster, secs(20));
 }
@@ -150,7 +151,7 @@ fn an_acknowledged_replicated_start_survives_the_node_that_took_it() {
         let node = cluster.up()[seed as usize % 3];
         let scope = cluster.scope();
         let start = haulout::proto::Command::Start { scope, spec: spec("child"), replicated: 2 };
-        assert!(matches!(cluster.call(node, start), Reply::Started(Ok(true))));
+        assert_matches!(cluster.call(node, start), Reply::Started(Ok(true)));
         cluster.lose_power(node);
         cluster.run_for(DETECTION_MAX);
         cluster.converge_to(RECOVERY, &["child"]);
@@ -166,12 +167,12 @@ fn a_node_looks_up_a_child_that_it_does_not_know() {
         start(&mut cluster, A, spec("child"));
         let waited = cluster.wait_until_running(B, "child");
         let updated = cluster.update(C, spec("child").restart(Restart::Transient));
-        assert!(matches!(cluster.wait(updated), Reply::Updated(Ok(true))), "seed {seed}");
-        assert!(matches!(cluster.wait(waited), Reply::Running(Ok(_))), "seed {seed}");
+        assert_matches!(cluster.wait(updated), Reply::Updated(Ok(true)), "seed {seed}");
+        assert_matches!(cluster.wait(waited), Reply::Running(Ok(_)), "seed {seed}");
         cluster.converge_to(SOON, &["child"]);
         assert_eq!(alive(&cluster, "child").spec.restart, Restart::Transient);
         let unknown = cluster.update(C, spec("nobody"));
-        assert!(matches!(cluster.wait(unknown), Reply::Updated(Err(UpdateError::NotFound))));
+        assert_matches!(cluster.wait(unknown), Reply::Updated(Err(UpdateError::NotFound)));
     }
 }
 

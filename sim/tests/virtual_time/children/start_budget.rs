@@ -1,5 +1,6 @@
 //! The start budget: slow starts and moves begin a few at a time, and scopes take turns.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::Event;
@@ -39,7 +40,7 @@ fn slow_starts_keep_to_the_budget() {
     let mut cluster = slow(3, 4, 500);
     for id in ids(60) {
         let request = cluster.start(A, spec(&id));
-        assert!(matches!(cluster.wait(request), Reply::Started(Ok(true))));
+        assert_matches!(cluster.wait(request), Reply::Started(Ok(true)));
     }
     let mut most = 0;
     cluster.expect(secs(6), "all run", |cluster| {
@@ -93,12 +94,12 @@ fn a_slow_batch_is_reported_every_second_and_a_quick_one_is_not() {
     assert!((4..=7).contains(&reported.len()), "{reported:?}");
     assert!(reported.iter().all(|(_, left, running, _)| left + running == 40), "{reported:?}");
     assert!(
-        reported.windows(2).all(|pair| pair[1].0.since(pair[0].0) == secs(1) && pair[1].1 < pair[0].1),
+        reported.array_windows().all(|[last, next]| next.0.since(last.0) == secs(1) && next.1 < last.1),
         "{reported:?}"
     );
     let (last, earlier) = reported.split_last().unwrap();
     assert!(last.1 <= 4 && earlier.iter().all(|(_, left, ..)| *left > 4), "{reported:?}");
-    assert!(earlier.windows(2).all(|pair| pair[1].3 > pair[0].3), "{reported:?}");
+    assert!(earlier.array_windows().all(|[last, next]| next.3 > last.3), "{reported:?}");
 
     let mut cluster = slow(1, 4, 50);
     let began = cluster.now();
@@ -137,14 +138,14 @@ fn scopes_take_turns() {
     let mut cluster = slow(1, 1, 100);
     let other = ScopeId::of("other");
     let joined = cluster.join_scope(A, "other", &["kind"], Vec::new());
-    assert!(matches!(cluster.wait(joined), Reply::Joined(Ok(_))));
+    assert_matches!(cluster.wait(joined), Reply::Joined(Ok(_)));
     cluster.converge(RECOVERY);
     for id in ids(30) {
         start(&mut cluster, A, spec(&id));
     }
     for child in ["x", "y", "z"] {
         let command = Command::Start { scope: other, spec: spec(child), replicated: 0 };
-        assert!(matches!(cluster.call(A, command), Reply::Started(Ok(true))));
+        assert_matches!(cluster.call(A, command), Reply::Started(Ok(true)));
     }
     let in_other =
         |cluster: &Cluster| cluster.journal().alive().filter(|run| run.scope == other && run.is_running()).count() == 3;

@@ -1,5 +1,6 @@
 //! Start-up children, and how a cluster settles when it starts.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::proto::{Fanout, Reply, Time};
@@ -46,9 +47,9 @@ fn startup_children_behave_like_dynamic_ones() {
     cluster.converge_to(RECOVERY, &STARTUP);
     assert!(!start(&mut cluster, B, spec("one")));
     let refused = cluster.start(B, spec("one").restart(Restart::Temporary));
-    assert!(matches!(cluster.wait(refused), Reply::Started(Err(_))));
+    assert_matches!(cluster.wait(refused), Reply::Started(Err(_)));
     let update = cluster.update(C, spec("one").restart(Restart::Transient));
-    assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+    assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
     cluster.run_for(SOON);
     cluster.converge_to(SOON, &STARTUP);
     assert_eq!(alive(&cluster, "one").spec.restart, Restart::Transient);
@@ -230,7 +231,7 @@ fn commands_wait_until_the_node_has_settled() {
     let request = cluster.start(node, spec("child"));
     cluster.run_for(millis(1_500));
     assert!(cluster.reply(request).is_none());
-    assert!(matches!(cluster.wait(request), Reply::Started(Ok(true))));
+    assert_matches!(cluster.wait(request), Reply::Started(Ok(true)));
     let (answered, _) = cluster.call_of(request).answer.clone().expect("answered");
     assert_eq!(Some(answered), settled_at(&cluster, node, Time::ZERO));
     cluster.converge_to(SOON, &["child"]);

@@ -1,5 +1,7 @@
 //! Start-up children follow the lists of the members through deploys, canaries, rollbacks and concurrent commands.
 
+use std::assert_matches;
+
 use haulout::proto::Reply;
 use haulout::{ChildSpec, Outcome, Restart, TerminateError, Which};
 use haulout_sim::{Cluster, NodeIdx, Options, Plan, Range};
@@ -122,7 +124,7 @@ fn a_terminated_child_stays_terminated_until_its_entry_changes() {
         cluster.run_for(secs(10));
         assert_runs(&mut cluster, &[("dropped", "")]);
         let again = cluster.terminate(C, "kept");
-        assert!(matches!(cluster.wait(again), Reply::Terminated(Err(TerminateError::NotFound))));
+        assert_matches!(cluster.wait(again), Reply::Terminated(Err(TerminateError::NotFound)));
         deploy_all(&mut cluster, SECOND);
         cluster.run_for(secs(5));
         assert_runs(&mut cluster, &[("changed", "new"), ("added", "")]);

@@ -1,5 +1,7 @@
 //! A terminate works from any node and at any moment of a child's life, and is never undone.
 
+use std::assert_matches;
+
 use haulout::proto::Reply;
 use haulout::{ChildState, TerminateError, Unplaced, Which};
 use haulout_sim::{Cluster, NodeIdx, Plan, Range};
@@ -88,7 +90,7 @@ fn terminate_works_right_after_start() {
         let mut cluster = cluster(seed, 3);
         let nodes = cluster.up();
         let started = cluster.start(nodes[0], spec("child"));
-        assert!(matches!(cluster.reply(started), Some(Reply::Started(Ok(true)))));
+        assert_matches!(cluster.reply(started), Some(Reply::Started(Ok(true))));
         terminate_for_good(&mut cluster, nodes[seed as usize % 3]);
     }
 }
@@ -119,7 +121,7 @@ fn a_terminate_of_an_unknown_child_reports_that() {
     for node in cluster.up() {
         for unknown in ["never", "old"] {
             let request = cluster.terminate(node, unknown);
-            assert!(matches!(cluster.wait(request), Reply::Terminated(Err(TerminateError::NotFound))));
+            assert_matches!(cluster.wait(request), Reply::Terminated(Err(TerminateError::NotFound)));
         }
     }
 }

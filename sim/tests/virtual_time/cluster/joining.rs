@@ -1,5 +1,7 @@
 //! A node that was not admitted runs nothing and takes over nothing: it was refused, its datagrams are blocked, or DNS is slow.
 
+use std::assert_matches;
+
 use haulout::{Config, Event, Security, Standing};
 use haulout_sim::journal::Run;
 use haulout_sim::{
@@ -101,8 +103,8 @@ fn a_node_that_is_not_admitted_runs_nothing_and_takes_over_nothing() {
         assert_eq!(cluster.standing(newcomer), last, "seed {seed}: the node reports the same standing as its scopes");
         match wrong {
             Wrong::Names => assert_eq!(*last, Standing::Member, "seed {seed}"),
-            Wrong::Datagrams { .. } => assert!(matches!(last, Standing::Unheard { .. }), "seed {seed}: {standings:?}"),
-            _ => assert!(matches!(last, Standing::Refused { .. }), "seed {seed}: {standings:?}"),
+            Wrong::Datagrams { .. } => assert_matches!(last, Standing::Unheard { .. }, "seed {seed}: {standings:?}"),
+            _ => assert_matches!(last, Standing::Refused { .. }, "seed {seed}: {standings:?}"),
         }
         if wrong != Wrong::Names {
             assert_eq!(on_newcomer, 0, "seed {seed}: {wrong:?} ran children");
@@ -152,7 +154,7 @@ fn an_unreachable_node_stays_out_until_it_can_be_reached() {
         assert!(cluster.run_until(secs(1), runs), "seed {seed}: a child waits for the newcomer");
         cluster.run_for(secs(40));
         let reported = standings(&cluster, newcomer);
-        assert!(matches!(reported[..], [Standing::Unheard { .. }]), "seed {seed}: {reported:?}");
+        assert_matches!(reported[..], [Standing::Unheard { .. }], "seed {seed}: {reported:?}");
         assert_eq!(cluster.journal().runs().len(), before + 1, "seed {seed}: children moved or ran twice");
         for node in cluster.up() {
             let mut events = cluster.events(node).iter();

@@ -1,5 +1,6 @@
 //! A leaving node drains its children stage by stage, and reports its progress.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -60,7 +61,7 @@ fn stages_are_drained_in_order() {
         let ids = start_staged(&mut cluster, 12 * nodes);
         let from = cluster.now();
         let leave = cluster.leave(A);
-        assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))), "seed {seed}");
+        assert_matches!(cluster.wait(leave), Reply::Left(Ok(())), "seed {seed}");
         let took = cluster.now().since(from);
         assert!(took < millis(400), "seed {seed}: it took {took:?}");
         assert_eq!(assert_in_order(&cluster, A, from).len(), 3, "seed {seed}");
@@ -78,18 +79,18 @@ fn one_order_holds_for_all_scopes() {
     let mut cluster = cluster(10, 2);
     for node in [A, B] {
         let joined = cluster.join_scope(node, "other", &["kind"], Vec::new());
-        assert!(matches!(cluster.wait(joined), Reply::Joined(Ok(_))));
+        assert_matches!(cluster.wait(joined), Reply::Joined(Ok(_)));
     }
     cluster.converge(RECOVERY);
     cluster.children().plan_args(b"consumer", stopping_in(secs(1)));
     let command = Command::Start { scope: ScopeId::of("other"), spec: staged("consumer", -1), replicated: 0 };
-    assert!(matches!(cluster.call(A, command), Reply::Started(Ok(true))));
+    assert_matches!(cluster.call(A, command), Reply::Started(Ok(true)));
     cluster.expect(SOON, "it runs", |cluster| runs(cluster, "consumer").iter().any(Run::is_running));
     let leaver = runner(&cluster, "consumer");
     let writers = start_many(&mut cluster, 10);
     let from = cluster.now();
     let leave = cluster.leave(leaver);
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
     assert_eq!(assert_in_order(&cluster, leaver, from).len(), 2);
     let signalled = writers.iter().flat_map(|id| runs(&cluster, id)).filter_map(|run| run.signalled).min();
     assert!(signalled.is_some_and(|signalled| signalled.since(from) >= secs(1)), "{signalled:?}");
@@ -116,7 +117,7 @@ fn children_without_a_new_owner_are_stopped_in_order() {
         converge_to(&mut cluster, RECOVERY, &ids(9));
         let from = cluster.now();
         let leave = cluster.leave(A);
-        assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+        assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
         assert_eq!(assert_in_order(&cluster, A, from), [(-2, 3), (-1, 3), (0, 3)].into());
         let took = cluster.now().since(from);
         // If there are other nodes, the last stage waits for one that can run its children, as a leave without stages does.
@@ -140,7 +141,7 @@ fn a_child_that_does_not_end_does_not_block_later_stages() {
     let from = cluster.now();
     let leave = cluster.leave(leaver);
     let answer = cluster.wait(leave);
-    assert!(matches!(&answer, Reply::Left(Err(LeaveError::StillRunning { children })) if *children == [id("stuck")]));
+    assert_matches!(&answer, Reply::Left(Err(LeaveError::StillRunning { children })) if *children == [id("stuck")]);
     let signalled = |stage: i8| {
         let runs = cluster.journal().runs().iter().filter(|run| run.node == leaver && run.spec.leave_stage() == stage);
         let signalled: Vec<Duration> = runs.filter_map(|run| Some(run.signalled?.since(from))).collect();
@@ -155,7 +156,7 @@ fn a_child_that_does_not_end_does_not_block_later_stages() {
     assert!(names >= 1 && reported.len() <= 6, "{reported:?}");
     cluster.run_for(secs(120));
     let leave = cluster.leave(leaver);
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
     let mut all = ids;
     all.push("stuck".into());
     converge_to(&mut cluster, SOON, &all);
@@ -202,7 +203,7 @@ fn later_stages_delay_no_other_start() {
     let asked = cluster.total_stats().answers_busy - asked;
     // Only the Asks for the slow child. The later ones are also relayed through two other members.
     assert!(asked < 100, "{asked} asks were answered with Busy");
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
     assert_in_order(&cluster, leaver, from);
     assert_no_overlap(&cluster);
 }
@@ -223,7 +224,7 @@ fn an_owner_that_asks_too_early_waits() {
     let from = cluster.now();
     let busy = cluster.total_stats().answers_busy;
     let leave = cluster.leave(A);
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
     assert!(cluster.total_stats().answers_busy > busy + 20, "nobody had to wait");
     let took = cluster.now().since(from);
     assert!((millis(900)..millis(1_100)).contains(&took), "it took {took:?}");
@@ -251,7 +252,7 @@ fn duplicates_wait_for_no_stage() {
     let leave = cluster.leave(leaver);
     cluster.expect(RECOVERY, "they have met", |cluster| cluster.members(leaver).len() == 3);
     cluster.expect(secs(2), "nothing but the slow one is left", |cluster| running_on(cluster, leaver).len() <= 1);
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
     ids.push("slow".into());
     converge_to(&mut cluster, secs(5), &ids);
 }
@@ -277,7 +278,7 @@ fn a_leave_reports_its_progress() {
     let from = cluster.now();
     let of = running_on(&cluster, leaver).len() as u64;
     let leave = cluster.leave(leaver);
-    assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
     let reported = progress(&cluster, leaver, from);
     let seen: Vec<_> = reported.iter().map(|(_, left, of, waits_for)| (*left, *of, waits_for.as_deref())).collect();
     assert_eq!(seen, [(of, of, None), (1, of, None), (1, of, Some("child-007")), (0, of, None)], "{reported:?}");

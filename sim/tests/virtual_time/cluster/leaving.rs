@@ -1,5 +1,7 @@
 //! A leaving node first drains all its children, and reports those that it could not stop.
 
+use std::assert_matches;
+
 use haulout::proto::Reply;
 use haulout::{LeaveError, StartError, Unavailable};
 use haulout_sim::{NodeIdx, NodeState, Plan, Range};
@@ -20,7 +22,7 @@ fn leave_drains_all_children_before_it_returns() {
         let ids = start_many(&mut cluster, 40);
         let from = cluster.now();
         let request = cluster.leave(A);
-        assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))), "seed {seed}");
+        assert_matches!(cluster.wait(request), Reply::Left(Ok(())), "seed {seed}");
         assert!(cluster.now().since(from) < SOON, "seed {seed}: it took {:?}", cluster.now().since(from));
         assert_eq!(cluster.state(A), NodeState::Down);
         for id in &ids {
@@ -42,7 +44,7 @@ fn leaving_a_large_cluster_does_not_wait_for_gossip() {
         converge_to(&mut cluster, RECOVERY, &ids);
         let from = cluster.now();
         let request = cluster.leave(A);
-        assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))), "seed {seed}");
+        assert_matches!(cluster.wait(request), Reply::Left(Ok(())), "seed {seed}");
         let took = cluster.now().since(from);
         assert!(took < millis(400), "seed {seed}: it took {took:?}");
     }
@@ -58,7 +60,7 @@ fn the_last_node_waits_for_a_joining_node() {
         let ids = start_many(&mut cluster, 20);
         let newcomer = cluster.add_node("b");
         let leave = cluster.leave(A);
-        assert!(matches!(cluster.wait(leave), Reply::Left(Ok(()))), "seed {seed}");
+        assert_matches!(cluster.wait(leave), Reply::Left(Ok(())), "seed {seed}");
         converge_to(&mut cluster, secs(5), &ids);
         assert!(ids.iter().all(|id| runner(&cluster, id) == newcomer), "seed {seed}");
         assert_no_overlap(&cluster);
@@ -90,7 +92,7 @@ fn the_last_node_leaves_by_stopping_its_children() {
     start_many(&mut cluster, 10);
     let from = cluster.now();
     let request = cluster.leave(A);
-    assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(request), Reply::Left(Ok(())));
     assert!(cluster.now().since(from) < SOON);
     assert_eq!(cluster.journal().alive().count(), 0);
     assert!(cluster.journal().runs().iter().all(|run| run.ending != Some(haulout_sim::journal::Ending::Killed)));
@@ -105,7 +107,7 @@ fn all_nodes_can_leave_at_the_same_moment() {
         start_many(&mut cluster, 30);
         let requests: Vec<_> = cluster.up().into_iter().map(|node| cluster.leave(node)).collect();
         for request in requests {
-            assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))), "seed {seed}");
+            assert_matches!(cluster.wait(request), Reply::Left(Ok(())), "seed {seed}");
         }
         assert_eq!(cluster.journal().alive().count(), 0);
         let killed =
@@ -124,7 +126,7 @@ fn two_nodes_that_leave_together_drain_to_the_third() {
         let ids = start_many(&mut cluster, 30);
         let requests = [A, B].map(|node| cluster.leave(node));
         for request in requests {
-            assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))), "seed {seed}");
+            assert_matches!(cluster.wait(request), Reply::Left(Ok(())), "seed {seed}");
         }
         converge_to(&mut cluster, secs(5), &ids);
         assert_no_overlap(&cluster);
@@ -155,7 +157,7 @@ fn leave_with_a_child_that_ignores_its_stop_names_it_and_stays() {
         assert_eq!(runner(&cluster, "stuck"), leaver, "nobody may start it while it runs");
         cluster.run_for(secs(120));
         let request = cluster.leave(leaver);
-        assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))));
+        assert_matches!(cluster.wait(request), Reply::Left(Ok(())));
         if nodes > 1 {
             converge_to(&mut cluster, SOON, &ids);
         }
@@ -176,12 +178,12 @@ fn a_node_that_leaves_takes_no_new_children() {
     let start_here = cluster.start(leaver, spec("new"));
     let reply = cluster.wait(start_here);
     let expected = StartError::Unavailable(Unavailable::Leaving);
-    assert!(matches!(&reply, Reply::Started(Err(error)) if *error == expected), "{reply:?}");
+    assert_matches!(&reply, Reply::Started(Err(error)) if *error == expected);
     let other = bystander(&cluster, "slow");
     for id in ids(12) {
         start(&mut cluster, other, spec(&id));
     }
-    assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(request), Reply::Left(Ok(())));
     let mut all = ids(12);
     let from_leaver = cluster.journal().runs().iter().filter(|run| run.node == leaver).count();
     all.push("slow".into());
@@ -198,7 +200,7 @@ fn a_node_that_is_cut_off_leaves_at_its_timeout() {
     cluster.split(&[A]);
     let from = cluster.now();
     let request = cluster.leave(A);
-    assert!(matches!(cluster.wait(request), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(request), Reply::Left(Ok(())));
     assert!(cluster.now().since(from) <= secs(12), "{:?}", cluster.now().since(from));
     cluster.heal();
     converge_to(&mut cluster, RECOVERY, &ids);

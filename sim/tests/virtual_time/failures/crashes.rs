@@ -1,5 +1,6 @@
 //! A dead process is detected at once through its connections, and similar symptoms are not mistaken for a crash.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use haulout::proto::packet::{Codec, seal_plaintext};
@@ -310,6 +311,6 @@ fn commands_return_when_the_last_other_member_is_gone() {
     });
     let second = cluster.update(A, with_args(b"second"));
     for call in [first, second] {
-        assert!(matches!(cluster.wait(call), Reply::Updated(Ok(true))));
+        assert_matches!(cluster.wait(call), Reply::Updated(Ok(true)));
     }
 }

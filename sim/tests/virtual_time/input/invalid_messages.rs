@@ -1,5 +1,6 @@
 //! Input that no correct node sends is rejected and counted, and nothing is lost.
 
+use std::assert_matches;
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -208,7 +209,7 @@ fn a_node_of_another_cluster_is_refused_with_a_reason_and_disturbs_nobody() {
     assert!(reason.contains("other") && reason.contains(&cluster.options().config.cluster), "{reason}");
     let call = cluster.start(stranger, spec("child-000"));
     cluster.run_for(secs(1));
-    assert!(matches!(cluster.reply(call), Some(Reply::Unavailable(Unavailable::Refused))), "{:?}", cluster.reply(call));
+    assert_matches!(cluster.reply(call), Some(Reply::Unavailable(Unavailable::Refused)), "{:?}", cluster.reply(call));
     assert!(cluster.journal().runs().iter().all(|run| run.node != stranger), "it was never admitted");
     cluster.crash(stranger);
     converge_to(&mut cluster, SOON, &all);

@@ -1,5 +1,6 @@
 //! Clusters with a keyring work like any other, and forged or replayed packets have no effect.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 
 use haulout::proto::packet::{Binding, Codec, DATAGRAM_BYTES_MAX, Sender};
@@ -158,7 +159,7 @@ fn a_node_with_the_old_key_is_refused_with_the_reason() {
         cluster.set_keyring_of_newcomers(&keys);
         for node in [A, B, C] {
             let set = cluster.set_keyring(node, &keys);
-            assert!(matches!(cluster.wait(set), Reply::KeyringSet(Ok(()))));
+            assert_matches!(cluster.wait(set), Reply::KeyringSet(Ok(())));
             let child = format!("of-{round}-{node}");
             start(&mut cluster, node, spec(&child));
             wanted.push(child);
@@ -190,13 +191,13 @@ fn a_keyring_without_keys_or_with_too_many_is_refused() {
     for count in [0, 17] {
         let request = cluster.send(A, Command::SetKeyring { keys: vec![Key::new([1; 32]); count] });
         let refused = cluster.wait(request);
-        assert!(matches!(&refused, Reply::KeyringSet(Err(SetKeyringError::KeyCount { count: n })) if *n == count));
+        assert_matches!(&refused, Reply::KeyringSet(Err(SetKeyringError::KeyCount { count: n })) if *n == count);
     }
     assert_stays_idle(&mut cluster, secs(20));
     assert_eq!(cluster.total_stats().refused_key, 0);
     let mut plain = cluster_with(Options::seeded(8), 1);
     let request = plain.send(A, Command::SetKeyring { keys: ring(&[1]) });
-    assert!(matches!(plain.wait(request), Reply::KeyringSet(Err(SetKeyringError::Plaintext))));
+    assert_matches!(plain.wait(request), Reply::KeyringSet(Err(SetKeyringError::Plaintext)));
 }
 
 /// Goal: replayed frames create no member and keep no connection open. Method: a node with the key receives each first frame of a busy
@@ -209,8 +210,8 @@ fn a_replayed_hello_keeps_no_connection_open() {
         single.held_with(&[frame]);
         single.dialled_with(&[frame, frame]);
     }
-    for pair in frames.windows(2) {
-        single.dialled_with(&[&pair[0], &pair[1]]);
+    for [last, next] in frames.array_windows() {
+        single.dialled_with(&[last, next]);
     }
     assert!(single.node.active().is_empty() && single.persistent_connections() == 0);
     assert!(single.node.stats().refused_forged as usize > frames.len());

@@ -1,5 +1,7 @@
 //! Children of a group are spread evenly as nodes join and leave, and as children start and end.
 
+use std::assert_matches;
+
 use haulout::proto::Reply;
 use haulout::{ChildSpec, ChildState, GROUP_CHILDREN_MAX, SpecError, StartError, Unplaced, UpdateError};
 use haulout_sim::Cluster;
@@ -70,7 +72,7 @@ fn a_child_may_change_its_group() {
     for (from, to) in [(0..3, Some("b")), (6..9, Some("a")), (3..4, None)] {
         for id in &ids[from] {
             let update = cluster.update(B, to.map_or_else(|| spec(id), |group| of(group, id)));
-            assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+            assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
         }
     }
     converge_to(&mut cluster, RECOVERY, &ids);
@@ -110,9 +112,9 @@ fn what_does_not_fit_into_a_group_is_refused() {
     assert!(start(&mut cluster, B, spec("other")));
     let update = cluster.update(B, consumer("other"));
     let answer = cluster.wait(update);
-    assert!(matches!(answer, Reply::Updated(Err(UpdateError::Spec(SpecError::GroupFull { .. })))), "{answer:?}");
+    assert_matches!(answer, Reply::Updated(Err(UpdateError::Spec(SpecError::GroupFull { .. }))));
     let update = cluster.update(B, elsewhere("last"));
-    assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+    assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
     cluster.converge(RECOVERY);
     assert_eq!(state(&mut cluster, A, "last"), Some(ChildState::Unplaced(Unplaced::NodeSelector)));
 }

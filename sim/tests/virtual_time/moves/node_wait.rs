@@ -1,5 +1,6 @@
 //! Children that wait for their node to return, and start there again.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ fn cluster_of(seed: u64, nodes: usize, count: usize) -> (Cluster, Vec<String>, V
 fn leave(cluster: &mut Cluster, nodes: &[NodeIdx]) {
     let left: Vec<_> = nodes.iter().map(|node| cluster.leave(*node)).collect();
     for left in left {
-        assert!(matches!(cluster.wait(left), Reply::Left(Ok(()))));
+        assert_matches!(cluster.wait(left), Reply::Left(Ok(())));
     }
 }
 
@@ -130,7 +131,7 @@ fn listings_say_for_which_node_a_child_waits() {
         assert_eq!(state(&mut cluster, node, &waits[0]), Some(ChildState::WaitingForNode(name.as_str().into())));
         let reason = cluster.node(node).map(|it| it.why_not_running(scope, &id(&waits[0])));
         let Some(Ok(Some(reason))) = reason else { panic!("{reason:?}") };
-        assert!(matches!(&reason, NotRunning::WaitingForNode { left, .. } if (secs(48)..secs(51)).contains(left)));
+        assert_matches!(&reason, NotRunning::WaitingForNode { left, .. } if (secs(48)..secs(51)).contains(left));
         assert!(
             reason.to_string().starts_with(&format!("it is waiting for {name} to come back, for at most 5")),
             "{reason}"
@@ -153,7 +154,7 @@ fn a_pointless_wait_ends() {
     waits.retain(|id| *id != mine[0]);
     for new in [waiting(&mine[1]).restart(Restart::Transient), spec(&mine[2])] {
         let update = cluster.update(C, new);
-        assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+        assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
     }
     cluster.run_for(SOON);
     assert!(mine[1..3].iter().all(|id| runner(&cluster, id) != B));

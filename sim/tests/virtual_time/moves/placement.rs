@@ -1,5 +1,7 @@
 //! A child runs only on nodes that know its kind and can decode its arguments. Until then, every node lists the reason.
 
+use std::assert_matches;
+
 use haulout::proto::Reply;
 use haulout::{ChildState, Event, StartError, Unplaced};
 use haulout_sim::{Cluster, NodeIdx, Plan};
@@ -77,9 +79,9 @@ fn an_update_of_the_node_selector_moves_the_child() {
     cluster.converge_to(SOON, &["child"]);
     assert_eq!(runner(&cluster, "child"), B);
     let other = cluster.start(A, in_zone("c"));
-    assert!(matches!(cluster.wait(other), Reply::Started(Err(StartError::AlreadyStarted { .. }))));
+    assert_matches!(cluster.wait(other), Reply::Started(Err(StartError::AlreadyStarted { .. })));
     let update = cluster.update(A, in_zone("c"));
-    assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+    assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
     cluster.converge_to(SOON, &["child"]);
     assert_eq!(runner(&cluster, "child"), C);
     assert_no_overlap(&cluster);

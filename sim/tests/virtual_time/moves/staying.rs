@@ -1,5 +1,7 @@
 //! Children that stay where they run. Only commands, crashes and a leaving node interrupt them.
 
+use std::assert_matches;
+
 use haulout::ChildSpec;
 use haulout::proto::Reply;
 use haulout_sim::{Cluster, NodeIdx, Options, Plan, Start};
@@ -91,14 +93,14 @@ fn children_that_stay_obey_commands() {
     cluster.add_node("d");
     converge_to(&mut cluster, RECOVERY, &ids);
     let update = cluster.update(B, staying(&ids[0]).restart(haulout::Restart::Transient));
-    assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+    assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
     terminate(&mut cluster, C, &ids[1]);
     converge_to(&mut cluster, secs(5), &[&ids[..1], &ids[2..]].concat());
     assert_eq!(runs(&cluster, &ids[0]).len(), 2);
     // A child that is updated to be movable moves to its owner.
     for id in &ids[2..] {
         let update = cluster.update(B, spec(id));
-        assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+        assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
     }
     converge_to(&mut cluster, secs(5), &[&ids[..1], &ids[2..]].concat());
     assert!(running_on(&cluster, NodeIdx(3)).len() > 1);

@@ -1,5 +1,7 @@
 //! Nodes of a new version take the places of older ones, so that each child moves once in a deployment.
 
+use std::assert_matches;
+
 use haulout::MemberInfo;
 use haulout::proto::Reply;
 use haulout_sim::deploys::{Deploy, measure};
@@ -23,7 +25,7 @@ fn member<'a>(cluster: &'a Cluster, by: NodeIdx, name: &str) -> &'a MemberInfo {
 
 fn leave(cluster: &mut Cluster, node: NodeIdx) {
     let left = cluster.leave(node);
-    assert!(matches!(cluster.wait(left), Reply::Left(Ok(()))));
+    assert_matches!(cluster.wait(left), Reply::Left(Ok(())));
 }
 
 /// Goal: when all nodes are replaced, each child moves once, in any order and batch size. Method: ten nodes with new names. The test counts

@@ -1,5 +1,7 @@
 //! Commands and saved state survive a stop of all nodes.
 
+use std::assert_matches;
+
 use haulout::proto::store::Operation;
 use haulout::proto::{ChildSet, Command, Reply};
 use haulout::{ChildSpec, DurabilityError, StartError};
@@ -17,10 +19,10 @@ fn acknowledged_commands_survive_a_full_stop() {
         start(&mut cluster, A, spec(id));
     }
     let update = cluster.update(B, ChildSpec::raw("updated", "kind", b"new".to_vec()).expect("a spec"));
-    assert!(matches!(cluster.wait(update), Reply::Updated(Ok(true))));
+    assert_matches!(cluster.wait(update), Reply::Updated(Ok(true)));
     terminate(&mut cluster, C, "terminated");
     let set = ChildSet::new("set", 1, [spec("set/one")]).expect("a set");
-    assert!(matches!(cluster.call(B, Command::Apply { scope: cluster.scope(), set }), Reply::Applied(Ok(_))));
+    assert_matches!(cluster.call(B, Command::Apply { scope: cluster.scope(), set }), Reply::Applied(Ok(_)));
     restart_all(&mut cluster);
     cluster.converge_to(RECOVERY, &["kept", "updated", "set/one"]);
     assert_eq!(&alive(&cluster, "updated").spec.args[..], b"new");
@@ -33,13 +35,13 @@ fn a_failed_command_says_whether_it_took_effect() {
     let mut cluster = cluster(1, 2);
     set_all_paths(&mut cluster, Passage::Refused);
     let refused = cluster.start(A, spec("refused"));
-    assert!(matches!(cluster.wait(refused), Reply::Started(Err(StartError::Store(DurabilityError::NotApplied(_))))));
+    assert_matches!(cluster.wait(refused), Reply::Started(Err(StartError::Store(DurabilityError::NotApplied(_)))));
     set_all_paths(&mut cluster, Passage::Open);
     cluster.on_store_message(|it| {
         if matches!(it.operation, Operation::Write { .. }) { Treatment::Drop } else { Treatment::Pass }
     });
     let late = cluster.start(A, spec("late"));
-    assert!(matches!(cluster.wait(late), Reply::Started(Err(StartError::Store(DurabilityError::NotDurable(_))))));
+    assert_matches!(cluster.wait(late), Reply::Started(Err(StartError::Store(DurabilityError::NotDurable(_)))));
     cluster.on_store_message(|_| Treatment::Pass);
     cluster.run_for(secs(10));
     restart_all(&mut cluster);

@@ -23,7 +23,7 @@ use crate::for_actors::{Awake, TaskWait, micros};
 /// How many stored tasks are taken over at a time. Other tokio tasks and the actor's handlers run in between.
 const RESUMED_MAX: usize = 2_000;
 /// A task that is scheduled for later than this is distant. Most runs end sooner, and never have to read it.
-const NEAR: Duration = Duration::from_secs(3_600);
+const NEAR: Duration = Duration::from_hours(1);
 
 /// The read of the stored tasks. Handlers do not wait for it, so it may list tasks that they have ended since.
 pub(super) struct Listing {

@@ -53,7 +53,7 @@ fn the_timers_of_a_scope_cost_the_same_among_any_number_of_scopes() {
             nodes.call(0, Command::JoinScopeWithStore(setup(&format!("tenant-{number}")), store));
             nodes.run_for(Duration::from_millis(7));
         }
-        steps_for(&mut nodes, |nodes| nodes.run_for(Duration::from_secs(60))) / count
+        steps_for(&mut nodes, |nodes| nodes.run_for(Duration::from_mins(1))) / count
     });
     assert!(few > 60, "{few}");
     assert!(many <= few + few / 10, "{many} steps for each of many scopes, and {few} for each of few");

@@ -1,5 +1,7 @@
 //! Connections whose replies are backed up.
 
+use std::assert_matches;
+
 use super::*;
 
 const OTHER: ConnId = ConnId(2);
@@ -36,7 +38,7 @@ fn requests_of_a_choked_connection_are_held() {
     assert_eq!(pair.take_all(run(1, 1)), ["other"]);
     pair.follow(1);
     while pair.nodes[1].next_frame(at(0), CONN, || "sender").is_some() {}
-    assert!(matches!(pair.nodes[1].poll_output(), Some(CallOutput::Wake("run"))));
+    assert_matches!(pair.nodes[1].poll_output(), Some(CallOutput::Wake("run")));
     assert_eq!(pair.take_all(run(1, 1)), ["1", "2"]);
 }
 
@@ -66,5 +68,5 @@ fn only_a_peer_that_sends_without_reading_is_disconnected() {
     pair.follow(1);
     pair.nodes[1].conns.open.get_mut(&CONN).unwrap().excess_bytes = connections::EXCESS_BYTES_MAX - 1;
     pair.nodes[1].handle_question(at(0), CONN, Question::Ping, &unsure);
-    assert!(matches!(pair.nodes[1].poll_output(), Some(CallOutput::Close(CONN))));
+    assert_matches!(pair.nodes[1].poll_output(), Some(CallOutput::Close(CONN)));
 }

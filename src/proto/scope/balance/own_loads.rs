@@ -28,10 +28,10 @@ use crate::proto::{InstanceId, Rule, Time};
 use crate::spec::Restart;
 
 /// For how long the load of a run may be due to its start.
-pub(super) const YOUNG_FOR: Duration = Duration::from_secs(480);
+pub(super) const YOUNG_FOR: Duration = Duration::from_mins(8);
 /// For how long an old load is kept after a move of the balancer, and after any other. A release may lower all loads for good.
-const KEPT_FOR: Duration = Duration::from_secs(3_600);
-const OTHERS_KEPT_FOR: Duration = Duration::from_secs(900);
+const KEPT_FOR: Duration = Duration::from_hours(1);
+const OTHERS_KEPT_FOR: Duration = Duration::from_mins(15);
 /// The part of its old load that a child has to report once.
 const SHOWN_AT: f64 = 0.75;
 /// A move has failed if the child stays below this part of its old load, as one that hangs does. A higher load may be that of a cache that

@@ -17,7 +17,7 @@ use crate::proto::scope::placement::{Choice, Owners, Placement};
 use crate::proto::wire::preferences::Mover;
 
 /// For how long a node takes no children after it has given some back.
-const PAUSE: Backoff = Backoff { min: Duration::from_secs(3_600), max: Duration::from_secs(86_400) };
+const PAUSE: Backoff = Backoff { min: Duration::from_hours(1), max: Duration::from_hours(24) };
 
 /// A child and the place that it is to prefer, if any.
 pub(super) type Move = (ChildKey, Option<Arc<str>>);

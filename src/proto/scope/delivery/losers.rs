@@ -55,9 +55,7 @@ impl Losers {
     }
 
     fn forget_old(&mut self, now: Time) {
-        while self.all.front().is_some_and(|oldest| now.since(oldest.since) >= KEPT_FOR)
-            && let Some(oldest) = self.all.pop_front()
-        {
+        while let Some(oldest) = self.all.pop_front_if(|oldest| now.since(oldest.since) >= KEPT_FOR) {
             self.forget(&oldest.key, oldest.dot);
         }
     }

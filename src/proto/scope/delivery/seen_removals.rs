@@ -64,8 +64,7 @@ impl SeenRemovals {
     }
 
     fn forget_old(&mut self, now: Time) {
-        while self.all.front().is_some_and(|oldest| now.since(oldest.at) >= KEPT_FOR)
-            && let Some(Arrival { key, removal, .. }) = self.all.pop_front()
+        while let Some(Arrival { key, removal, .. }) = self.all.pop_front_if(|oldest| now.since(oldest.at) >= KEPT_FOR)
             && let Some(seen) = self.by_child.get_mut(&key)
         {
             seen.retain(|(other, _)| *other != removal);

@@ -428,8 +428,8 @@ impl Durability<'_> {
         let now = cx.now();
         let is_late =
             |waiting: &Uncommitted| now.since(waiting.since.max(journal.channel.succeeded())) >= COMMAND_TIMEOUT;
-        while commands.uncommitted.front().is_some_and(|first| journal.has_passed(first.barrier) || is_late(first))
-            && let Some(first) = commands.uncommitted.pop_front()
+        while let Some(first) =
+            commands.uncommitted.pop_front_if(|first| journal.has_passed(first.barrier) || is_late(first))
         {
             if journal.has_passed(first.barrier) {
                 commands.answer(cx, first.request, first.reply);
@@ -438,9 +438,7 @@ impl Durability<'_> {
             }
         }
 
-        while commands.completions.front().is_some_and(|(barrier, _)| journal.has_passed(*barrier))
-            && let Some((_, event)) = commands.completions.pop_front()
-        {
+        while let Some((_, event)) = commands.completions.pop_front_if(|(barrier, _)| journal.has_passed(*barrier)) {
             cx.event(self.table.scope(), event);
         }
 

@@ -34,7 +34,7 @@ const PULL_RETRY: Duration = Duration::from_millis(10);
 /// Checksums that differ and stay the same for this long are not explained by a write in flight.
 const STABLE_FOR: Duration = Duration::from_millis(500);
 /// In a scope that changes all the time the checksums rarely agree, so its children are compared at this interval.
-const BUSY_INTERVAL: Duration = Duration::from_secs(60);
+const BUSY_INTERVAL: Duration = Duration::from_mins(1);
 
 /// A snapshot that is being merged.
 #[derive(Debug)]

@@ -13,12 +13,12 @@ use crate::proto::{InstanceId, Time};
 const DOWNS_MAX: usize = 256;
 /// How long they are remembered. That covers enough downs of one name for the longest time as a reserve. It is also how long `api::rollout`
 /// recognises a version that has returned, and so keeps an update halted.
-const REMEMBERED_FOR: Duration = Duration::from_secs(20 * 60);
+const REMEMBERED_FOR: Duration = Duration::from_mins(20);
 /// Downs that are this close may have one cause. The members on the other side of a partition are declared down one by one.
 const TOGETHER_WITHIN: Duration = Duration::from_secs(10);
 /// How long an orchestrator may take to replace a process that it has stopped.
 #[cfg(feature = "runtime")]
-const REPLACED_WITHIN: Duration = Duration::from_secs(5 * 60);
+const REPLACED_WITHIN: Duration = Duration::from_mins(5);
 /// The most children of one crash that are reported. A new member that lacks the others gets their suspicions from the older members.
 const CHILDREN_REPORTED_MAX: usize = 4_096;
 

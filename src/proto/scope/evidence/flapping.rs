@@ -28,11 +28,11 @@ use crate::proto::wire::evidence::DownCause;
 use crate::proto::{Rule, Time, Wakeup};
 
 /// Downs that are at most this far apart form a series.
-const SERIES_GAP_MAX: Duration = Duration::from_secs(5 * 60);
+const SERIES_GAP_MAX: Duration = Duration::from_mins(5);
 /// The shortest series that makes a reserve. Two downs in a row happen on ordinary bad days.
 const SERIES_MIN: u32 = 3;
 /// For how long a node must be steady: after the shortest series, and after a long one.
-const STEADY_FOR: Backoff = Backoff { min: Duration::from_secs(60), max: Duration::from_secs(5 * 60) };
+const STEADY_FOR: Backoff = Backoff { min: Duration::from_mins(1), max: Duration::from_mins(5) };
 /// For how long after it has settled a node may still become a reserve. The reports of its earlier downs arrive with its first pull or just
 /// after it, unless a partition has kept them away.
 const BEGINS_WITHIN: Duration = Duration::from_secs(5);

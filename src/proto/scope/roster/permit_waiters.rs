@@ -11,9 +11,9 @@ use crate::proto::scope::table::Table;
 
 /// How long an update waits at most while the new version is being tried. A host is blamed within this time even if its runs fail slowly.
 /// What is still unclear then is a single faulty child, which must not stop the update.
-const UNDECIDED_MAX: Duration = Duration::from_secs(120);
+const UNDECIDED_MAX: Duration = Duration::from_mins(2);
 /// How much longer it waits for waiters that do not decrease, as during a hold. The sum is the default progress deadline of Kubernetes.
-const STALLED_MAX: Duration = Duration::from_secs(480);
+const STALLED_MAX: Duration = Duration::from_mins(8);
 
 /// The time for which a node holds up a rolling update.
 ///

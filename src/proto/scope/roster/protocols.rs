@@ -34,6 +34,7 @@ pub(super) fn log_if_outdated(member: &Member) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use crate::error::Unavailable;
@@ -74,16 +75,16 @@ mod tests {
 
         let began = nodes.now;
         add_node(&mut nodes);
-        assert!(matches!(await_ready(&mut nodes, 1), Reply::Unavailable(Unavailable::OutdatedMember)));
+        assert_matches!(await_ready(&mut nodes, 1), Reply::Unavailable(Unavailable::OutdatedMember));
         assert!(nodes.now.since(began) < Duration::from_secs(1));
-        nodes.run_for(Duration::from_secs(60));
+        nodes.run_for(Duration::from_mins(1));
         assert!(nodes.started.iter().all(|(node, ..)| *node == 0));
         let (_, reason) = &nodes.nodes[1].unsettled_scopes()[0];
         assert!(reason.starts_with("127.0.0.1:7946 runs haulout 0.1.9 or earlier"), "{reason}");
 
         nodes.begin(0, Command::Leave { timeout: Duration::from_secs(5) });
-        nodes.run_for(Duration::from_secs(60));
-        assert!(matches!(await_ready(&mut nodes, 1), Reply::Ready));
+        nodes.run_for(Duration::from_mins(1));
+        assert_matches!(await_ready(&mut nodes, 1), Reply::Ready);
         assert!(ids.iter().all(|id| matches!(nodes.runs_of(id)[..], [(1, _)])));
     }
 
@@ -92,7 +93,7 @@ mod tests {
         let mut nodes = Nodes::settled(1);
         publish_features(&mut nodes, 0, PREVIOUS);
         add_node(&mut nodes);
-        assert!(matches!(await_ready(&mut nodes, 1), Reply::Ready));
+        assert_matches!(await_ready(&mut nodes, 1), Reply::Ready);
         assert!(nodes.scope(1).roster.has_previous() && !nodes.scope(0).roster.has_previous());
     }
 }

@@ -23,17 +23,17 @@ const VISITS_MAX: usize = 4_096;
 const REMOVALS_MAX: usize = 100;
 /// The shortest and the longest pause between two sweeps.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(3_600);
+const PAUSE_MAX: Duration = Duration::from_hours(1);
 /// The least time that a record stays. A member to which this node has permitted the start has claimed the child by then.
 const KEPT_MIN: Duration = Duration::from_secs(5);
 /// An actor that was dormant before this node owned it stays for this part of its idle timeout, within these bounds. If each owner counted
 /// the whole timeout, frequent deploys would keep it for ever.
 const INHERITED_DIVISOR: u32 = 16;
 const INHERITED_MIN: Duration = Duration::from_secs(30);
-const INHERITED_MAX: Duration = Duration::from_secs(240);
+const INHERITED_MAX: Duration = Duration::from_mins(4);
 /// How long no member must have had a kind before its records go. A deploy that stops all old nodes first takes less. Each node
 /// counts this time by itself, so a node that joins begins anew.
-const KIND_GONE_AFTER: Duration = Duration::from_secs(600);
+const KIND_GONE_AFTER: Duration = Duration::from_mins(10);
 /// The records of a kind that no member has are without an owner, so any member may remove them. Each member waits this much longer than
 /// the one before it.
 const TURN_INTERVAL: Duration = Duration::from_secs(5);

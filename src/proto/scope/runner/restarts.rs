@@ -37,9 +37,7 @@ impl Runner<'_> {
         let window = spec.max_restart_window;
         let started = run.started();
         let history = run.history();
-        while history.recent.front().is_some_and(|restart| cx.now().since(*restart) > window) {
-            history.recent.pop_front();
-        }
+        while history.recent.pop_front_if(|restart| cx.now().since(*restart) > window).is_some() {}
         // A run that has outlasted the window has recovered, so the next backoff is the shortest again.
         if cx.now().since(started) > window {
             history.backoffs = 0;

@@ -193,7 +193,7 @@ impl Stops<'_> {
             let timeout = match run.spec().shutdown {
                 Shutdown::Timeout(timeout) => timeout,
                 Shutdown::Brutal => Duration::ZERO,
-                Shutdown::Infinity => Duration::from_secs(365 * 24 * 3600),
+                Shutdown::Infinity => Duration::from_hours(365 * 24),
             };
             longest = longest.max(timeout);
             // The queue may still have the id of a run that has failed since.

@@ -39,7 +39,7 @@ const STEP_DIVISOR: usize = 8;
 /// How many children in a row may get room before the one that has waited longest.
 const OVERTAKES_MAX: u32 = 7;
 /// How often a full node logs that.
-const WARN_INTERVAL: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The limit of each kind that has one.
 #[derive(Debug, Default)]

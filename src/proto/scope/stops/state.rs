@@ -203,6 +203,8 @@ impl StopsState {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Goal: a long save costs a tenth of the shutdown timeout, and after a demand no save holds the timeout up.
@@ -213,7 +215,7 @@ mod tests {
         let after = |stop, input| Stop::after(Some(stop), input).unwrap();
         let stop = Stop::Stopping(Signal::new(Time::ZERO, Some(secs(10))));
         let stop = after(stop, Input::SaveBegan(Time::ZERO + secs(2)));
-        assert!(matches!(stop, Stop::Saving(_)));
+        assert_matches!(stop, Stop::Saving(_));
         let stop = after(stop, Input::SaveEnded(Time::ZERO + secs(60)));
         assert_eq!(left(stop), Some(secs(7)));
 
@@ -234,7 +236,7 @@ mod tests {
 
         let signal = Signal::new(Time::ZERO, None);
         let stopping = Stop::after(renewed, Input::Signalled { signal, awaits_saves: true });
-        assert!(matches!(Stop::after(stopping, Input::GraceCancelled), Some(Stop::Stopping(_))));
+        assert_matches!(Stop::after(stopping, Input::GraceCancelled), Some(Stop::Stopping(_)));
         assert!(Stop::after(stopping, Input::Ended).is_none());
     }
 }

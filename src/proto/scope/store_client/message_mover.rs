@@ -34,7 +34,7 @@ const POLL_TIME: Duration = Duration::from_millis(1_200);
 const BACKLOG: usize = 32;
 /// How long moves stay small after one has had several kinds, or has failed for another reason than a timeout. A kind with only a few
 /// messages a minute then does not wait for large moves, and a database that lacks the memory for those spends its time on small ones.
-const SMALL_MOVES_TIME: Duration = Duration::from_secs(60);
+const SMALL_MOVES_TIME: Duration = Duration::from_mins(1);
 /// The wait after the store has refused the opt-in.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 /// How often a warning is logged at most, and for how many actors.

@@ -561,9 +561,7 @@ impl Saves {
     /// Sends a batch on each free lane. `floor` is the highest token that this node has seen.
     pub(crate) fn send(&mut self, cx: &mut Context, table: &Table, floor: u64, wakes: Option<&Wakes>) {
         // Delayed loads and saves have already waited for their turn once, so they go to the front of their queues.
-        while self.delayed.front().is_some_and(|(due, _)| *due <= cx.now())
-            && let Some((_, pending)) = self.delayed.pop_front()
-        {
+        while let Some((_, pending)) = self.delayed.pop_front_if(|(due, _)| *due <= cx.now()) {
             self.queue_of(&pending).push_front(pending);
         }
 

@@ -19,7 +19,7 @@ use crate::proto::{ScopeId, Time};
 /// The first sweep leaves the store to the loads of a node that has just started.
 const FIRST_AFTER: Duration = Duration::from_secs(10);
 /// The time between two sweeps while nothing is known to wait for one.
-const INTERVAL: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_mins(1);
 /// The wait after a commit that has hidden rows, so that several share a sweep.
 const GATHER_TIME: Duration = Duration::from_secs(5);
 /// The pause between two steps, which leaves most of the database's time to others.

@@ -19,7 +19,7 @@ const READ_WITHIN: Duration = Duration::from_millis(100);
 /// that accepts connections and stays silent for longer is not a seed.
 const JOIN_GRACE: Duration = Duration::from_secs(1);
 /// How often missing members are reported.
-const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+const REPORT_INTERVAL: Duration = Duration::from_mins(1);
 /// How many members that have answered are asked again in a large cluster. The others announce it when they settle.
 const ASKED_AGAIN_MAX: usize = 2;
 /// How many times more members are asked at once for a confirmation, which every node is waiting for.

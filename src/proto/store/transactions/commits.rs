@@ -44,7 +44,7 @@ use crate::proto::{Rule, Rules};
 use crate::spec::Spec;
 
 /// The delay before a message is tried again (A6).
-const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(3_600) };
+const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_hours(1) };
 /// The delay before a child is woken again (A11).
 const WAKE: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(30) };
 

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -34,12 +35,11 @@ fn transfer(sizes: &[usize], rate: usize, mut is_lost: impl FnMut() -> bool) -> 
     let mut arrived = BTreeMap::new();
     let mut now = Time::ZERO;
     while outgoing.backlog() > 0 {
-        assert!(now.since(Time::ZERO) < Duration::from_secs(600), "{} bytes are left", outgoing.backlog());
+        assert!(now.since(Time::ZERO) < Duration::from_mins(10), "{} bytes are left", outgoing.backlog());
         link.extend(outgoing.poll_chunks(now).into_iter().map(|chunk| (now, chunk)));
         now = now + STEP;
         credit = if link.is_empty() { 0 } else { credit + rate };
-        while link.front().is_some_and(|(_, (_, chunk))| len_of(chunk) <= credit) {
-            let (sent, (key, chunk)) = link.pop_front().unwrap();
+        while let Some((sent, (key, chunk))) = link.pop_front_if(|(_, (_, chunk))| len_of(chunk) <= credit) {
             assert!(chunk.is_valid());
             credit -= len_of(&chunk);
             longest = longest.max(now.since(sent));
@@ -91,7 +91,7 @@ fn a_transfer_resumes_where_the_receiver_is() {
     outgoing.acknowledge(Time::ZERO, &key(0), Receipt::Partial(0));
     let later = Time::ZERO + Duration::from_secs(1);
     outgoing.handle_tick(later, STEP, STATE_TIMEOUT);
-    assert!(matches!(outgoing.poll_chunks(later)[0].1, Chunk::Bytes { offset: 0, .. }));
+    assert_matches!(outgoing.poll_chunks(later)[0].1, Chunk::Bytes { offset: 0, .. });
 }
 
 /// Goal: a lost chunk is sent again well before the timeout, also after a slow round trip. Method: the first state takes a second to be

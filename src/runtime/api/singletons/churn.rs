@@ -11,9 +11,9 @@ use crate::spec::ChildId;
 
 /// A row is reported when its child has been stopped this often, over at least this time. A person may edit a row several times at once.
 const STOPS_MIN: u32 = 5;
-const LASTED_MIN: Duration = Duration::from_secs(60);
+const LASTED_MIN: Duration = Duration::from_mins(1);
 /// A row is forgotten when its child has not been stopped for this long, and for this many intervals.
-const CALM_MIN: Duration = Duration::from_secs(120);
+const CALM_MIN: Duration = Duration::from_mins(2);
 const CALM_INTERVALS: u32 = 3;
 /// How many rows are watched. A fault of the query concerns most rows, so a sample is enough.
 const WATCHED_MAX: usize = 10_000;

@@ -30,7 +30,7 @@ use crate::runtime::sync::BoxCall;
 use crate::spec::{ChildId, Kind, Spec};
 
 /// The wait after a failed listing, at first and at most. It doubles, and never exceeds the interval.
-const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(60) };
+const RETRY: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_mins(1) };
 /// How often the rows are listed at once while the revision is refused. Another lister that keeps winning does the same work.
 const ATTEMPTS_MAX: usize = 3;
 /// When a first listing that has not returned is reported. A rollout takes a run that has been up for 15 s as proof that its kind works.

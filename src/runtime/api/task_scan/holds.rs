@@ -25,9 +25,9 @@ use crate::runtime::store::task_rows::{HOLD_MAX, HeadScan};
 use crate::status::MemberInfo;
 
 /// A review begins when the members have not changed for this long, so that a whole rolling update needs only one.
-const SETTLED_AFTER: Duration = Duration::from_secs(120);
+const SETTLED_AFTER: Duration = Duration::from_mins(2);
 /// A review waits no longer than this for members that keep changing. Actors that start within this time anyway are left alone.
-const DELAY_MAX: Duration = Duration::from_secs(300);
+const DELAY_MAX: Duration = Duration::from_mins(5);
 /// The pause after each page of 1,000 heads, and between the starts of two actors.
 const PAGE_PAUSE: Duration = Duration::from_millis(100);
 const START_PAUSE: Duration = Duration::from_millis(5);

@@ -98,7 +98,7 @@ impl ChildContext {
     /// # Example
     /// ```
     /// # fn example(ctx: haulout::ChildContext) {
-    /// let in_an_hour = ctx.now() + std::time::Duration::from_secs(3_600);
+    /// let in_an_hour = ctx.now() + std::time::Duration::from_hours(1);
     /// # }
     /// ```
     pub fn now(&self) -> SystemTime {

@@ -37,7 +37,7 @@ fn text_of(body: &[u8]) -> Option<&str> {
     if !body.ends_with(END) {
         return None;
     }
-    let mut rest = body.strip_prefix(&EXTENDED).unwrap_or(body);
+    let mut rest = body.trim_prefix(&EXTENDED);
     take_value(&mut rest)?;
     std::str::from_utf8(rest.strip_suffix(END)?).ok()
 }

@@ -1,5 +1,6 @@
 //! Runs without a protocol loop: what they report, in which order and how often. Deadlines are in virtual time.
 
+use std::assert_matches;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc as std_mpsc;
@@ -148,7 +149,7 @@ impl Bench {
 
     async fn started(&mut self) {
         let (_, event) = self.report().await;
-        assert!(matches!(event, ChildEvent::Started), "{event:?}");
+        assert_matches!(event, ChildEvent::Started);
     }
 
     async fn exited(&mut self) -> Outcome {
@@ -251,7 +252,7 @@ async fn arguments_that_do_not_decode_are_declined() {
         }
     }
     bench.runs.decline(RUN, "unknown here");
-    assert!(matches!(bench.report().await.1, ChildEvent::Declined(_)));
+    assert_matches!(bench.report().await.1, ChildEvent::Declined(_));
     bench.silent().await;
 }
 
@@ -285,9 +286,9 @@ async fn a_child_knows_how_much_time_is_left() {
     assert_eq!((ctx.start_reason(), ctx.stop_reason(), ctx.time_left()), (&StartReason::FirstKnown, None, None));
     bench.runs.stop(at(1), RUN, Shutdown::Infinity, StopReason::Terminated);
     assert_eq!((ctx.stop_reason(), ctx.time_left()), (Some(StopReason::Terminated), None));
-    bench.runs.stop(at(3_600), RUN, Shutdown::Timeout(Duration::from_secs(60)), StopReason::Updated);
+    bench.runs.stop(at(3_600), RUN, Shutdown::Timeout(Duration::from_mins(1)), StopReason::Updated);
     let left = ctx.time_left().expect("a bound");
-    assert!(left > Duration::from_secs(3_600) && left <= Duration::from_secs(3_660), "{left:?}");
+    assert!(left > Duration::from_hours(1) && left <= Duration::from_mins(61), "{left:?}");
     bench.runs.stop(at(0), RUN, Shutdown::Brutal, StopReason::Updated);
     assert_eq!((ctx.stop_reason(), ctx.time_left()), (Some(StopReason::Terminated), Some(Duration::ZERO)));
     assert_eq!(bench.exited().await, Outcome::Aborted);
@@ -374,10 +375,10 @@ async fn a_child_that_never_yields_harms_no_other_and_is_reported_when_it_ends()
     let sibling = RunId(2);
     bench.start(sibling, kinds::typed::<Act>(), postcard::to_vec(&Act::Return).unwrap());
     assert_eq!(bench.report().await.0, sibling);
-    assert!(matches!(bench.report().await, (run, ChildEvent::Exited(Outcome::Success)) if run == sibling));
+    assert_matches!(bench.report().await, (run, ChildEvent::Exited(Outcome::Success)) if run == sibling);
 
     drop(release);
-    assert!(matches!(bench.report().await, (RUN, ChildEvent::Exited(Outcome::Aborted))));
+    assert_matches!(bench.report().await, (RUN, ChildEvent::Exited(Outcome::Aborted)));
     bench.silent().await;
 }
 
@@ -400,7 +401,7 @@ async fn a_node_that_is_gone_takes_its_children_with_it() {
     let mut bench = Bench::running(&Act::Hang).await;
     drop(bench.runs);
     let (_, event) = timeout(Duration::from_secs(20), bench.reports.recv()).await.unwrap().unwrap();
-    assert!(matches!(event, ChildEvent::Exited(Outcome::Aborted)));
+    assert_matches!(event, ChildEvent::Exited(Outcome::Aborted));
     assert!(timeout(Duration::from_secs(20), bench.reports.recv()).await.unwrap().is_none());
 }
 

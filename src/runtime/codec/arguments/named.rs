@@ -81,7 +81,7 @@ fn write_plain<C: Arguments>(child: &C, digested: Option<Digested>) -> Result<Wr
 
 fn write_extended<C: Arguments>(child: &C, digested: Option<Digested>) -> Result<Written<C>, SpecError> {
     let exact = values::write_uncached(child).map_err(not_read_back::<C>)?;
-    let value = exact.strip_prefix(&EXTENDED).unwrap_or(&exact);
+    let value = exact.trim_prefix(&EXTENDED);
     let Sorted { bytes, mut order } = sorted(value).ok_or_else(|| unwritable::<C>("it is nested too deeply".into()))?;
     // Even the order of fields may count: serde buffers the content of an adjacently tagged enum if it precedes the tag.
     if bytes == value {

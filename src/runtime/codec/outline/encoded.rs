@@ -7,7 +7,7 @@ pub(super) type Entry<'a> = (&'a [u8], &'a [u8]);
 
 /// Returns the part that is the whole request.
 pub(super) fn root(body: &[u8]) -> &[u8] {
-    body.strip_prefix(&EXTENDED).unwrap_or(body)
+    body.trim_prefix(&EXTENDED)
 }
 
 /// Returns the items of an array, or none for another value.

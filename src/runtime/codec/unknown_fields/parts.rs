@@ -59,7 +59,7 @@ pub(super) fn by_key<'a>(entries: &[Entry<'a>]) -> OrdMap<&'a [u8], &'a [u8]> {
 
 /// Returns a whole value without the prefix of an extended value. JSON never has that prefix.
 pub(super) fn body(value: &[u8]) -> &[u8] {
-    value.strip_prefix(&EXTENDED).unwrap_or(value)
+    value.trim_prefix(&EXTENDED)
 }
 
 /// Makes a whole value of a body that has parts of these values.

@@ -1,5 +1,7 @@
 //! Connections over real loopback sockets, without a protocol.
 
+use std::assert_matches;
+
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::Receiver;
@@ -59,14 +61,14 @@ async fn two_nodes_exchange_frames_in_order() {
     left.connections.connect(dialled, right.addr);
     let Inbound::Accepted { stream, .. } = right.inbound().await else { panic!("not accepted") };
     let accepted = right.connections.accept(stream).unwrap();
-    assert!(matches!(left.inbound().await, Inbound::Connected(conn) if conn == dialled));
+    assert_matches!(left.inbound().await, Inbound::Connected(conn) if conn == dialled);
     for n in 0..300_u32 {
         left.connections.send(dialled, vec![1; n as usize]);
         right.connections.send(accepted, n.to_be_bytes().to_vec());
     }
     for n in 0..300_u32 {
-        assert!(matches!(right.inbound().await, Inbound::Frame(_, bytes) if bytes == vec![1; n as usize]));
-        assert!(matches!(left.inbound().await, Inbound::Frame(_, bytes) if bytes[..] == n.to_be_bytes()));
+        assert_matches!(right.inbound().await, Inbound::Frame(_, bytes) if bytes == vec![1; n as usize]);
+        assert_matches!(left.inbound().await, Inbound::Frame(_, bytes) if bytes[..] == n.to_be_bytes());
     }
 }
 
@@ -121,9 +123,9 @@ async fn a_large_frame_before_the_handshake_closes_the_connection() {
     frames::encode(&[1; 100], &mut bytes);
     frames::encode(&[2; 100_000], &mut bytes);
     polite.write_all(&bytes).await.unwrap();
-    assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 100));
+    assert_matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 100);
     bench.connections.trust(conn);
-    assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 100_000));
+    assert_matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == 100_000);
 }
 
 #[tokio::test]
@@ -141,8 +143,8 @@ async fn the_end_of_a_connection_is_reported_after_its_last_frame() {
     let (mut peer, _) = bench.peer().await;
     peer.write_all(&[0, 0, 0, 1, 42, 0, 0]).await.unwrap();
     drop(peer);
-    assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes[..] == [42]));
-    assert!(matches!(bench.inbound().await, Inbound::Closed(_, Ending::Lost(_))));
+    assert_matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes[..] == [42]);
+    assert_matches!(bench.inbound().await, Inbound::Closed(_, Ending::Lost(_)));
 }
 
 #[tokio::test]
@@ -163,7 +165,7 @@ async fn connections_beyond_the_limit_are_refused_until_one_ends() {
     assert!(accepted.is_none());
     assert!(read_all(third).await.is_empty());
     drop(first);
-    assert!(matches!(bench.inbound().await, Inbound::Closed(..)));
+    assert_matches!(bench.inbound().await, Inbound::Closed(..));
     timeout(SOON, async {
         while bench.peer().await.1.is_none() {
             tokio::task::yield_now().await;
@@ -191,7 +193,7 @@ async fn a_closed_port_is_reported_as_refused() {
     let mut bench = Bench::new(Limits::default()).await;
     let nobody = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap();
     bench.connections.connect(ConnId(3), nobody);
-    assert!(matches!(bench.inbound().await, Inbound::Closed(ConnId(3), Ending::Refused)));
+    assert_matches!(bench.inbound().await, Inbound::Closed(ConnId(3), Ending::Refused));
 }
 
 #[tokio::test]
@@ -213,7 +215,7 @@ async fn a_reader_that_nobody_empties_slows_its_peer_and_loses_nothing() {
     until("a full inbox in time", || bench.inbox.len() >= INBOX_MAX).await;
     assert!(!sending.is_finished());
     for number in 0..frames {
-        assert!(matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == length(number)));
+        assert_matches!(bench.inbound().await, Inbound::Frame(_, bytes) if bytes.len() == length(number));
     }
     sending.await.unwrap();
 }

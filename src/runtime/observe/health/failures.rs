@@ -11,7 +11,7 @@ use crate::status::reasons::StartReason;
 const CHILDREN_MAX: usize = 10_000;
 /// How long a child must run to end its series of failures: at least, and at most.
 const RECOVERY_MIN: Duration = Duration::from_secs(30);
-pub(crate) const RECOVERY_MAX: Duration = Duration::from_secs(600);
+pub(crate) const RECOVERY_MAX: Duration = Duration::from_mins(10);
 
 struct Series {
     failures: Failures,

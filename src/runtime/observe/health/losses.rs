@@ -6,7 +6,7 @@ use crate::admin::LostMember;
 use crate::status::MemberInfo;
 
 const LOST_MAX: usize = 64;
-const FORGET_AFTER: Duration = Duration::from_secs(3_600);
+const FORGET_AFTER: Duration = Duration::from_hours(1);
 
 /// The oldest first.
 #[derive(Default)]

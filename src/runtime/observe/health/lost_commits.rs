@@ -8,7 +8,7 @@ use crate::spec::ChildId;
 const NAMED_MAX: usize = 5;
 /// A report that follows the last one within this time is about the same loss.
 const SAME_LOSS_WITHIN: Duration = Duration::from_secs(30);
-const FORGET_AFTER: Duration = Duration::from_secs(3_600);
+const FORGET_AFTER: Duration = Duration::from_hours(1);
 
 /// The loss, and when it was last reported.
 #[derive(Default)]

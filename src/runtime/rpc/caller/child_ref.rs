@@ -20,7 +20,7 @@ use crate::runtime::sync::{BoxCall, erased};
 use crate::spec::{ChildId, ChildSpec, Spec};
 
 /// The default timeout of a detached send. It is longer, because no caller is waiting and none would retry.
-const DETACHED_TIMEOUT: Duration = Duration::from_secs(60);
+const DETACHED_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A handle to a child by its id, wherever it runs. Returned by [`Supervisor::child`](crate::Supervisor::child),
 /// [`Supervisor::on_demand`](crate::Supervisor::on_demand) and the same methods of a client and of a child's context. Cheap to clone.

@@ -32,7 +32,7 @@ const SWEPT_WITHIN_MIN: Duration = SWEEP_INTERVAL.saturating_mul(5);
 /// The pauses before an idempotent request is sent again.
 const RETRY_PAUSE: Backoff = Backoff { min: Duration::from_millis(5), max: Duration::from_millis(500) };
 /// The longest timeout of one retry. The time that a request has left is sent in 32 bits of milliseconds, and must be exact.
-const RETRY_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
+const RETRY_TIMEOUT_MAX: Duration = Duration::from_hours(24);
 /// How often an idempotent request is sent again after the child has panicked or dropped it. The request may be the cause, and would keep
 /// the child down.
 const RETRIES_AFTER_FAILURE: u32 = 2;

@@ -73,7 +73,7 @@ fn parse_pairs(mut text: &str) -> Result<Parameters> {
     while !text.trim_start().is_empty() {
         let (name, rest) = text.split_once('=').ok_or_else(malformed)?;
         let rest = rest.trim_start();
-        let mut chars = rest.strip_prefix('\'').unwrap_or(rest).chars();
+        let mut chars = rest.trim_prefix('\'').chars();
         let mut value = String::new();
         loop {
             match (chars.next(), rest.starts_with('\'')) {

@@ -1,5 +1,6 @@
 //! The errors and the locks of SQLite.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -17,12 +18,12 @@ fn path(place: &Place) -> String {
 async fn each_bad_path_has_its_error() {
     let place = Place::sqlite();
     let error = async |url: String| Store::connect(url).await.unwrap_err();
-    assert!(matches!(error(place.url().replace("store.db", "missing/store.db")).await, StoreError::NoDatabase(_)));
-    assert!(matches!(error(place.url().replace("store.db", "")).await, StoreError::Config(_)));
-    assert!(matches!(error(place.url() + "?mode=ro").await, StoreError::Config(_)));
-    assert!(matches!(error("sqlite:".into()).await, StoreError::Config(_)));
+    assert_matches!(error(place.url().replace("store.db", "missing/store.db")).await, StoreError::NoDatabase(_));
+    assert_matches!(error(place.url().replace("store.db", "")).await, StoreError::Config(_));
+    assert_matches!(error(place.url() + "?mode=ro").await, StoreError::Config(_));
+    assert_matches!(error("sqlite:".into()).await, StoreError::Config(_));
     std::fs::write(path(&place), [b'x'; 4096]).unwrap();
-    assert!(matches!(error(place.url()).await, StoreError::Corrupt(_)));
+    assert_matches!(error(place.url()).await, StoreError::Corrupt(_));
 }
 
 #[tokio::test]
@@ -50,10 +51,10 @@ async fn a_full_or_read_only_database_says_so_and_keeps_its_state() {
     let mut database = Database::open(&Location::parse(&path(&place)).unwrap()).unwrap();
     let large = save("a", token, 2, &[0; 100_000]);
     database.connection().pragma_update(None, "max_page_count", 1).unwrap();
-    assert!(matches!(database.execute(&scope.name, &large), Err(StoreError::DiskFull(_))));
+    assert_matches!(database.execute(&scope.name, &large), Err(StoreError::DiskFull(_)));
     database.connection().pragma_update(None, "query_only", true).unwrap();
-    assert!(matches!(database.execute(&scope.name, &large), Err(StoreError::ReadOnly(_))));
-    assert!(matches!(database.execute(&scope.name, &Operation::Probe), Err(StoreError::ReadOnly(_))));
+    assert_matches!(database.execute(&scope.name, &large), Err(StoreError::ReadOnly(_)));
+    assert_matches!(database.execute(&scope.name, &Operation::Probe), Err(StoreError::ReadOnly(_)));
     assert_eq!(scope.load("a", 2).await.1.unwrap(), &b"kept"[..]);
 }
 
@@ -199,7 +200,7 @@ async fn simultaneous_first_opens_by_processes_succeed() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
     }
     let opened = place.connect().await.run(Operation::Open { session: session(1), floor: 0 }).await;
-    assert!(matches!(opened, Ok(Answer::Opened { sessions, .. }) if sessions.len() == 9));
+    assert_matches!(opened, Ok(Answer::Opened { sessions, .. }) if sessions.len() == 9);
 }
 
 /// Returns a function that carries out each operation at a given time, in a new database.

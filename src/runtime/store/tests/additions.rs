@@ -1,5 +1,7 @@
 //! Kinds, probes and erasing, and the installation of the additions to the schema.
 
+use std::assert_matches;
+
 use tokio::task::JoinSet;
 
 use super::messages::setting_alarm;
@@ -47,7 +49,7 @@ async fn a_kind_that_was_recorded_with_another_token_is_unknown(place: Place) {
     scope.save_cart("a", 1).await;
     place.sql("UPDATE @slots SET token = token + 1").await;
     assert_eq!(scope.kind("a").await, None);
-    assert!(matches!(scope.load_all(as_wish_list("a", 3)).await[..], [Loaded::State(_, Some(_))]));
+    assert_matches!(scope.load_all(as_wish_list("a", 3)).await[..], [Loaded::State(_, Some(_))]);
     assert_eq!(scope.kind("a").await, None);
     scope.save_cart("a", 4).await;
     assert_eq!(scope.kind("a").await, Some(kind("cart")));
@@ -136,7 +138,7 @@ async fn a_tool_follows_the_restore_of_an_old_backup_and_its_migration(place: Pl
     place.connect().await;
     let tool = Scope::of(&Store::builder(place.url()).existing_only().connect().await.unwrap(), "shop", "bank");
     place.restore_over(0).await;
-    assert!(matches!(tool.run(Operation::Probe).await, Err(StoreError::Permission(_))));
+    assert_matches!(tool.run(Operation::Probe).await, Err(StoreError::Permission(_)));
     assert!(tool.store.messages("shop", "bank").page(None, None).await.unwrap().is_empty());
 
     let node = place.connect().await;

@@ -1,5 +1,6 @@
 //! Concurrent reads, puts and deletes of saved states, which share their statements.
 
+use std::assert_matches;
 use std::task::{Context, Waker};
 
 use tokio::task::JoinSet;
@@ -32,7 +33,7 @@ async fn each_call_gets_its_own_result(place: Place) {
     }
     puts.join_all().await;
     let session = scope.open().await;
-    assert!(matches!(scope.acquire(session, 1, "5").await, Grant::Token(_)));
+    assert_matches!(scope.acquire(session, 1, "5").await, Grant::Token(_));
 
     let mut calls = JoinSet::new();
     for number in 0..600 {
@@ -59,7 +60,7 @@ async fn calls_that_are_not_polled_hold_nobody_up(place: Place) {
     let mut reads = Vec::from_iter((0..16).map(|_| Box::pin(states.get("other"))));
     reads.retain_mut(|read| read.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
 
-    let put = tokio::time::timeout(std::time::Duration::from_secs(60), states.put(&id(1), "new")).await;
+    let put = tokio::time::timeout(std::time::Duration::from_mins(1), states.put(&id(1), "new")).await;
     assert_eq!(put, Ok(Ok(())));
     for read in reads {
         assert!(read.await.unwrap().is_none());
@@ -97,5 +98,5 @@ async fn changes_of_one_child_take_turns(place: Place) {
         puts.spawn(async move { states.put(&id(1), vec![value]).await.unwrap() });
     }
     puts.join_all().await;
-    assert!(matches!(states.get("1").await.unwrap().unwrap().bytes(), [0..8]));
+    assert_matches!(states.get("1").await.unwrap().unwrap().bytes(), [0..8]);
 }

@@ -1,5 +1,6 @@
 //! What random operations do not reach: limits, concurrency, and damaged tables.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,7 +42,7 @@ async fn the_largest_state_is_saved_and_fills_an_answer(place: Place) {
     assert_eq!(scope.save("a", large, 1, &state).await, Saved::Done);
     assert_eq!(scope.save("b", small, 1, b"small").await, Saved::Done);
     let loaded = scope.load_all(vec![first_load("a", 2), first_load("b", 2)]).await;
-    assert!(matches!(&loaded[..], [Loaded::State(_, Some(found)), Loaded::Busy] if *found == state));
+    assert_matches!(&loaded[..], [Loaded::State(_, Some(found)), Loaded::Busy] if *found == state);
     assert_eq!(scope.load("b", 2).await.1.unwrap(), &b"small"[..]);
     assert_eq!(scope.store.saved_states("shop", "bank").page(None).await.unwrap().len(), 1);
 }
@@ -86,7 +87,7 @@ async fn full_batches_are_stored_and_listed_in_pages(place: Place) {
     for parity in [0, 1] {
         let changes = (0..).zip(&ids).filter(|(n, _)| n % 2 == parity).map(|(n, id)| start(id, dot(1, n + 1)));
         let answer = scope.run(write(changes.collect())).await;
-        assert!(matches!(answer, Ok(Answer::Compared { differences, .. }) if differences.is_empty()));
+        assert_matches!(answer, Ok(Answer::Compared { differences, .. }) if differences.is_empty());
     }
     let snapshot = scope.snapshot().await;
     let rows = snapshot.rows.unwrap();
@@ -183,7 +184,7 @@ async fn an_operator_reads_and_deletes_states(place: Place) {
     scope.save("a", token, 1, &values::write(&books).unwrap()).await;
     let state = states.get("a").await.unwrap().unwrap();
     assert_eq!(state.decode::<serde_json::Value>().unwrap(), books);
-    assert!(matches!(state.decode::<u64>(), Err(LoadError::Deserialize { .. })));
+    assert_matches!(state.decode::<u64>(), Err(LoadError::Deserialize { .. }));
     assert_eq!(scope.store.saved_states("other", "bank").get("a").await, Ok(None));
 
     let session = scope.open().await;
@@ -276,7 +277,7 @@ async fn invalid_rows_are_reported(place: Place) {
         scope.run(write(vec![start("a\n", dot(1, 1))])).await.unwrap();
         place.sql(&format!("UPDATE @{damage}")).await;
         let result = scope.run(operation.clone()).await;
-        assert!(matches!(&result, Err(StoreError::Corrupt(text)) if text.contains(expected)), "{damage}: {result:?}");
+        assert_matches!(&result, Err(StoreError::Corrupt(text)) if text.contains(expected), "{damage}: {result:?}");
     }
 }
 
@@ -310,6 +311,6 @@ async fn queued_requests_finish_after_the_last_clone_is_dropped(place: Place) {
     });
     scope.queue(Operation::Close(1), done);
     drop(scope);
-    assert!(matches!(answer.await, Ok(Ok(Answer::Done))));
+    assert_matches!(answer.await, Ok(Ok(Answer::Done)));
     assert!(tokio::time::timeout(PATIENCE, exited).await.is_ok(), "the thread did not end");
 }

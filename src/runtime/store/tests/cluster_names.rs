@@ -13,7 +13,7 @@ super::for_each_back_end!(
 async fn open(store: &Store, cluster: &str, scope: &str) -> Result<(), StoreError> {
     let name = Arc::new(store.scope_of_node(cluster, scope));
     let opening = Operation::Open { session: session(1), floor: 0 };
-    store.run(&name, opening, Duration::from_secs(60)).await.map(drop)
+    store.run(&name, opening, Duration::from_mins(1)).await.map(drop)
 }
 
 async fn open_and_save(store: &Store, cluster: &str, scope: &str) {

@@ -1,5 +1,6 @@
 //! The locks that operations take in PostgreSQL, what blocks a probe, and rights that are revoked while a node runs.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use tokio_postgres::Client;
@@ -127,7 +128,7 @@ async fn a_probe_needs_the_rights_of_loads_and_saves() {
     let scope = Scope::connect(service(&place).await).await;
     for right in ["INSERT ON @slots", "UPDATE ON @slots", "UPDATE ON @counter", "SELECT ON @sessions"] {
         administer(&place, &format!("REVOKE {right} FROM NAME")).await;
-        assert!(matches!(scope.run(Operation::Probe).await, Err(StoreError::Permission(_))), "{right}");
+        assert_matches!(scope.run(Operation::Probe).await, Err(StoreError::Permission(_)), "{right}");
         administer(&place, GRANTS).await;
         scope.run(Operation::Probe).await.unwrap();
     }
@@ -176,8 +177,8 @@ async fn a_renewal_overtakes_one_that_waits_for_the_counter() {
     let blocker = holding(&place, "SELECT FROM @counter FOR UPDATE").await;
     let waiting = Operation::Renew(acquiring(session, 1));
     let answer = run_blocked(&scope, waiting, &blocker, spare.renew(renewal(session, 2))).await;
-    assert!(matches!(answer, Answer::Ignored), "{answer:?}");
-    assert!(matches!(scope.acquire(session, 3, "job").await, Grant::Token(_)));
+    assert_matches!(answer, Answer::Ignored);
+    assert_matches!(scope.acquire(session, 3, "job").await, Grant::Token(_));
 }
 
 /// Goal: S8. Method: a trigger records how each change of a slot is committed. For the child `lost` it undoes one that is not durable.
@@ -200,7 +201,7 @@ async fn a_load_that_has_waited_for_the_counter_answers_only_what_is_durable() {
     let blocker = holding(&place, "SELECT FROM @counter FOR UPDATE").await;
     let wait = async { tokio::time::sleep(Duration::from_millis(5)).await };
     let Answer::Loaded(loaded) = run_blocked(&scope, load, &blocker, wait).await else { panic!("another answer") };
-    assert!(matches!(loaded[..], [Loaded::State(new, Some(_)), Loaded::Superseded] if new > token), "{loaded:?}");
+    assert_matches!(loaded[..], [Loaded::State(new, Some(_)), Loaded::Superseded] if new > token);
     let settings = "SELECT count(*) FROM (SELECT array_agg(setting ORDER BY number) FROM @commits WHERE id = 'kept') c (settings) \
                     WHERE settings = '{off,on}'";
     assert_eq!(place.number(settings).await, 1);
@@ -239,7 +240,7 @@ async fn a_delete_passes_over_a_child_whose_wake_row_is_locked() {
     }
     let other = holding(&place, "SELECT FROM @wakes WHERE target = 'a' FOR UPDATE").await;
     let answer = scope.run(Operation::Erase { floor: 0, slots: slots.clone(), with_keys: false }).await;
-    assert!(matches!(&answer, Ok(Answer::Erased(all)) if *all == [Erased::Busy, Erased::Done]), "{answer:?}");
+    assert_matches!(&answer, Ok(Answer::Erased(all)) if *all == [Erased::Busy, Erased::Done]);
     other.batch_execute("COMMIT").await.unwrap();
     assert_eq!((scope.erase("a", slots[0].1).await, scope.messages().await), (Erased::Done, vec![]));
 }

@@ -1,5 +1,7 @@
 //! Which roles may connect to PostgreSQL, and what the others are told.
 
+use std::assert_matches;
+
 use tokio::task::JoinSet;
 
 use super::messages::{POLL, message};
@@ -52,7 +54,7 @@ async fn use_everything(store: &Store) {
         scope.run(operation).await.unwrap();
     }
     let erased = scope.run(Operation::Erase { floor: 0, slots: vec![(key("order/1"), token)], with_keys: true }).await;
-    assert!(matches!(&erased, Ok(Answer::Erased(all)) if *all == [Erased::Done]), "{erased:?}");
+    assert_matches!(&erased, Ok(Answer::Erased(all)) if *all == [Erased::Done]);
 }
 
 /// Method: the role has the documented rights on each old dump, and may create nothing.

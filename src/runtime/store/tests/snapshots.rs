@@ -1,5 +1,7 @@
 //! A store that reads from one snapshot, and one that is opened without creating anything, in each back end.
 
+use std::assert_matches;
+
 use super::messages::setting_alarm;
 use super::support::*;
 use crate::error::StoreError;
@@ -49,7 +51,7 @@ async fn a_snapshot_sees_no_later_change_and_delays_no_writer(place: Place) {
         assert_eq!(contents(&live).await, ([number as usize; 4], id.into()));
     }
     let deleted = snapshot.store.saved_states("shop", "bank").delete("a").await;
-    assert!(matches!(deleted, Err(DeleteStateError::Store(StoreError::ReadOnly(_)))), "{deleted:?}");
+    assert_matches!(deleted, Err(DeleteStateError::Store(StoreError::ReadOnly(_))));
 }
 
 async fn a_snapshot_outlives_a_failed_read(place: Place) {
@@ -154,13 +156,13 @@ async fn changing_the_data_of_any_release_adds_no_table(place: Place) {
 
         let retried = store.messages("shop", "bank").retry(["1-1-0".parse().unwrap()]).await;
         match additions {
-            0..2 => assert!(matches!(retried, Err(StoreError::Permission(_))), "{retried:?}"),
+            0..2 => assert_matches!(retried, Err(StoreError::Permission(_))),
             _ => assert_eq!(retried, Ok(0)),
         }
         let message = OutsideMessage::json("order", "1", "paid", "[2]").unwrap();
         let sent = store.messages("shop", "orders").send(message).await;
         match additions {
-            0..4 => assert!(matches!(sent, Err(SendError::NotSent(_) | SendError::NotOptedIn)), "{sent:?}"),
+            0..4 => assert_matches!(sent, Err(SendError::NotSent(_) | SendError::NotOptedIn)),
             _ => assert!(sent.is_ok(), "{sent:?}"),
         }
         assert_eq!(structure(&place).await, before, "with {additions} additions");

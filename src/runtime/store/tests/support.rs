@@ -1,5 +1,6 @@
 //! An empty place for a store in each back end, and short forms of the operations.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use crate::runtime::store::postgres::tests::admin;
 use crate::runtime::store::{Request, ScopeName, Store, export};
 use crate::spec::{ChildId, Kind, Restart, Shutdown, Spec};
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
 
 pub(crate) fn unique_name() -> String {
     format!("test_{:016x}", getrandom::u64().unwrap())
@@ -249,7 +250,7 @@ impl Scope {
     pub(crate) async fn save_cart(&self, id: &str, run: u64) -> u64 {
         let (token, _) = self.load(id, run).await;
         let saved = self.run(cart_save(id, token)).await;
-        assert!(matches!(&saved, Ok(Answer::Saved(saved)) if *saved == [Saved::Done]), "{saved:?}");
+        assert_matches!(&saved, Ok(Answer::Saved(saved)) if *saved == [Saved::Done]);
         token
     }
 

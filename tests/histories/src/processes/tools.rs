@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 /// How long anything may take that is expected to end. Most of it takes a second, but the final reads may take minutes if they fail.
-const DEADLINE: Duration = Duration::from_secs(240);
+const DEADLINE: Duration = Duration::from_mins(4);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -68,7 +68,7 @@ pub(crate) async fn app(url: &str) -> Supervisor {
     table.go_down();
     supervisor.refresh_rows(rows::LIST).await.unwrap_err();
     let rate = supervisor.node().shared_rate(v0_1_8::node::RATE).unwrap();
-    rate.hold(Duration::from_secs(3_600)).await.unwrap();
+    rate.hold(Duration::from_hours(1)).await.unwrap();
     supervisor
 }
 

@@ -136,7 +136,7 @@ impl Cluster {
     ///
     /// let mut cluster = Cluster::new(Options::seeded(7));
     /// cluster.let_children_reply();
-    /// cluster.set_idle_timeout(Some(Duration::from_secs(60)));
+    /// cluster.set_idle_timeout(Some(Duration::from_mins(1)));
     /// let node = cluster.add_node("a");
     /// cluster.converge(Duration::from_secs(30));
     /// cluster.ask_on_demand(node, ChildSpec::raw("room/7", "kind", "")?, Duration::from_secs(5));

@@ -19,7 +19,7 @@ use crate::invariants::facts::began_to_end;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// How long a child may keep failing on one host. The others must work for 30 s, and its next failure may be a backoff later.
-const FAILING_MAX: Duration = Duration::from_secs(120);
+const FAILING_MAX: Duration = Duration::from_mins(2);
 
 /// Checks that a child whose runs keep failing on one host is tried on another, if its kind works there. A case is a child whose first
 /// three runs or more have failed on one instance. The last of them must begin within [`FAILING_MAX`] of the first.

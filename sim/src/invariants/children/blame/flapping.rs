@@ -19,7 +19,7 @@ use crate::invariants::{Cases, Checked, Evidence};
 /// How many downs in a row make a reserve.
 const DOWNS_MIN: usize = 3;
 /// The longest gap between two of them, and the shortest time as one, each with a margin.
-const DOWNS_WITHIN: Duration = Duration::from_secs(4 * 60);
+const DOWNS_WITHIN: Duration = Duration::from_mins(4);
 const RESERVE_FOR: Duration = Duration::from_secs(55);
 
 /// Returns the times at which a node came back from a crash or a pause that followed others closely enough to make it a reserve.
@@ -156,7 +156,7 @@ pub(in crate::invariants) fn flapping_nodes_rest(evidence: &Evidence<'_>) -> Che
 
             let must_share = is_shared && first_run.is_some_and(|run| !is_late_for_other_cause(view, run, back));
 
-            let has_gap = series.windows(2).any(|pair| pair[1].0.since(pair[0].0) >= DOWNS_WITHIN);
+            let has_gap = series.array_windows().any(|[last, next]| next.0.since(last.0) >= DOWNS_WITHIN);
             let is_excused = is_unusual || has_gap || has_other_trouble(view, since, until);
             if !cases.judges(is_excused || !is_alone && !must_share) {
                 continue;
@@ -272,7 +272,7 @@ fn has_awaited_trial(view: &View<'_>, run: &Run, back: Time) -> bool {
     };
     let mut its_crashes: Vec<Time> = crashes(view).filter(|(life, at)| was_on(life, *at)).map(|(_, at)| at).collect();
     its_crashes.sort_unstable();
-    !has_run && its_crashes.windows(2).any(|pair| pair[1].since(pair[0]) <= RELATED_WITHIN)
+    !has_run && its_crashes.array_windows().any(|[last, next]| next.since(*last) <= RELATED_WITHIN)
 }
 
 #[cfg(test)]

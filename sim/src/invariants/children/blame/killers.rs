@@ -18,7 +18,7 @@ use crate::invariants::facts::began_to_end;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// The period in which crashes are counted, and how many it may have beside 50 children. One of them is spent on ruling out a deploy.
-const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
+const CRASH_WINDOW: Duration = Duration::from_mins(5);
 const CRASHES_MAX: usize = 11;
 /// What each other crash or leave may add. It can cut a trial short, or take a conviction back.
 const CRASHES_PER_OTHER_END: usize = 1;
@@ -31,8 +31,8 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(12);
 /// The longest time between two crashes that makes suspects, with the time to notice the first.
 pub(super) const RELATED_WITHIN: Duration = Duration::from_secs(75);
 /// How long a suspect may wait for its trial, and how long that may take.
-pub(in crate::invariants) const HELD_MAX: Duration = Duration::from_secs(10 * 60);
-const TRIAL_MAX: Duration = Duration::from_secs(120);
+pub(in crate::invariants) const HELD_MAX: Duration = Duration::from_mins(10);
+const TRIAL_MAX: Duration = Duration::from_mins(2);
 
 /// Returns how long a suspect that is not quarantined waits for a second node. `has_join` says whether a process has joined since its
 /// first crash.

@@ -1,5 +1,6 @@
 //! Tests of `Apply`: which children of a set it changes, and which it leaves alone.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::error::ApplyError;
@@ -139,7 +140,7 @@ fn a_silent_owner_loses_nothing_of_a_set() {
     nodes.run_until(|nodes| !nodes.running.is_empty());
     nodes.cut_off.insert(1);
     nodes.run_for(Duration::from_millis(100));
-    assert!(matches!(nodes.reply(call), Some(Reply::Applied(result)) if *result == applied(2_000, 0, 0, 0)));
+    assert_matches!(nodes.reply(call), Some(Reply::Applied(result)) if *result == applied(2_000, 0, 0, 0));
     nodes.run_for(A_WHILE);
     assert_eq!(nodes.running.keys().filter(|(node, _)| *node == 0).count(), 2_000);
 }

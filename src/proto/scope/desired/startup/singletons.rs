@@ -23,7 +23,7 @@ use crate::spec::{ChildId, Kind};
 const REMOVED_PER_STEP: usize = 2_048;
 /// A singleton that differs from this node's list is reported when no member with a list has come or gone for this long. Until then, a
 /// deploy is probably under way.
-const REPORTED_AFTER: Duration = Duration::from_secs(60);
+const REPORTED_AFTER: Duration = Duration::from_mins(1);
 
 impl Entry {
     /// Whether this is a singleton or a lister, and a user has started a child of another kind under its id.

@@ -26,13 +26,13 @@ pub(super) const WORKS_AFTER: Duration = Duration::from_secs(30);
 pub(super) const FAILURES_MAX: u32 = 3;
 /// For how long a child that has failed on two nodes is left where it is. Its own fault may have ended, while one of this host lasts.
 /// That is rare, and each move begins its backoffs and the alerts about it again.
-const FAULTY_FOR: Duration = Duration::from_secs(60 * 60);
+const FAULTY_FOR: Duration = Duration::from_hours(1);
 /// How many children have a verdict. Further ones are passed on without one, and come back after a test.
 const CASES_MAX: usize = 65_536;
 /// The pause after each test that has failed.
-const TEST_PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(5 * 60) };
+const TEST_PAUSE: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_mins(5) };
 /// The longest pause before a test with a child that has to start anyway, which interrupts nothing.
-const FREE_TEST_PAUSE_MAX: Duration = Duration::from_secs(60);
+const FREE_TEST_PAUSE_MAX: Duration = Duration::from_mins(1);
 
 pub(super) fn never_moves_back(spec: &Spec) -> bool {
     spec.stays() || spec.restart == Restart::Temporary

@@ -42,7 +42,7 @@ const GRACE: Duration = Duration::from_secs(6);
 /// For how long its requests must succeed before it takes children again: the first time, and after many relapses.
 const HEALTHY: Backoff = Backoff { min: Duration::from_secs(5), max: Duration::from_secs(320) };
 /// A failure this long after a recovery is not a relapse.
-const RELAPSE_WITHIN: Duration = Duration::from_secs(600);
+const RELAPSE_WITHIN: Duration = Duration::from_mins(10);
 /// How often the store is probed during the healthy period.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 

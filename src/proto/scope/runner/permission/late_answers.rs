@@ -14,7 +14,7 @@ use crate::proto::{InstanceId, Rule, Time};
 
 /// How many ended rounds are remembered, and for how long.
 const ENDED_MAX: usize = 4_096;
-const ENDED_KEPT: Duration = Duration::from_secs(60);
+const ENDED_KEPT: Duration = Duration::from_mins(1);
 
 /// When the rounds have asked that ended without the answers of all members.
 #[derive(Debug, Default)]

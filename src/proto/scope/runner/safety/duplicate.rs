@@ -79,6 +79,8 @@ impl OwnRun {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     const BACKOFF: Phase = Phase::Waiting(Some(StartWait::Backoff));
@@ -119,7 +121,7 @@ mod tests {
                 let of_earlier = resolve(with_facts(earlier, bits), &[later], Rules::default());
                 assert_eq!(of_earlier, Resolution::YieldTo(later.instance), "{earlier:?}, {bits:03b}");
                 let of_later = resolve(with_facts(later, bits), &[earlier], Rules::default());
-                assert!(matches!(of_later, Resolution::Keep | Resolution::Challenge), "{later:?}, {bits:03b}");
+                assert_matches!(of_later, Resolution::Keep | Resolution::Challenge, "{later:?}, {bits:03b}");
             }
         }
     }

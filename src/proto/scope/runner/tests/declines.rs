@@ -39,6 +39,6 @@ fn others_are_tried_when_the_first_were_terminated() {
         }
     }
     assert_eq!(tried(&nodes), []);
-    nodes.run_for(Duration::from_secs(60));
+    nodes.run_for(Duration::from_mins(1));
     assert_eq!(tried(&nodes).len(), TRIED_MAX);
 }

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,7 +48,7 @@ impl Nodes {
 #[test]
 fn the_start_reason_says_how_the_last_run_ended() {
     let mut nodes = Nodes::settled(1);
-    nodes.start(0, spec("one").max_restarts(2, Duration::from_secs(60)));
+    nodes.start(0, spec("one").max_restarts(2, Duration::from_mins(1)));
     assert_eq!(nodes.last_start("one"), (0, StartReason::FirstKnown));
     for after in [Outcome::Error("lost".into()), Outcome::Panic("oh".into()), Outcome::Success] {
         nodes.exit("one", after.clone());
@@ -114,7 +115,7 @@ fn a_takeover_from_a_silent_node_is_reported() {
     });
     for id in &ids {
         let first = nodes.stopped.iter().find(|(_, child, _)| child.as_bytes() == id.as_bytes());
-        assert!(matches!(first, Some((_, _, StopReason::Superseded { .. }))), "{first:?}");
+        assert_matches!(first, Some((_, _, StopReason::Superseded { .. })));
     }
 }
 

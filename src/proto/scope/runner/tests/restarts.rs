@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::proto::testing::{Nodes, spec};
@@ -13,7 +14,7 @@ fn crash() -> Outcome {
 #[test]
 fn a_child_that_crashes_is_restarted_and_then_backs_off() {
     let mut nodes = Nodes::settled(1);
-    nodes.start(0, spec("one").max_restarts(2, Duration::from_secs(60)));
+    nodes.start(0, spec("one").max_restarts(2, Duration::from_mins(1)));
     for _ in 0..2 {
         let before = nodes.runs_of("one")[0].1;
         nodes.exit("one", crash());
@@ -21,7 +22,7 @@ fn a_child_that_crashes_is_restarted_and_then_backs_off() {
     }
     nodes.exit("one", crash());
     assert!(nodes.runs_of("one").is_empty());
-    assert!(matches!(nodes.events.last(), Some((0, Event::ChildBackoff { .. }))));
+    assert_matches!(nodes.events.last(), Some((0, Event::ChildBackoff { .. })));
     nodes.run_until(|nodes| nodes.runs_of("one").len() == 1);
 }
 
@@ -33,8 +34,8 @@ fn a_transient_child_is_done_when_it_succeeds() {
     nodes.exit("one", crash());
     assert_eq!(nodes.runs_of("one").len(), 1);
     nodes.exit("one", Outcome::Success);
-    assert!(matches!(nodes.events.last(), Some((0, Event::ChildCompleted { .. }))));
-    nodes.run_for(Duration::from_secs(60));
+    assert_matches!(nodes.events.last(), Some((0, Event::ChildCompleted { .. })));
+    nodes.run_for(Duration::from_mins(1));
     assert_eq!(nodes.runs_of("one"), []);
 }
 
@@ -47,7 +48,7 @@ fn a_child_that_cannot_start_is_tried_again() {
     nodes.start(0, spec("one"));
     nodes.start(0, spec("two"));
     let sibling = nodes.runs_of("two");
-    nodes.run_for(Duration::from_secs(60));
+    nodes.run_for(Duration::from_mins(1));
     assert!(nodes.runs_of("one").is_empty());
     nodes.failing.clear();
     nodes.run_until(|nodes| nodes.runs_of("one").len() == 1);

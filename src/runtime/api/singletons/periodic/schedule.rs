@@ -21,7 +21,7 @@ enum Times {
 /// use std::time::Duration;
 /// use haulout::singletons::Schedule;
 ///
-/// let hourly = Schedule::every(Duration::from_secs(3_600)).retries(2).catch_up(true);
+/// let hourly = Schedule::every(Duration::from_hours(1)).retries(2).catch_up(true);
 /// ```
 #[derive(Clone)]
 #[must_use]
@@ -55,8 +55,8 @@ impl Schedule {
     /// use haulout::singletons::Schedule;
     ///
     /// // At ten past each hour.
-    /// let offset = Duration::from_secs(600);
-    /// let hours = Schedule::every(Duration::from_secs(3_600));
+    /// let offset = Duration::from_mins(10);
+    /// let hours = Schedule::every(Duration::from_hours(1));
     /// let schedule = Schedule::from_fn(move |after| Some(hours.next_after(after - offset)? + offset));
     /// ```
     pub fn from_fn(next: impl Fn(SystemTime) -> Option<SystemTime> + Send + Sync + 'static) -> Self {
@@ -97,7 +97,7 @@ impl Schedule {
     /// use std::time::Duration;
     /// use haulout::singletons::Schedule;
     ///
-    /// let schedule = Schedule::every(Duration::from_secs(60)).timeout(Duration::from_secs(30));
+    /// let schedule = Schedule::every(Duration::from_mins(1)).timeout(Duration::from_secs(30));
     /// ```
     #[doc(alias = "deadline")]
     pub fn timeout(self, timeout: Duration) -> Self {
@@ -112,7 +112,7 @@ impl Schedule {
     /// use std::time::{Duration, UNIX_EPOCH};
     /// use haulout::singletons::Schedule;
     ///
-    /// let minute = Duration::from_secs(60);
+    /// let minute = Duration::from_mins(1);
     /// assert_eq!(Schedule::every(minute).next_after(UNIX_EPOCH), Some(UNIX_EPOCH + minute));
     /// ```
     pub fn next_after(&self, time: SystemTime) -> Option<SystemTime> {

@@ -18,7 +18,7 @@ use crate::runtime::observe::jobs::{JobProgress, moment};
 /// The wait before the first retry of a tick, the factor by which it grows, and its limit.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_FACTOR: u32 = 4;
-const RETRY_MAX: Duration = Duration::from_secs(300);
+const RETRY_MAX: Duration = Duration::from_mins(5);
 /// A tick that was running in this many crashes is given up, because it probably causes them.
 const CRASHES_MAX: u32 = 3;
 /// How many attempts and failed ticks are remembered, and how many requested runs may wait. All are in every save.

@@ -35,7 +35,7 @@ impl<'a> Tree<'a> {
 
     /// Returns `None` if the named form is malformed.
     pub(super) fn read(named: &'a [u8]) -> Option<Self> {
-        let mut value = named.strip_prefix(&EXTENDED).unwrap_or(named);
+        let mut value = named.trim_prefix(&EXTENDED);
         Tree::take(&mut value, 0)
     }
 

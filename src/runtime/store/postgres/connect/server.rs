@@ -189,7 +189,7 @@ fn refusal(reason: &str) -> StoreError {
 mod tests {
     use super::*;
 
-    const HOUR: Duration = Duration::from_secs(3_600);
+    const HOUR: Duration = Duration::from_hours(1);
 
     fn server(started_at: i64, uptime: Duration, lineage: Option<(i64, u32)>) -> Server {
         let lineage = lineage.map(|(system, timeline)| Lineage { system, timeline });

@@ -18,7 +18,7 @@ use crate::runtime::store::postgres::pgpool::ON_PRIMARY;
 use crate::runtime::store::postgres::results::get;
 
 /// If the server hides its backends, a connection is taken for dead after this long. Otherwise it would keep its place for ever.
-const HIDDEN_SILENCE_MAX: Duration = Duration::from_secs(60);
+const HIDDEN_SILENCE_MAX: Duration = Duration::from_mins(1);
 
 /// Allows for the time that an inspection takes to reach the server.
 const AGE_SLACK: Duration = Duration::from_secs(5);

@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const STANDBY_KNOWN_FOR: Duration = Duration::from_secs(5);
 
 /// A server whose connections are open is taken for dead after this much silence.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+const SILENCE_MAX: Duration = Duration::from_mins(1);
 
 /// The time since a session was last opened or renewed, and what the pool has tried and learnt in it.
 pub(super) struct Stall {

@@ -1,5 +1,7 @@
 //! Logins, rights, TLS, and several hosts.
 
+use std::assert_matches;
+
 use rustls::CertificateError;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -38,7 +40,7 @@ async fn each_refusal_has_its_error() {
         check(&format!("{server} dbname=missing"), "NoDatabase").await;
     }
     let url = format!("postgres://haulout@127.0.0.1:{}/haulout", port(PRIMARY));
-    assert!(matches!(Store::connect(url).await, Err(StoreError::Authentication(_))));
+    assert_matches!(Store::connect(url).await, Err(StoreError::Authentication(_)));
     check(&format!("port={}", port(STANDBY)), "ReadOnly").await;
     check("host=DIR/missing", "Unreachable").await;
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -217,7 +219,7 @@ async fn the_documented_grants_suffice() {
         scope.run(operation).await.unwrap();
     }
     admin.batch_execute(&format!("REVOKE ALL ON {name}.slots FROM {name}")).await.unwrap();
-    assert!(matches!(scope.run(Operation::List(None)).await, Err(StoreError::Permission(_))));
+    assert_matches!(scope.run(Operation::List(None)).await, Err(StoreError::Permission(_)));
 }
 
 /// Method: a trigger changes the session's settings, or raises the server's error, when a scope is written.
@@ -236,10 +238,10 @@ async fn errors_of_an_open_connection_are_handled() {
         scope.run(write(Vec::new())).await
     };
     on_write("ASSERT current_setting('synchronous_commit') = 'on'").await.unwrap();
-    assert!(matches!(on_write("RAISE disk_full").await, Err(StoreError::DiskFull(_))));
-    assert!(matches!(on_write("RAISE read_only_sql_transaction").await, Err(StoreError::ReadOnly(_))));
+    assert_matches!(on_write("RAISE disk_full").await, Err(StoreError::DiskFull(_)));
+    assert_matches!(on_write("RAISE read_only_sql_transaction").await, Err(StoreError::ReadOnly(_)));
     let terminate = "PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(1)";
-    assert!(matches!(on_write(terminate).await, Err(StoreError::Unreachable(_))));
+    assert_matches!(on_write(terminate).await, Err(StoreError::Unreachable(_)));
     // The second write finds its connection read-only, as after a failover, and succeeds on a new one.
     on_write("SET default_transaction_read_only = on").await.unwrap();
     on_write("NULL").await.unwrap();

@@ -1,5 +1,6 @@
 //! Passwords and certificates that change while a store is open.
 
+use std::assert_matches;
 use std::sync::Mutex;
 
 use super::*;
@@ -42,13 +43,13 @@ async fn each_login_asks_for_the_password() {
     let mut numbers = 1..;
 
     store.sql("ALTER ROLE @ PASSWORD 'next-password'").await;
-    assert!(matches!(scope.run(Operation::Scopes).await, Err(StoreError::Authentication(_))));
+    assert_matches!(scope.run(Operation::Scopes).await, Err(StoreError::Authentication(_)));
     for (state, reason) in [(Vault::Fails, "sealed"), (Vault::Panics, "panicked"), (Vault::Hangs, "did not return")] {
         *vault.lock().unwrap() = state;
         let request = submit(&scope, Operation::Scopes, PATIENCE);
         scope.renew(renewal(session, numbers.next().unwrap())).await;
         let result = request.result().await;
-        assert!(matches!(&result, Err(StoreError::Password(text)) if text.contains(reason)), "{result:?}");
+        assert_matches!(&result, Err(StoreError::Password(text)) if text.contains(reason));
     }
     *vault.lock().unwrap() = Vault::Has("next-password");
     scope.snapshot().await;
@@ -79,7 +80,7 @@ async fn each_login_reads_the_certificate_files() {
         Watched::new(&format!("user=by_certificate sslmode=require sslcert=DIR/{name}.crt sslkey=DIR/{name}.key"))
             .await;
     install("server");
-    assert!(matches!(store.scope.run(Operation::Scopes).await, Err(StoreError::Authentication(_))));
+    assert_matches!(store.scope.run(Operation::Scopes).await, Err(StoreError::Authentication(_)));
     install("client-v1");
     store.scope.snapshot().await;
 }

@@ -1,5 +1,7 @@
 //! `check_token`, and what happens while a user's transaction holds a row.
 
+use std::assert_matches;
+
 use super::*;
 use crate::proto::store::{Answer, Basis, Grant, Load, Loaded, Operation, Renewal, Saved};
 
@@ -65,7 +67,7 @@ async fn a_frozen_transaction_is_ended_after_a_lease() {
     let pid =
         value(&user, &place.expand(&format!("BEGIN; SELECT pg_backend_pid(), @check_token('job', {token})"))).await;
     await_value(&admin().await, &format!("SELECT count(*) FROM pg_stat_activity WHERE pid = {pid}"), "0").await;
-    assert!(matches!(scope.acquire(session, 2, "job").await, Grant::Token(_)));
+    assert_matches!(scope.acquire(session, 2, "job").await, Grant::Token(_));
 }
 
 #[tokio::test]
@@ -80,7 +82,7 @@ async fn locked_rows_are_skipped() {
     let locks = format!("BEGIN; SELECT FROM @slots FOR UPDATE; SELECT FROM @sessions WHERE id = {other} FOR UPDATE");
     user.batch_execute(&place.expand(&format!("{locks}; SELECT FROM @counter, @scopes FOR UPDATE"))).await.unwrap();
     assert_eq!(scope.save("a", token, 1, b"").await, Saved::Busy);
-    assert!(matches!(scope.run(Operation::Forget(vec![(key("a"), token)])).await, Ok(Answer::Done)));
+    assert_matches!(scope.run(Operation::Forget(vec![(key("a"), token)])).await, Ok(Answer::Done));
     assert_eq!(scope.renew(Renewal { expire: vec![(other, 0)], ..renewal(own, 1) }).await.sessions.len(), 2);
     user.batch_execute("COMMIT").await.unwrap();
     assert_eq!(scope.save("a", token, 1, b"").await, Saved::Done);

@@ -1,5 +1,7 @@
 //! The checks for messages keep out of the way of other requests (O12).
 
+use std::assert_matches;
+
 use super::*;
 
 const PIDS: &str = "SELECT string_agg(pid::text, ',') FROM pg_stat_activity WHERE application_name = '@'";
@@ -21,7 +23,7 @@ async fn a_check_takes_no_connection_of_other_requests() {
     assert_eq!(store.backends().await, 5);
 
     drop(blocker);
-    assert!(matches!(check.result().await, Ok(Answer::Checked(checked)) if checked.last_number.is_some()));
+    assert_matches!(check.result().await, Ok(Answer::Checked(checked)) if checked.last_number.is_some());
 }
 
 /// Method: the role may have only the two connections that the store needs for its sessions and its data.
@@ -34,7 +36,7 @@ async fn checks_are_skipped_if_the_server_has_no_further_connection() {
     store.sql("ALTER ROLE @ CONNECTION LIMIT 2").await;
     for _ in 0..50 {
         let checked = store.scope.run(Operation::CheckOutside).await;
-        assert!(matches!(checked, Ok(Answer::Checked(checked)) if checked.last_number.is_none()), "{checked:?}");
+        assert_matches!(checked, Ok(Answer::Checked(checked)) if checked.last_number.is_none());
         store.scope.run(Operation::Probe).await.unwrap();
     }
 }

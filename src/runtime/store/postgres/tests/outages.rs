@@ -1,5 +1,7 @@
 //! Connections that die without a word, and logins that hang or fail.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Method: each round kills all connections, and the server is never told. Together they are more than the budget.
@@ -55,7 +57,7 @@ async fn a_further_renewal_passes_a_silent_connection_and_a_hanging_login() {
         sleep(Duration::from_millis(10)).await;
     }
     proxy.end_outage();
-    assert!(matches!(second.result().await, Ok(Answer::Renewed(_))));
+    assert_matches!(second.result().await, Ok(Answer::Renewed(_)));
 }
 
 #[tokio::test]

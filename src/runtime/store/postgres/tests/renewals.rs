@@ -1,5 +1,7 @@
 //! The renewals of several scopes share a transaction, and do not wait for each other's locks.
 
+use std::assert_matches;
+
 use super::*;
 use crate::proto::store::{Grant, Renewal};
 
@@ -30,7 +32,7 @@ async fn check_renewals_share_a_commit(store: Watched) {
             match request.result().await.unwrap() {
                 Answer::Renewed(renewed) => {
                     assert_eq!((renewed.previous, renewed.sessions[0].id), (number - 1, *session));
-                    assert!(matches!((number, &renewed.grants[..]), (1, []) | (2, [Grant::Token(_)])), "{renewed:?}");
+                    assert_matches!((number, &renewed.grants[..]), (1, []) | (2, [Grant::Token(_)]), "{renewed:?}");
                 }
                 answer => assert!(matches!(answer, Answer::SessionGone) && *session == scopes[63].1, "{answer:?}"),
             }
@@ -58,7 +60,7 @@ async fn a_failed_commit_acknowledges_no_renewal() {
     let requests =
         scopes.iter().map(|(scope, session)| submit(scope, Operation::Renew(renewal(*session, 1)), PATIENCE));
     for request in Vec::from_iter(requests) {
-        assert!(matches!(request.result().await, Err(StoreError::DiskFull(_))));
+        assert_matches!(request.result().await, Err(StoreError::DiskFull(_)));
     }
 }
 
@@ -77,9 +79,9 @@ async fn a_locked_counter_does_not_hold_up_plain_renewals() {
         vec![renew(0, acquiring, 1), submit(&store.scope, Operation::Open { session: session(1), floor: 0 }, PATIENCE)];
     store.await_backends("wait_event_type = 'Lock'", 2).await;
     blocked.push(renew(1, acquiring, 1));
-    assert!(matches!(renew(0, renewal, 2).result().await, Ok(Answer::Renewed(_))));
+    assert_matches!(renew(0, renewal, 2).result().await, Ok(Answer::Renewed(_)));
     for number in 1..=3 {
-        assert!(matches!(renew(2, renewal, number).result().await, Ok(Answer::Renewed(_))));
+        assert_matches!(renew(2, renewal, number).result().await, Ok(Answer::Renewed(_)));
     }
     drop(blocker);
     for request in blocked {

@@ -1,5 +1,6 @@
 //! Commits that wait for a synchronous standby which is away.
 
+use std::assert_matches;
 use std::ops::RangeFrom;
 
 use super::*;
@@ -123,5 +124,5 @@ async fn a_server_that_waits_for_its_standby_is_named_and_not_left_for_a_copy() 
     set_waiting(&store, false).await;
     cancel_waits(&store).await;
     let answer = until_it_works(&store.scope, || Operation::Renew(renewal(session, numbers.next().unwrap()))).await;
-    assert!(matches!(answer, Answer::Renewed(_)), "{answer:?}");
+    assert_matches!(answer, Answer::Renewed(_));
 }

@@ -1,5 +1,7 @@
 //! A store that is opened while its database is down, and the warnings when it connects.
 
+use std::assert_matches;
+
 use super::*;
 use crate::proto::store::ID_UNKNOWN;
 
@@ -12,11 +14,11 @@ async fn a_lazy_store_connects_when_the_database_is_back() {
     let url = with(&format!("port={} user={name} schema={name}", proxy.port));
     let scope = Scope::of(&Store::builder(&url).connect_lazy().unwrap(), "shop", "bank");
     assert_eq!(scope.store.setup().id, ID_UNKNOWN);
-    assert!(matches!(scope.run(Operation::Identify).await, Err(StoreError::Unreachable(_))));
+    assert_matches!(scope.run(Operation::Identify).await, Err(StoreError::Unreachable(_)));
     proxy.refuses.store(false, Relaxed);
-    assert!(matches!(scope.run(Operation::Close(1)).await, Err(StoreError::Authentication(_))));
+    assert_matches!(scope.run(Operation::Close(1)).await, Err(StoreError::Authentication(_)));
     create_role(&name, "").await;
-    assert!(matches!(scope.run(Operation::Scopes).await, Err(StoreError::Permission(_))));
+    assert_matches!(scope.run(Operation::Scopes).await, Err(StoreError::Permission(_)));
     admin().await.batch_execute(&format!("CREATE SCHEMA AUTHORIZATION {name}")).await.unwrap();
 
     let requests = [Operation::Scopes, Operation::Close(1)].map(|operation| submit(&scope, operation, PATIENCE));
@@ -30,7 +32,7 @@ async fn a_lazy_store_connects_when_the_database_is_back() {
 #[test]
 fn a_lazy_store_reports_wrong_settings_at_once() {
     for url in ["mysql://db", "postgres://127.0.0.1?sslmod=require", "host=127.0.0.1 sslrootcert=/missing/root.crt"] {
-        assert!(matches!(Store::builder(url).connect_lazy(), Err(StoreError::Config(_))), "{url}");
+        assert_matches!(Store::builder(url).connect_lazy(), Err(StoreError::Config(_)), "{url}");
     }
 }
 
@@ -73,7 +75,7 @@ async fn the_schema_public_gets_no_new_store_and_an_open_one_is_reported() {
     admin().await.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
     let url = with(&format!("dbname={name} schema=public"));
     let error = Store::connect(&url).await.unwrap_err();
-    assert!(matches!(&error, StoreError::Config(why) if why.contains("remove schema=public")), "{error}");
+    assert_matches!(&error, StoreError::Config(why) if why.contains("remove schema=public"));
 
     let owner = client(&url).await;
     let tables = owner.query("SELECT FROM pg_tables WHERE schemaname = 'public'", &[]).await.unwrap();

@@ -1,6 +1,7 @@
 //! Rows and messages from outside in PostgreSQL: rights, open transactions, the user's own indexes, and the rows that deletes of 0.1.3 have
 //! left.
 
+use std::assert_matches;
 use std::process::Command;
 
 use super::{number_key, putting};
@@ -155,7 +156,7 @@ async fn a_revoked_right_on_rows_fails_only_the_commits_with_rows() {
     let both = || vec![putting([(number_key(1), "1")]), setting_alarm("order/1")];
     administer(&place, "REVOKE ALL ON @table_rows FROM NAME").await;
     let results = commit_all(&Scope::of(&scope.store, "shop", "other"), both()).await;
-    assert!(matches!(results[..], [Err(StoreError::Permission(_)), Ok(Saved::Done)]), "{results:?}");
+    assert_matches!(results[..], [Err(StoreError::Permission(_)), Ok(Saved::Done)]);
     administer(&place, GRANTS).await;
     assert_eq!(commit_all(&scope, both()).await, [Ok(Saved::Done), Ok(Saved::Done)]);
 }

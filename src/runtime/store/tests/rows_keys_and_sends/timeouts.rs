@@ -1,5 +1,6 @@
 //! Backlogs shrink in PostgreSQL although large statements time out (T6).
 
+use std::assert_matches;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -160,7 +161,7 @@ async fn a_small_sweep_removes_few_keys_and_none_beside_a_backlog() {
     place.sql(&place.backlog("order/a", 30)).await;
     let sweep = async || {
         let answer = scope.run_scaled(Operation::Sweep { scans: true }, after_timeouts(4)).await;
-        assert!(matches!(answer, Ok(Answer::Swept(_))), "{answer:?}");
+        assert_matches!(answer, Ok(Answer::Swept(_)));
         place.number("SELECT count(*) FROM @request_keys").await
     };
     assert_eq!(sweep().await, 100);

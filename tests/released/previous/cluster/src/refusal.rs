@@ -23,7 +23,7 @@ const SETTLE_TIMEOUT: &str = "3s";
 /// Far below the 30 s after which `ready` fails for a node that merely finds no cluster.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a refused node may have to keep trying before the status reports it.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
+const REPORT_TIMEOUT: Duration = Duration::from_mins(1);
 /// How many children each running node starts at a time.
 const EACH: usize = 20;
 

@@ -1,5 +1,6 @@
 //! Configuration files, key files, and listings that a service has saved as JSON.
 
+use std::assert_matches;
 use std::fs;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -31,7 +32,7 @@ fn configured() -> Config {
         start_timeout: Duration::from_secs(45),
         leave_timeout: Duration::from_secs(20),
         backoff_min: Duration::from_millis(100),
-        backoff_max: Duration::from_secs(300),
+        backoff_max: Duration::from_mins(5),
         check_source: true,
         security: Security::Keyring {
             keys: vec![KEY.parse().unwrap()],
@@ -136,7 +137,7 @@ async fn the_program_reads_the_configuration_of_0_2_0_in_utf_16() {
 fn the_listing_that_0_1_1_has_saved_as_json_is_read() {
     let (child, statuses): (ChildInfo, [ChildStatus; 3]) = serde_json::from_str(&read("0.1.1/listing.json")).unwrap();
     assert_eq!((child.id.as_bytes(), child.state, child.stays), (&b"a"[..], ChildState::Running, false));
-    assert!(matches!(&statuses[0], ChildStatus::Running(location) if location.epoch == child.epoch));
+    assert_matches!(&statuses[0], ChildStatus::Running(location) if location.epoch == child.epoch);
     let completed = ChildStatus::Completed { epoch: child.epoch, outcome: Outcome::Error("why".into()) };
     assert_eq!(statuses[1..], [completed, ChildStatus::Gone]);
 }

@@ -31,7 +31,7 @@ pub(crate) struct OutsideSend {
 
 /// Whether a delete with keys may take the key of a message that is sent at this time. One that is due in an hour stays pending.
 fn may_lose_key(row: &OutsideRow, now: u64) -> bool {
-    let stays_pending = row.due.is_some_and(|due| due >= now + micros(Duration::from_secs(3_600)));
+    let stays_pending = row.due.is_some_and(|due| due >= now + micros(Duration::from_hours(1)));
     row.deadline.is_none() && !stays_pending
 }
 

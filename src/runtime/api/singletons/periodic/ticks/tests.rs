@@ -94,7 +94,7 @@ fn retries_wait_longer_each_time_and_end_with_the_next_tick_unless_the_job_catch
 fn the_work_of_a_tick_finishes_once_when_the_schedule_changes() {
     let earlier = || {
         Schedule::from_fn(|after| {
-            every(1_000).next_after(after + Duration::from_secs(60))?.checked_sub(Duration::from_secs(60))
+            every(1_000).next_after(after + Duration::from_mins(1))?.checked_sub(Duration::from_mins(1))
         })
     };
     for (name, schedule, changed_at, expected) in [

@@ -34,9 +34,9 @@ const LEASE: Duration = Duration::from_secs(4);
 /// Shorter than a task, so that tasks move from one revision to the other.
 const GRACE_PERIOD: Duration = Duration::from_millis(200);
 /// Longer than the scenario, so that no dormant actor is removed from the listing.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
+const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 const SHORT_WAIT: Duration = Duration::from_secs(3);
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 const TIMEOUT: Duration = Duration::from_secs(25);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
