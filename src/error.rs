@@ -508,10 +508,10 @@ pub enum JoinScopeError {
         len: usize,
     },
     /// This node's kinds, labels and version are too large to send to every member, together with the labels that haulout adds. Nothing
-    /// was joined. Up to 13 labels and 8,000 bytes in total always fit.
+    /// was joined. Up to 14 labels and 8,000 bytes in total always fit.
     #[error(
         "kinds, labels and version total {bytes} bytes with {labels} labels, which leaves no room for the labels of haulout: use at \
-         most 13 labels and 8000 bytes"
+         most 14 labels and 8000 bytes"
     )]
     RecordTooLarge {
         /// Their total size in bytes.

@@ -9,23 +9,23 @@
 
 pub mod bucket_map;
 pub mod comparison;
+pub(crate) mod member_record;
 pub mod placeholders;
 pub mod ranges;
 pub mod records;
 pub(crate) mod remarks;
 pub mod replica;
-pub mod reserved_labels;
 pub mod revisions;
 pub mod seen;
 pub mod trie;
 
 pub use bucket_map::{BucketMap, Key};
 pub use comparison::Comparison;
+pub(crate) use member_record::HostBlame;
+pub use member_record::{KindSet, MemberRecord, MemberStore, Place};
 pub use placeholders::EntryName;
 pub use ranges::Ranges;
-pub use records::{ChildKey, Claim, ClaimDetails, ClaimState, Desired, MemberRecord, Owned, OwnedKey, UnknownFields};
+pub use records::{ChildKey, Claim, ClaimDetails, ClaimState, Desired, Owned, OwnedKey, UnknownFields};
 pub use remarks::{ClaimWait, LoadFailure, Remark};
 pub use replica::{Merge, Record, RecordStore, Replica};
-pub(crate) use reserved_labels::HostBlame;
-pub use reserved_labels::StoreLabel;
 pub use seen::Seen;

@@ -364,7 +364,7 @@ pub struct ScopeSetup {
     pub types: Vec<Vec<Kind>>,
     /// This node's share of children relative to others, 1 to 65,535.
     pub weight: u16,
-    /// Up to 16 labels, for operators and placement constraints.
+    /// Up to 14 labels, for operators and placement constraints.
     pub labels: Vec<(String, String)>,
     /// The version of the service, for listings.
     pub version: String,

@@ -1,11 +1,8 @@
 //! Announces this release's [`Protocol`], finds out that of a peer, and says why a peer of another protocol is refused.
 
-use super::crdt::MemberRecord;
-use super::crdt::records::record_bytes;
 use super::wire::{Message, Protocol};
 use super::{Rule, Rules, previous};
 use crate::base::releases;
-use crate::error::JoinScopeError;
 
 /// The messages that follow the Hello or its answer in the same frame, or that make up the third frame of a connection for calls.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -47,29 +44,10 @@ impl Extras {
 /// The message that shows this release's protocol at the end of a frame of a handshake.
 pub(crate) const ANNOUNCEMENT: Message = Message::Protocol(Protocol::CURRENT);
 
-/// Adds this release's protocol to a new member record, with the other reserved labels that every record needs.
-///
-/// # Errors
-/// [`JoinScopeError::RecordTooLarge`] if the labels do not fit. Without them, the other members would take this node for outdated.
-pub(crate) fn announce_in(
-    record: &mut MemberRecord,
-    has_quarantine: bool,
-    list: u64,
-    rules: Rules,
-) -> Result<(), JoinScopeError> {
-    let bytes = record_bytes(&record.version, &record.kinds, &record.labels);
-    let labels = record.labels.len();
+/// Returns the protocol number for this node's member records.
+pub(crate) fn published_number(rules: Rules) -> u16 {
     let protocol = if rules.obeys(Rule::ProtocolIsPublished) { Protocol::CURRENT } else { Protocol::OUTDATED };
-    record.add_features(protocol.0, has_quarantine, list);
-    if record.is_too_large() {
-        return Err(JoinScopeError::RecordTooLarge { bytes, labels });
-    }
-    Ok(())
-}
-
-/// Returns the protocol of a member.
-pub(crate) fn protocol_of(record: &MemberRecord) -> Protocol {
-    record.protocol_number().map_or(Protocol::OUTDATED, Protocol)
+    protocol.0
 }
 
 /// Says what is wrong with a peer whose protocol is not accepted, and what to do.

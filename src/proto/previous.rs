@@ -2,9 +2,16 @@
 //!
 //! After each release, empty this module and raise `Protocol::CURRENT`. The compiler then finds each use. Code that has to act
 //! differently beside the previous release asks `Protocol::is_previous` or `Roster::has_previous`, and keeps its decision here.
+//!
+//! Member records and claims take two releases. This release reads their tagged form, and still writes the form of 0.2.0. The next release
+//! writes only the tagged form, and keeps the readers in `claims` and `members`.
 
 mod claims;
+mod members;
 
+#[cfg(feature = "runtime")]
+pub(crate) use self::members::USER_BYTES_MAX;
+pub(crate) use self::members::{fit_record, has_room_for_essentials};
 use super::wire::Message;
 
 /// Whether a reader of a handshake has to skip this message. On a connection for calls, 0.2.0 sends [`Message::Capabilities`] in front of

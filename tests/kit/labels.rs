@@ -1,4 +1,4 @@
-//! Nodes whose labels leave little or no room for those of haulout.
+//! Nodes whose labels leave little or no room in their member records.
 
 use std::assert_matches;
 
@@ -50,12 +50,45 @@ fn join_refuses_labels_that_leave_no_room() {
         for scope in too_full {
             let error = scope.join().await.unwrap_err();
             assert_matches!(error, JoinScopeError::RecordTooLarge { .. });
-            assert!(error.to_string().contains("at most 13 labels"), "{error}");
+            assert!(error.to_string().contains("at most 14 labels"), "{error}");
         }
 
         // The refusals have left nothing behind, and the limits that the error names do fit.
-        let fullest = scope_with_labels(&node, 12).label("long", "x".repeat(7_843)).children([listed]);
+        let fullest = scope_with_labels(&node, 13).label("long", "x".repeat(7_830)).children([listed]);
         fullest.join().await?.ready().await?;
         Ok(())
     });
+}
+
+/// Goal: no fact about a member is left out for lack of room. Method: a rolling update and a drain, with the most labels or the most bytes.
+#[test]
+fn a_node_with_a_full_record_waits_for_a_place_and_is_drained() {
+    for (count, filler) in [(14, 0), (0, 8_120)] {
+        let service = |version: &'static str| {
+            async move |host: Host| {
+                let node = Node::builder(host.config()).start().await?;
+                Ok(scope_with_labels(&node, count).label("long", "x".repeat(filler)).version(version).join().await?)
+            }
+        };
+        seeds(1, async |cluster| {
+            let old = cluster.start(1, service("1")).await?.remove(0);
+            let new = cluster.start(1, service("2")).await?.remove(0);
+            cluster.advance(secs(1)).await;
+            let seen = || {
+                old.supervisor()
+                    .members()
+                    .borrow()
+                    .clone()
+                    .into_iter()
+                    .find(|member| *member.name == *new.name())
+                    .unwrap()
+            };
+            assert!(seen().waits_for_place);
+
+            old.supervisor().drain(new.name()).await?;
+            cluster.advance(secs(1)).await;
+            assert!(seen().drained);
+            Ok(())
+        });
+    }
 }

@@ -99,7 +99,7 @@ impl Claim {
     /// Returns what the member waits for.
     pub(crate) fn wait(&self) -> Option<&ClaimWait> {
         match self.remark() {
-            Some(Remark::Wait(wait)) if self.is_live() => Some(wait),
+            Some(Remark::Wait(wait)) => Some(wait),
             _ => None,
         }
     }

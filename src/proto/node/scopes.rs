@@ -7,8 +7,6 @@ use crate::base::ordered::OrdSet;
 use crate::base::store_gate::CAN_HAVE_STORE;
 use crate::error::{JoinScopeError, SpecError, StoreError, Unavailable};
 use crate::proto::context::Context;
-use crate::proto::crdt::records::{LABELS_MAX, RECORD_BYTES_MAX, record_bytes};
-use crate::proto::crdt::reserved_labels::{BYTES_FOR_STORE, LABELS_FOR_STORE};
 use crate::proto::endpoint::packer::ScopeHeaders;
 use crate::proto::scope::Scope;
 use crate::proto::store::{LEASE_RANGE, StoreSetup};
@@ -57,10 +55,6 @@ pub(super) fn join(
     if let Some((unknown, _)) = setup.on_demand_max.iter().find(|(kind, _)| !kinds.contains(kind)) {
         return Err(JoinScopeError::UnknownKind(unknown.as_str().into()));
     }
-    let record_bytes = record_bytes(&setup.version, &setup.kinds, &setup.labels);
-    if record_bytes > RECORD_BYTES_MAX || setup.labels.len() > LABELS_MAX {
-        return Err(JoinScopeError::RecordTooLarge { bytes: record_bytes, labels: setup.labels.len() });
-    }
 
     let mut ids = OrdSet::new();
     for child in &setup.children {
@@ -95,14 +89,10 @@ fn check_store(setup: &ScopeSetup, store: Option<StoreSetup>) -> Result<(), Join
         let has_exclusive = setup.children.iter().any(|child| child.spec().is_exclusive());
         return if has_exclusive { Err(SpecError::ExclusiveWithoutStore.into()) } else { Ok(()) };
     };
-    let labels_max = LABELS_MAX - LABELS_FOR_STORE;
-    let bytes_max = RECORD_BYTES_MAX - BYTES_FOR_STORE;
     let reason = if !CAN_HAVE_STORE {
         "a store needs the feature postgres or sqlite".to_owned()
     } else if !LEASE_RANGE.contains(&lease) {
         format!("the lease is {lease:?}, and must be between a second and an hour")
-    } else if setup.labels.len() > labels_max || record_bytes(&setup.version, &setup.kinds, &setup.labels) > bytes_max {
-        format!("a node with a store may have {labels_max} labels, and {bytes_max} bytes of kinds, labels and version")
     } else {
         return Ok(());
     };

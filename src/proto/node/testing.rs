@@ -48,17 +48,7 @@ pub(crate) struct Nodes {
 
 /// Returns the record of a settled member without kinds.
 pub(crate) fn member_record() -> MemberRecord {
-    MemberRecord {
-        name: "a".into(),
-        weight: 1,
-        kinds: Vec::new(),
-        labels: Vec::new(),
-        version: String::new(),
-        settled: true,
-        joined: 1,
-        draining: false,
-        left: false,
-    }
+    MemberRecord { name: "a".into(), weight: 1, settled: true, joined: 1, ..MemberRecord::default() }
 }
 
 fn addr(node: usize) -> SocketAddr {

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::base::postcard_writer::append;
-use crate::proto::crdt::{Claim, ClaimDetails, ClaimState};
+use crate::proto::crdt::{Claim, ClaimDetails, ClaimState, MemberRecord};
 use crate::proto::{Dot, Epoch};
 
 /// A struct whose fields have tags.
@@ -28,14 +28,37 @@ pub(crate) trait Tagged: Default {
     /// Adds these fields. Returns `None` if they end early.
     fn with_fields(mut self, mut fields: &[u8]) -> Option<Self> {
         while !fields.is_empty() {
-            let ((tag, value), rest) = postcard::take_from_bytes::<(u16, &[u8])>(fields).ok()?;
+            let Field { tag, value, encoded } = take_field(&mut fields)?;
             if !self.set_field(tag, value) {
-                self.unknown_mut().extend_from_slice(&fields[..fields.len() - rest.len()]);
+                self.unknown_mut().extend_from_slice(encoded);
             }
-            fields = rest;
         }
         Some(self)
     }
+}
+
+struct Field<'a> {
+    tag: u16,
+    value: &'a [u8],
+    /// The whole field.
+    encoded: &'a [u8],
+}
+
+fn take_field<'a>(fields: &mut &'a [u8]) -> Option<Field<'a>> {
+    let ((tag, value), rest) = postcard::take_from_bytes(fields).ok()?;
+    let encoded = fields.split_off(..fields.len() - rest.len())?;
+    Some(Field { tag, value, encoded })
+}
+
+/// Returns those of some fields whose tags are above a number.
+pub(crate) fn fields_above(mut fields: &[u8], tag: u16) -> Vec<u8> {
+    let mut later = Vec::new();
+    while let Some(field) = take_field(&mut fields) {
+        if field.tag > tag {
+            later.extend_from_slice(field.encoded);
+        }
+    }
+    later
 }
 
 fn write_field<T: Serialize + Default + PartialEq>(fields: &mut Vec<u8>, tag: u16, value: &T) {
@@ -78,6 +101,36 @@ macro_rules! tags {
         }
     };
 }
+
+tags!(MemberRecord {
+    1 => name,
+    2 => weight,
+    3 => kinds,
+    4 => labels,
+    5 => version,
+    6 => settled,
+    7 => joined,
+    8 => draining,
+    9 => left,
+    10 => protocol,
+    11 => has_quarantine,
+    12 => store,
+    13 => startup_hash,
+    14 => contested,
+    15 => place,
+    16 => is_drained,
+    17 => leave_stage,
+    18 => is_lingering,
+    19 => is_flapping,
+    20 => version_appeared,
+    21 => permit_waiters,
+    22 => aliases,
+    23 => actors,
+    24 => loading,
+    25 => blamed,
+    26 => confirmed,
+    27 => proven,
+});
 
 tags!(ClaimDetails {
     1 => remark,

@@ -15,8 +15,8 @@ use super::supervisor::Supervisor;
 use super::{first_start, task_scan};
 use crate::base::ordered::OrdMap;
 use crate::error::{BoxError, JoinScopeError, StoreError};
-use crate::proto::crdt::records::{RECORD_BYTES_MAX, record_bytes};
-use crate::proto::crdt::reserved_labels::BYTES_FOR_STORE;
+use crate::proto::crdt::member_record::record_bytes;
+use crate::proto::previous::USER_BYTES_MAX;
 use crate::proto::store::outside_messages::{AcceptedKind, OutsideSetup};
 use crate::proto::store::request_keys::RETENTION_DEFAULT;
 use crate::proto::{Reply, ScopeId, ScopeSetup};
@@ -264,7 +264,7 @@ impl ScopeBuilder {
         let ScopeSetup { version, kinds, labels, .. } = &self.setup;
         let further = names.iter().filter_map(|name| Kind::new(name).ok());
         let all = Vec::from_iter(kinds.iter().cloned().chain(further));
-        record_bytes(version, &all, labels) <= RECORD_BYTES_MAX - BYTES_FOR_STORE
+        record_bytes(version, &all, labels) <= USER_BYTES_MAX
     }
 
     pub(super) fn jobs_mut(&mut self) -> &mut Option<Box<dyn DeclaredJobs>> {
@@ -543,12 +543,9 @@ impl ScopeBuilder {
     /// Adds a label to this node. Operators can see labels, and a child can require them with a
     /// [node selector](crate::ChildSpec::node_selector). Keys that begin with `haulout:` are reserved.
     ///
-    /// Use at most 13 labels. A node has room for 16, and haulout needs the rest. With 14 or 15 labels, a rolling update may move children
-    /// twice, and the stages of a leave may be slower. With 15 labels, the node can have neither a store nor start-up children.
-    ///
     /// # Errors
-    /// [`join`](Self::join) returns [`JoinScopeError::RecordTooLarge`] if the labels leave no room for those that haulout needs, or if the
-    /// node's kinds, labels and version total more than about 8,000 bytes.
+    /// A node may have 14 labels, and 8,000 bytes of kinds, labels and version in total. Beyond that, [`join`](Self::join) may return
+    /// [`JoinScopeError::RecordTooLarge`].
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.setup.labels.push((key.into(), value.into()));
         self

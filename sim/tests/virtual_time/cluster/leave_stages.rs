@@ -208,10 +208,9 @@ fn later_stages_delay_no_other_start() {
     assert_no_overlap(&cluster);
 }
 
-/// Goal: the order also holds if a node has no room to announce its stages, so that the others all ask at once. Method: the node has the
-/// maximum number of labels.
+/// Goal: a node with the most labels announces its stages too, so that no owner asks too early.
 #[test]
-fn an_owner_that_asks_too_early_waits() {
+fn a_node_with_the_most_labels_announces_its_stages() {
     let mut cluster = Cluster::new(Options::seeded(7));
     for name in ["a", "b", "c"] {
         let mut options = cluster.node_options();
@@ -225,7 +224,8 @@ fn an_owner_that_asks_too_early_waits() {
     let busy = cluster.total_stats().answers_busy;
     let leave = cluster.leave(A);
     assert_matches!(cluster.wait(leave), Reply::Left(Ok(())));
-    assert!(cluster.total_stats().answers_busy > busy + 20, "nobody had to wait");
+    let stopped = cluster.journal().runs().iter().filter(|run| run.node == A && run.ended > Some(from)).count();
+    assert_eq!(cluster.total_stats().answers_busy - busy, stopped as u64, "each run is asked for once");
     let took = cluster.now().since(from);
     assert!((millis(900)..millis(1_100)).contains(&took), "it took {took:?}");
     assert_eq!(assert_in_order(&cluster, A, from).len(), 3);

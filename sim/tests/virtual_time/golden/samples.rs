@@ -71,6 +71,7 @@ fn member_record() -> Arc<MemberRecord> {
         joined: u64::MAX,
         draining: false,
         left: true,
+        ..MemberRecord::default()
     })
 }
 

@@ -186,7 +186,7 @@ impl Rollout {
         let is_on_older = |kind: &Kind| older.clone().any(|(_, member)| member.record.kinds.contains(kind));
         let mut has_proven = false;
         for kind in own.kinds.iter().filter(|kind| is_on_older(kind) || refused_for.as_ref() == Some(kind)) {
-            if newest.clone().any(|(_, member)| member.record.has_proven(kind)) {
+            if newest.clone().any(|(_, member)| member.record.lists(&member.record.proven, kind)) {
                 has_proven = true;
                 continue;
             }

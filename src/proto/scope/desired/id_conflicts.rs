@@ -33,7 +33,7 @@ impl<'a> Writer<'a> {
             return;
         }
         let found = self.roster.others().find_map(|(_, member)| {
-            let hash = member.record.contested()?;
+            let hash = member.record.contested?;
             Some((list.entries.keys().find(|key| key.hash() == hash)?.clone(), member))
         });
         if let Some((key, other)) = found {

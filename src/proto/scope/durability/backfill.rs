@@ -38,7 +38,7 @@ impl Backfill {
     pub(super) fn note_members(&mut self, cx: &Context, roster: &Roster) {
         self.sources.retain(|source| roster.get(*source).is_some());
         for (instance, member) in roster.others() {
-            let is_source = member.store.is_none_or(|store| store.is_backfilling);
+            let is_source = member.record.store.is_none_or(|store| store.is_backfilling);
             if !is_source {
                 continue;
             }

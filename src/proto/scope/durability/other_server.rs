@@ -194,7 +194,7 @@ fn must_have_renewed(cx: &Context, store: &StoreState, witness: InstanceId, wait
 
 /// Whether a member must have a session in its store, by what it says of itself.
 fn is_witness(member: &Member) -> bool {
-    let has_lease = member.store.is_some_and(|store| store.has_lease && !store.is_failing);
+    let has_lease = member.record.store.is_some_and(|store| store.has_lease && !store.is_failing);
     has_lease && member.record.settled && !member.record.left && !member.is_leaving()
 }
 

@@ -224,7 +224,8 @@ impl Durability<'_> {
         let status = &mut self.state.status;
         let is_settled = self.sync.is_settled();
         let present = self.roster.iter().filter(|(_, member)| !member.record.left);
-        let with_store = present.clone().filter_map(|(instance, member)| Some((instance, member, member.store?)));
+        let with_store =
+            present.clone().filter_map(|(instance, member)| Some((instance, member, member.record.store?)));
         let with_store = with_store.filter(|(.., store)| store.id != ID_UNKNOWN);
         let settled = with_store.clone().filter(|(_, member, _)| member.record.settled);
 
@@ -241,7 +242,7 @@ impl Durability<'_> {
             status.is_final = other.is_some() && first.is_some() && !is_settled;
         }
 
-        let without = present.filter(|(_, member)| member.store.is_none());
+        let without = present.filter(|(_, member)| member.record.store.is_none());
         status.without = without.map(|(_, member)| &member.record.name).min().cloned();
 
         // Of the settled members that can use this store, the one with the lowest instance compares.

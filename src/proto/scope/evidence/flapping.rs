@@ -127,7 +127,7 @@ impl Evidence<'_> {
             return;
         }
 
-        self.roster.change_me(cx, self.table, |record| record.set_flapping(is_flapping));
+        self.roster.change_me(cx, self.table, |record| record.is_flapping = is_flapping);
         if is_flapping {
             line!(
                 SCOPE,

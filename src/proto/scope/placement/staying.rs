@@ -36,7 +36,7 @@ impl Owners<'_> {
         }
         let mut claims = self.table.foreign_claims(key);
         let (Some((instance, claim)), None) = (claims.next(), claims.next()) else { return false };
-        let stage = self.roster.get(instance).and_then(|member| member.leave_stage);
+        let stage = self.roster.get(instance).and_then(|member| member.record.leave_stage);
         is_up(claim) && stage.is_some_and(|stage| spec.leave_stage() > stage)
     }
 

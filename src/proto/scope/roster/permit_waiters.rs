@@ -60,9 +60,9 @@ impl Roster {
     /// Publishes this node's number of waiters. With a single version nobody reads it, so a failover causes no further traffic.
     pub(crate) fn publish_permit_waiters(&mut self, cx: &mut Context, table: &mut Table, count: u32) {
         let count = if self.newest_version().is_some() { count } else { 0 };
-        let published = self.get(self.me).and_then(|me| me.record.permit_waiters());
+        let published = self.get(self.me).and_then(|me| me.record.permit_waiters);
         if count != published.unwrap_or(0) {
-            self.change_me(cx, table, |record| record.set_permit_waiters(count));
+            self.change_me(cx, table, |record| record.permit_waiters = Some(count));
         }
     }
 
@@ -76,7 +76,7 @@ impl Roster {
             return None;
         }
         let present = self.members.values().filter(|member| !member.record.left);
-        present.filter_map(|member| member.record.permit_waiters()).reduce(u32::saturating_add)
+        present.filter_map(|member| member.record.permit_waiters).reduce(u32::saturating_add)
     }
 }
 

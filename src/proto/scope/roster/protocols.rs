@@ -7,6 +7,9 @@
 use super::{Member, Roster};
 use crate::base::releases;
 use crate::logging::line;
+use crate::proto::context::Context;
+use crate::proto::previous;
+use crate::proto::scope::table::Table;
 
 impl Roster {
     /// Returns another member that is outdated and has not left.
@@ -16,9 +19,20 @@ impl Roster {
     }
 
     /// Whether a member that has not left runs the previous release.
-    #[allow(dead_code, reason = "each release has other decisions in `previous` that need this, or none")]
     pub(crate) fn has_previous(&self) -> bool {
         self.others().any(|(_, member)| member.protocol.is_previous() && !member.record.left)
+    }
+
+    /// Writes this node's record again, if a member of the previous release has arrived that could not read it.
+    pub(crate) fn adapt_to_previous(&mut self, cx: &mut Context, table: &mut Table) {
+        if !self.has_changed || !self.has_previous() {
+            return;
+        }
+        let Some(me) = self.get(self.me) else { return };
+        let fitted = previous::fit_record(&me.record);
+        if fitted != *me.record {
+            self.write_me(cx, table, fitted);
+        }
     }
 }
 
@@ -38,19 +52,14 @@ mod tests {
     use std::time::Duration;
 
     use crate::error::Unavailable;
+    use crate::proto::crdt::MemberRecord;
     use crate::proto::testing::{Nodes, SCOPE, spec};
+    use crate::proto::wire::Protocol;
     use crate::proto::{Command, Reply, ScopeId};
 
-    /// The label `haulout:features` of 0.1.9, and that of 0.2.0.
-    const OUTDATED: &str = "00fffff";
-    const PREVIOUS: &str = "protocol=2,00fffff";
-
-    fn publish_features(nodes: &mut Nodes, node: usize, features: &str) {
+    fn publish(nodes: &mut Nodes, node: usize, change: impl FnOnce(&mut MemberRecord)) {
         let (scope, cx) = nodes.scope_with_context(node);
-        scope.roster.change_me(cx, &mut scope.table, |record| {
-            record.labels.retain(|(name, _)| name != "haulout:features");
-            record.labels.push(("haulout:features".into(), features.into()));
-        });
+        scope.roster.change_me(cx, &mut scope.table, change);
         nodes.carry_all();
     }
 
@@ -67,7 +76,7 @@ mod tests {
     #[test]
     fn a_node_settles_only_when_the_outdated_member_has_gone() {
         let mut nodes = Nodes::settled(1);
-        publish_features(&mut nodes, 0, OUTDATED);
+        publish(&mut nodes, 0, |record| record.protocol = Protocol::OUTDATED.0);
         let ids = Vec::from_iter((0..20).map(|number| format!("child-{number}")));
         for id in &ids {
             nodes.start(0, spec(id));
@@ -91,9 +100,29 @@ mod tests {
     #[test]
     fn a_node_settles_beside_the_previous_release() {
         let mut nodes = Nodes::settled(1);
-        publish_features(&mut nodes, 0, PREVIOUS);
+        publish(&mut nodes, 0, |record| record.protocol = Protocol::PREVIOUS.0);
         add_node(&mut nodes);
         assert_matches!(await_ready(&mut nodes, 1), Reply::Ready);
         assert!(nodes.scope(1).roster.has_previous() && !nodes.scope(0).roster.has_previous());
+    }
+
+    /// Goal: a full record has all its facts, until a rollback brings a member that could not read it.
+    #[test]
+    fn a_full_record_is_fitted_when_the_previous_release_arrives() {
+        let mut nodes = Nodes::settled(2);
+        let stage_of_first = |nodes: &mut Nodes| {
+            let (_, member) = nodes.scope(1).roster.others().next().expect("the first node");
+            member.record.leave_stage
+        };
+        publish(&mut nodes, 0, |record| {
+            record.labels = (0..15).map(|number| (number.to_string(), String::new())).collect();
+            record.leave_stage = Some(3);
+        });
+        assert_eq!(stage_of_first(&mut nodes), Some(3));
+
+        publish(&mut nodes, 1, |record| record.protocol = Protocol::PREVIOUS.0);
+        assert_eq!(stage_of_first(&mut nodes), None);
+        publish(&mut nodes, 0, |record| record.leave_stage = Some(4));
+        assert_eq!(stage_of_first(&mut nodes), None);
     }
 }

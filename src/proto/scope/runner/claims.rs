@@ -64,10 +64,10 @@ impl Claims<'_> {
             return;
         }
 
-        let remark = match (wait, run.failed_load()) {
-            (Some(wait), _) => Some(Remark::Wait(wait)),
-            (None, Some(failure)) if state == ClaimState::Declined => Some(Remark::Load(failure.clone())),
-            (None, _) => run.last_error().cloned().map(Remark::Error),
+        let error = || run.last_error().cloned().map(Remark::Error);
+        let remark = match state {
+            ClaimState::Declined => run.failed_load().cloned().map(Remark::Load).or_else(error),
+            _ => wait.map(Remark::Wait).or_else(error),
         };
         let claim = Claim {
             state,

@@ -121,7 +121,7 @@ impl Stops<'_> {
     fn begin_leave(&mut self, cx: &mut Context, began: Time) {
         self.state.leave.began = Some(began);
         if let Some(me) = self.roster.get(self.table.me()) {
-            self.state.leave.actors = me.record.actor_kinds().cloned().collect();
+            self.state.leave.actors = me.record.kinds_in(&me.record.actors).cloned().collect();
         }
         // A child usually ends when a save fails, so it would lose that change while its stop is still waiting for the store (P4).
         if let Some(store) = &mut self.store

@@ -145,7 +145,7 @@ subject! {
     /// Without it: The other nodes take the member for outdated, and do not settle beside it.
     ///
     /// - Protects: progress
-    /// - Code: `src/proto/negotiation.rs` `announce_in`
+    /// - Code: `src/proto/negotiation.rs` `published_number`
     /// - Test: `sim/tests/rules/cluster/outdated_members.rs` `a_node_settles_beside_a_member_of_its_own_release`
     /// - Profile: `swarm`, within a few seeds
     ProtocolIsPublished,

@@ -77,6 +77,8 @@ impl Writer<'_> {
     pub(super) fn is_agreed_for(&self, kind: &Kind) -> bool {
         let members = self.roster.iter().map(|(_, member)| member);
         let mut able = members.filter(|member| !member.record.left && member.record.kinds.contains(kind));
-        able.all(|member| member.startup_hash == 0 || member.startup_hash == self.declarations.startup.hash)
+        able.all(|member| {
+            member.record.startup_hash == 0 || member.record.startup_hash == self.declarations.startup.hash
+        })
     }
 }

@@ -112,7 +112,7 @@ impl StartupList {
 /// The report that it is down can overtake its last record, so `left` alone would take some leaves for crashes. An operator's drain is not
 /// a leave: that member is meant to stay.
 fn is_lost(cx: &Context, member: &Member) -> bool {
-    let was_leaving = member.record.draining && !member.record.is_drained();
+    let was_leaving = member.record.draining && !member.record.is_drained;
     let is_excused = was_leaving && cx.obeys(Rule::LeavingMembersAreNotLost);
     !member.record.left && !is_excused
 }
