@@ -8,3 +8,4 @@ mod operations;
 mod packages;
 mod pages;
 mod rules;
+mod schema;

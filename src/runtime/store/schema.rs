@@ -7,9 +7,10 @@
 //! - Nodes of the previous release keep writing the other tables, and what it records must stay correct when they do.
 //! - A node needs all additions that it knows, and installs them when it connects. It accepts additions that it does not know.
 //!
-//! The SQL files are named by subject, and the two lists below are their order of installation. A new function goes into a new file of its
-//! subject. Add it to both back ends, and add dumps to `tests/store`.
-//! Released SQL and dumps never change.
+//! Each SQL file has all current functions of one subject. A line such as `-- addition 3` says which addition creates the statements that
+//! follow it, and 0 stands for the schema without additions. A function that has lost its last caller moves to `retired.sql`.
+//!
+//! Add a new addition to both back ends, and add dumps to `tests/store`. Released statements and dumps never change.
 
 use super::invalid;
 use crate::error::StoreError;
@@ -20,60 +21,31 @@ pub(super) const VERSION: u32 = 1;
 /// The number of the last addition that this release knows.
 pub(super) const ADDITIONS: u32 = 9;
 
-/// The migration at index `n` leads from version `n` to the next. Version 0 has no tables.
-const POSTGRES_MIGRATIONS: [&str; VERSION as usize] = [concat!(
+/// The files with the tables and the current functions. Each addition takes its statements from them in this order.
+const POSTGRES_FILES: [&str; 19] = [
     include_str!("postgres/sql/core/tables.sql"),
     include_str!("postgres/sql/children/versions.sql"),
     include_str!("postgres/sql/sessions/leases-and-locks.sql"),
     include_str!("postgres/sql/sessions/check-token.sql"),
-    include_str!("postgres/sql/states/load-and-save.sql"),
-)];
-
-/// The addition at index `n` has the number `n + 1`.
-const POSTGRES_ADDITIONS: [&str; ADDITIONS as usize] = [
-    concat!(
-        include_str!("postgres/sql/core/additions.sql"),
-        include_str!("postgres/sql/states/with-kinds.sql"),
-        include_str!("postgres/sql/sessions/renew-and-acquire.sql"),
-        include_str!("postgres/sql/states/probe-and-erase.sql")
-    ),
-    concat!(
-        include_str!("postgres/sql/messages/tables-and-wakes.sql"),
-        include_str!("postgres/sql/messages/commit.sql"),
-        include_str!("postgres/sql/messages/operators.sql")
-    ),
-    concat!(
-        include_str!("postgres/sql/messages/commit-from-cursor.sql"),
-        include_str!("postgres/sql/messages/poll-from-cursor.sql")
-    ),
-    concat!(
-        include_str!("postgres/sql/actors/tables.sql"),
-        include_str!("postgres/sql/actors/rows.sql"),
-        include_str!("postgres/sql/actors/outside-messages.sql"),
-        include_str!("postgres/sql/actors/operators.sql")
-    ),
-    include_str!("postgres/sql/children/updates.sql"),
-    concat!(
-        include_str!("postgres/sql/actors/moves-by-kind.sql"),
-        include_str!("postgres/sql/actors/key-deletes.sql"),
-        include_str!("postgres/sql/messages/commit-looking-ahead.sql"),
-        include_str!("postgres/sql/actors/autovacuum.sql")
-    ),
-    include_str!("postgres/sql/messages/carry.sql"),
-    concat!(
-        include_str!("postgres/sql/actors/large-moves.sql"),
-        include_str!("postgres/sql/actors/send-many.sql"),
-        include_str!("postgres/sql/actors/row-ranges.sql"),
-        include_str!("postgres/sql/messages/commit-uncounted.sql")
-    ),
-    include_str!("postgres/sql/actors/bounded-moves.sql"),
+    include_str!("postgres/sql/states/kinds.sql"),
+    include_str!("postgres/sql/states/load.sql"),
+    include_str!("postgres/sql/states/save.sql"),
+    include_str!("postgres/sql/states/erase.sql"),
+    include_str!("postgres/sql/messages/tables.sql"),
+    include_str!("postgres/sql/messages/wakes.sql"),
+    include_str!("postgres/sql/messages/fetch.sql"),
+    include_str!("postgres/sql/messages/commit.sql"),
+    include_str!("postgres/sql/messages/operators.sql"),
+    include_str!("postgres/sql/actors/tables.sql"),
+    include_str!("postgres/sql/actors/rows.sql"),
+    include_str!("postgres/sql/actors/key-deletes.sql"),
+    include_str!("postgres/sql/actors/sends.sql"),
+    include_str!("postgres/sql/actors/moves.sql"),
+    include_str!("postgres/sql/actors/operators.sql"),
 ];
 
-/// A part of the body of the function `probe`.
-const PROBE_BLOCK: &str = include_str!("postgres/sql/states/probe-block.sql");
-
-/// A part of the body of the function `erase_states`.
-const ERASE_BLOCK: &str = include_str!("postgres/sql/states/erase-block.sql");
+/// The functions that only the previous release needs.
+const POSTGRES_RETIRED: &str = include_str!("postgres/sql/retired.sql");
 
 /// The settings of each function that a node calls.
 ///
@@ -90,34 +62,44 @@ pub(super) const FUNCTION_SETTINGS: [&str; 5] = [
 /// Returns one statement that brings a schema to [`VERSION`] and [`ADDITIONS`].
 pub(super) fn postgres_sql(name: &str) -> Result<String, StoreError> {
     check_name(name)?;
-    let steps = |all: &[&str], found: &str, counter: &str| -> String {
-        let step =
-            |(to, sql)| format!("IF {found} < {to} THEN\n\n{sql}\nUPDATE {{schema}}.{counter} = {to};\nEND IF;\n");
-        (1..).zip(all).map(step).collect()
+    let step = |found: &str, counter: &str, to: u32, sql: String| {
+        format!("IF {found} < {to} THEN\n\n{sql}\nUPDATE {{schema}}.{counter} = {to};\nEND IF;\n")
     };
+    let addition = |number| step("added", "schema_additions SET last_addition", number, statements_of(number));
     let sql = include_str!("postgres/sql/core/migrate.sql")
-        .replace("{migrations}", &steps(&POSTGRES_MIGRATIONS, "installed", "store SET version"))
-        .replace("{additions}", &steps(&POSTGRES_ADDITIONS, "added", "schema_additions SET last_addition"))
-        .replace("{probe}", PROBE_BLOCK.trim_end())
-        .replace("{erase}", ERASE_BLOCK.trim_end())
+        .replace("{migrations}", &step("installed", "store SET version", VERSION, statements_of(0)))
+        .replace("{additions}", &String::from_iter((1..=ADDITIONS).map(addition)))
         .replace("{settings}", &FUNCTION_SETTINGS.map(|setting| format!("SET {setting}")).join(" "));
     Ok(sql.replace("{schema}", "\"{name}\"").replace("{name}", name))
 }
 
-/// Returns the name of each function in PostgreSQL, with the name of its first argument, which is empty if it has none. The functions
-/// are in the order of their installation.
+/// Returns the statements of one addition.
+fn statements_of(addition: u32) -> String {
+    let number = format!("{addition}\n");
+    let files = POSTGRES_FILES.iter().chain([&POSTGRES_RETIRED]);
+    let sections = files.flat_map(|file| file.split("\n-- addition ").skip(1));
+    sections.filter_map(|section| section.strip_prefix(&number)).collect()
+}
+
+/// Returns the name of each current function in PostgreSQL, with the name of its first argument, which is empty if it has none.
 #[cfg(feature = "postgres-no-provider")]
 pub(super) fn postgres_functions() -> Vec<(&'static str, &'static str)> {
-    let mut functions = Vec::new();
-    for sql in POSTGRES_MIGRATIONS.iter().chain(&POSTGRES_ADDITIONS) {
-        for definition in sql.split("CREATE FUNCTION {schema}.").skip(1) {
-            let Some((name, arguments)) = definition.split_once('(') else { continue };
-            let arguments = arguments.trim_start().trim_start_matches("OUT ");
-            let first_argument = arguments.split([' ', ')']).next().unwrap_or_default();
-            functions.push((name, first_argument));
-        }
-    }
-    functions
+    POSTGRES_FILES.into_iter().flat_map(functions_in).collect()
+}
+
+/// Returns the names of the functions that are created only for the previous release.
+#[cfg(all(test, feature = "postgres-no-provider"))]
+pub(super) fn retired_functions() -> Vec<&'static str> {
+    functions_in(POSTGRES_RETIRED).map(|(name, _)| name).collect()
+}
+
+#[cfg(feature = "postgres-no-provider")]
+fn functions_in(sql: &str) -> impl Iterator<Item = (&str, &str)> {
+    sql.split("CREATE FUNCTION {schema}.").skip(1).filter_map(|definition| {
+        let (name, arguments) = definition.split_once('(')?;
+        let arguments = arguments.trim_start().trim_prefix("OUT ");
+        Some((name, arguments.split([' ', ')']).next()?))
+    })
 }
 
 /// The name of the schema is the only text that reaches SQL other than as a parameter or in hexadecimal.

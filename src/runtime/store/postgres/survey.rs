@@ -1,7 +1,8 @@
 //! Finds out with one query which of haulout's tables and functions a schema lacks, and which of them the role may not use.
 //!
-//! A node needs all of them, and a missing right would otherwise show only when an actor first uses that feature. The query asks
-//! PostgreSQL's own functions for privileges, so rights through a membership or through `PUBLIC` count. It needs no rights itself.
+//! A node needs all tables and all functions that it calls, and a missing right would otherwise show only when an actor first uses that
+//! feature. The query asks PostgreSQL's own functions for privileges, so rights through a membership or through `PUBLIC` count. It
+//! needs no rights itself.
 
 use tokio_postgres::Client;
 use tokio_postgres::types::Type;

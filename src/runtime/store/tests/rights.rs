@@ -96,7 +96,7 @@ async fn each_missing_right_is_named_with_the_grant_that_gives_it() {
         ("DELETE ON @state_kinds", "the table state_kinds;"),
         ("INSERT ON @wakes", "the table wakes;"),
         ("SELECT ON @sweep_cursors, @table_rows", "the table sweep_cursors and 1 more object;"),
-        ("EXECUTE ON FUNCTION @commit_from", "the function commit_from;"),
+        ("EXECUTE ON FUNCTION @commit_and_fetch", "the function commit_and_fetch;"),
         ("EXECUTE ON FUNCTION @update_children", "the function update_children;"),
         ("EXECUTE ON FUNCTION @key_tag", "the function key_tag;"),
         ("EXECUTE ON FUNCTION @carry_messages", "the function carry_messages;"),
@@ -317,7 +317,22 @@ async fn the_list_of_functions_is_that_of_the_schema() {
     let rows = admin().await.query(&sql, &[]).await.unwrap();
     let mut installed = Vec::from_iter(rows.iter().map(|row| row.get::<_, &str>(0)));
     let mut listed = Vec::from_iter(schema::postgres_functions().into_iter().map(|(name, _)| name));
+    listed.extend(schema::retired_functions());
     installed.sort_unstable();
     listed.sort_unstable();
     assert_eq!(listed, installed);
+}
+
+/// Goal: the next release can stop creating the retired functions, and a rollback from it still works.
+#[tokio::test]
+#[ignore = "needs .ci/postgres"]
+async fn a_node_works_without_the_retired_functions() {
+    let place = Place::postgres(PRIMARY);
+    place.connect().await;
+    for function in schema::retired_functions() {
+        place.sql(&format!("DROP FUNCTION @{function}")).await;
+    }
+    let before = structure(&place).await;
+    use_everything(&Store::connect(&place.url()).await.unwrap()).await;
+    assert_eq!(structure(&place).await, before);
 }

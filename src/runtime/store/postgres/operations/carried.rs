@@ -1,4 +1,4 @@
-//! Asks the store which messages of a batch of commits may travel in their wake calls. The SQL is in `sql/messages/carry.sql`.
+//! Asks the store which messages of a batch of commits may travel in their wake calls. The SQL is in `sql/messages/commit.sql`.
 //!
 //! A receiver normally needs a transaction to fetch a message. The sender's wake call can bring it along instead, but only if no other
 //! message is due for that receiver, or it would overtake that one. The commit's statement finds those messages, with the token and the

@@ -1,4 +1,4 @@
-//! The operations on durable children. Their SQL is in `sql/children/` and `sql/states/with-kinds.sql`.
+//! The operations on durable children. Their SQL is in `sql/children/`.
 //!
 //! The store is one more replica of the children's records, and decides no conflict between versions. A node says which version of each
 //! child it holds, and the answer has only the rows that differ, for the node to merge. The result of a read or a snapshot begins with a

@@ -1,4 +1,4 @@
-//! Messages from outside. Their SQL is in `outside-messages.sql`, `large-moves.sql` and `bounded-moves.sql` of `sql/actors/`.
+//! Messages from outside. Their SQL is in `sends.sql` and `moves.sql` of `sql/actors/`.
 //!
 //! An application sends these in its own transactions, which may stay open for long and must not hold a lock that an actor needs. So a
 //! sender only appends to the table `outside_messages`. A node later moves the messages to the queues of their receivers, and drops those

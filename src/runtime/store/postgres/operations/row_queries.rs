@@ -1,4 +1,4 @@
-//! The rows of actors and the keys of requests. Their SQL is in `rows.sql`, `row-ranges.sql` and `operators.sql` of `sql/actors/`.
+//! The rows of actors and the keys of requests. Their SQL is in `rows.sql` and `operators.sql` of `sql/actors/`.
 //!
 //! Rows and keys must be written in the transaction of their actor's commit, but the functions for commits do not know them, and released
 //! SQL never changes. So the statement selects further functions from the result of the commit function. Each gets the verdicts, and writes
@@ -300,7 +300,7 @@ pub(super) async fn read(caller: &Caller<'_>, reads: &[RowRead]) -> Result<Answe
     Ok(Answer::Found(found))
 }
 
-/// Decodes the result of `read_rows`, which has a row for each read.
+/// Decodes the result of `read_rows_or_keys`, which has a row for each read.
 struct FoundReader {
     verdict: Column,
     keys: Column,

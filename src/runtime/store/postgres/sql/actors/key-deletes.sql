@@ -1,5 +1,11 @@
+-- Deleting idempotency keys, with their actor or by an operator.
 
--- Deleting idempotency keys: with their actor, by an operator, and when they have expired.
+-- addition 6
+
+-- The same as KeyLink::tag.
+CREATE FUNCTION {schema}.key_tag(_digest bigint, _expires bigint) RETURNS bytea LANGUAGE sql IMMUTABLE AS $$
+  SELECT int4send(((((_digest >> 2) # _expires) & 1073741823) - 2147483648)::integer)
+$$;
 
 -- Deletes the keys of an actor, except for _kept and for those that guard a retry: the generated ones, and those of its pending
 -- messages. _tag or _request leads to the key of one more message. See KeyLink.
@@ -32,42 +38,6 @@ BEGIN
   RETURN true;
 END $$;
 
--- As erase_unless_busy, and deletes the keys of the children that it erases.
---
--- The keys go first, because erasing locks the counter, for which all first loads wait. The lock on a slot keeps its run from recording
--- more. The advisory lock keeps a repeated request from waiting for the first.
-CREATE FUNCTION {schema}.erase_with_keys(
-  _store bigint, _version integer, _cluster bytea, _name bytea, _floor bigint, _ids bytea[], _tokens bigint[], OUT _verdicts bigint[]
-) LANGUAGE plpgsql {settings} AS $$
-DECLARE
-  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
-  _ready bigint[];
-  _erased bigint[];
-BEGIN
-  _verdicts := ARRAY(
-    SELECT CASE
-      WHEN s.token <> u.token THEN s.token
-      WHEN NOT pg_try_advisory_xact_lock(hashtextextended('haulout erase {name} ' || encode(u.id, 'hex'), coalesce(_scope, 0))) THEN -1
-      WHEN s.token IS NULL THEN 0
-      ELSE coalesce((SELECT 0 FROM {schema}.slots WHERE scope = _scope AND id = u.id AND token = u.token FOR UPDATE SKIP LOCKED), -1)
-    END FROM unnest(_ids, _tokens) WITH ORDINALITY u (id, token, n)
-    LEFT JOIN LATERAL (SELECT token FROM {schema}.slots WHERE scope = _scope AND id = u.id LIMIT 1) s ON true ORDER BY u.n);
-  _ready := array_positions(_verdicts, 0::bigint);
-  BEGIN
-    IF {schema}.has_actor_data(_scope) THEN
-      PERFORM {schema}.delete_unneeded_keys(_scope, _ids[n], NULL, NULL, '{}') FROM unnest(_ready) n;
-    END IF;
-    _erased := {schema}.erase_unless_busy(
-      _store, _version, _cluster, _name, _floor, ARRAY(SELECT _ids[n] FROM unnest(_ready) n), ARRAY(SELECT _tokens[n] FROM unnest(_ready) n));
-    IF 0 <> ANY (_erased) THEN
-      RAISE SQLSTATE 'HL100';
-    END IF;
-  EXCEPTION WHEN SQLSTATE 'HL100' THEN
-    -- One of them was busy after all, or has got a slot. So all keep their keys and their states for now.
-    _verdicts := array_replace(_verdicts, 0::bigint, -1::bigint);
-  END;
-END $$;
-
 -- Deletes these keys of an actor.
 CREATE FUNCTION {schema}.delete_keys(
   _store bigint, _version integer, _cluster bytea, _name bytea, _target bytea, _keys bytea[], OUT _count bigint
@@ -78,37 +48,4 @@ BEGIN
   DELETE FROM {schema}.request_keys WHERE ctid = ANY (ARRAY(
     SELECT (SELECT ctid FROM {schema}.request_keys WHERE scope = _scope AND target = _target AND key = u.key) FROM unnest(_keys) u (key)));
   GET DIAGNOSTICS _count = ROW_COUNT;
-END $$;
-
--- As sweep, but a message that waits to be moved keeps only the key that it repeats.
-CREATE FUNCTION {schema}.sweep_sparing_repeats(
-  _store bigint, _version integer, _cluster bytea, _name bytea, _scans boolean, _count_max bigint, _margin bigint,
-  OUT _has_more boolean, OUT _is_needed boolean
-) LANGUAGE plpgsql {settings} SET enable_sort = off AS $$
-DECLARE
-  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
-  _horizon bigint := {schema}.clock_micros() - _margin;
-  _repeated tid[];
-  _count bigint;
-BEGIN
-  -- With this margin it removes no key.
-  SELECT * INTO _has_more, _is_needed FROM {schema}.sweep(_store, _version, _cluster, _name, _scans, _count_max, 253402300799000000);
-  IF NOT _is_needed OR NOT pg_try_advisory_xact_lock(hashtextextended('haulout sweep {name}', _scope)) THEN
-    RETURN;
-  END IF;
-  PERFORM FROM {schema}.request_keys WHERE scope = _scope AND expires >= 0 AND expires < _horizon ORDER BY expires LIMIT 1;
-  IF NOT FOUND THEN
-    RETURN;
-  END IF;
-  _repeated := ARRAY(
-    SELECT k.ctid FROM {schema}.outside_messages m, LATERAL (
-      SELECT ctid FROM {schema}.request_keys
-      WHERE scope = _scope AND target = m.target AND key = 'm'::bytea || m.key AND expires - m.sent >= 0 LIMIT 1
-    ) k WHERE m.scope = _scope AND m.key IS NOT NULL AND m.sent < _horizon);
-  DELETE FROM {schema}.request_keys WHERE ctid = ANY (ARRAY(
-    SELECT ctid FROM {schema}.request_keys
-    WHERE scope = _scope AND expires >= 0 AND expires < _horizon AND ctid NOT IN (SELECT unnest(_repeated))
-    ORDER BY expires LIMIT _count_max FOR UPDATE SKIP LOCKED));
-  GET DIAGNOSTICS _count = ROW_COUNT;
-  _has_more := _has_more OR _count = _count_max;
 END $$;

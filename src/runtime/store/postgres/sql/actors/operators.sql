@@ -1,5 +1,6 @@
-
 -- What operators list and import.
+
+-- addition 4
 
 CREATE FUNCTION {schema}.list_ids(_store bigint, _version integer, _cluster bytea, _name bytea, _after bytea, _before bytea, _count_max bigint)
 RETURNS SETOF bytea LANGUAGE plpgsql STABLE {settings} SET enable_sort = off AS $$
@@ -68,6 +69,19 @@ DECLARE
 BEGIN
   INSERT INTO {schema}.request_keys SELECT _scope, * FROM unnest(_targets, _keys, _digests, _replies, _expires) ON CONFLICT DO NOTHING;
   GET DIAGNOSTICS _count = ROW_COUNT;
+END $$;
+
+-- Returns the numbers of the next messages from outside, up to a count and a size.
+CREATE FUNCTION {schema}.next_outside(_scope integer, _after bigint, _count_max bigint, _bytes_target bigint)
+RETURNS bigint[] LANGUAGE plpgsql STABLE SET enable_sort = off AS $$
+BEGIN
+  RETURN ARRAY(
+    SELECT number FROM (
+      SELECT number, sum(size) OVER (ROWS UNBOUNDED PRECEDING) - size AS bytes_before FROM (
+        SELECT number, octet_length(body) AS size FROM {schema}.outside_messages WHERE scope = _scope AND number > _after
+        ORDER BY number LIMIT _count_max
+      ) page
+    ) sized WHERE bytes_before < _bytes_target);
 END $$;
 
 CREATE FUNCTION {schema}.list_outside(

@@ -1,22 +1,11 @@
-
 -- Committing, reading and sweeping the rows of actors and the keys of calls.
+
+-- addition 4
 
 -- Returns a row if an actor has the mark without which its tables do not count.
 CREATE FUNCTION {schema}.table_mark(_scope integer, _owner bytea) RETURNS SETOF boolean LANGUAGE sql STABLE AS $$
   SELECT true FROM {schema}.durable_messages WHERE scope = _scope AND target = _owner AND alarm = decode('fe', 'hex')
 $$;
-
--- As commit_from, for commits that neither change nor fetch messages.
-CREATE FUNCTION {schema}.commit_saves(
-  _store bigint, _version integer, _cluster bytea, _name bytea,
-  _ids bytea[], _tokens bigint[], _numbers bigint[], _confirmed bigint[], _keeps boolean[], _states bytea[], _kinds bytea[],
-  OUT _now bigint, OUT _verdicts bigint[]
-) LANGUAGE plpgsql {settings} AS $$
-BEGIN
-  _verdicts := {schema}.commit_states(
-    {schema}.enter(_store, _version, _cluster, _name), _ids, _tokens, _numbers, _confirmed, _keeps, _states, _kinds, NULL, NULL);
-  _now := {schema}.clock_micros();
-END $$;
 
 -- Drops the named tables of these actors, or with NULL all. The caller has locked their slots.
 CREATE FUNCTION {schema}.drop_tables(_scope integer, _owners bytea[], _names text[]) RETURNS void LANGUAGE plpgsql AS $$
@@ -83,12 +72,30 @@ BEGIN
   RETURN true;
 END $$;
 
--- Returns a row for each read, all from one snapshot. One without a table asks for the call whose key is in _froms.
+-- addition 8
+
+-- Follows a commit function in its statement, with its verdicts, and precedes write_rows. _range_of has the position of each range's commit.
+CREATE FUNCTION {schema}.delete_row_ranges(
+  _verdicts bigint[], _cluster bytea, _name bytea, _ids bytea[], _range_of bigint[], _table_names text[], _froms bytea[], _tos bytea[]
+) RETURNS boolean LANGUAGE plpgsql STRICT {settings} AS $$
+DECLARE
+  _scope integer := (SELECT id FROM {schema}.scopes WHERE cluster = _cluster AND name = _name);
+BEGIN
+  FOR _n IN 1..cardinality(_range_of) LOOP
+    CONTINUE WHEN _verdicts[_range_of[_n]] <> 1;
+    DELETE FROM {schema}.table_rows WHERE key >= _froms[_n] AND key < _tos[_n] AND table_id = (
+      SELECT id FROM {schema}.actor_tables WHERE scope = _scope AND owner = _ids[_range_of[_n]] AND name = _table_names[_n]);
+  END LOOP;
+  RETURN true;
+END $$;
+
+-- Returns a row for each read, all from one snapshot. A read without a table asks for the call whose key is in _froms. A read that has
+-- false in _with_values returns only the keys of its rows, in ascending order.
 --
 -- A verdict of 1 means that the read is answered, -1 that the answer has no room for it, and -3 that its run is superseded.
-CREATE FUNCTION {schema}.read_rows(
+CREATE FUNCTION {schema}.read_rows_or_keys(
   _store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _tokens bigint[], _confirmed bigint[], _tables text[],
-  _froms bytea[], _tos bytea[], _reversed boolean[], _counts bigint[], _page_bytes bigint, _answer_bytes bigint
+  _froms bytea[], _tos bytea[], _reversed boolean[], _counts bigint[], _with_values boolean[], _page_bytes bigint, _answer_bytes bigint
 ) RETURNS TABLE (_verdict bigint, _keys bytea[], _values text[], _digest bigint, _reply bytea) LANGUAGE plpgsql STABLE {settings}
 SET enable_sort = off AS $$
 DECLARE
@@ -98,12 +105,13 @@ DECLARE
   _bytes bigint;
 BEGIN
   FOR _read IN
-    SELECT u.low, u.high, u.is_reversed, u.count, s.has_state, k.digest, k.reply, CASE WHEN u.name IS NOT NULL AND s.has_state THEN (
-      SELECT id FROM {schema}.actor_tables WHERE scope = _scope AND owner = u.id AND name = u.name
-        AND (SELECT * FROM {schema}.table_mark(_scope, u.id))
-    ) END AS id
-    FROM unnest(_ids, _tokens, _confirmed, _tables, _froms, _tos, _reversed, _counts)
-      u (id, token, confirmed, name, low, high, is_reversed, count)
+    SELECT u.low, u.high, u.is_reversed, u.count, u.has_values, s.has_state, k.digest, k.reply,
+      CASE WHEN u.name IS NOT NULL AND s.has_state THEN (
+        SELECT id FROM {schema}.actor_tables WHERE scope = _scope AND owner = u.id AND name = u.name
+          AND (SELECT * FROM {schema}.table_mark(_scope, u.id))
+      ) END AS id
+    FROM unnest(_ids, _tokens, _confirmed, _tables, _froms, _tos, _reversed, _counts, _with_values)
+      u (id, token, confirmed, name, low, high, is_reversed, count, has_values)
     LEFT JOIN LATERAL (
       SELECT state IS NOT NULL AS has_state FROM {schema}.slots
       WHERE scope = _scope AND id = u.id AND token = u.token AND number >= u.confirmed LIMIT 1
@@ -118,7 +126,11 @@ BEGIN
     _reply := _read.reply;
     _keys := NULL;
     _values := NULL;
-    IF _verdict = 1 AND _read.id IS NOT NULL THEN
+    IF _verdict = 1 AND _read.id IS NOT NULL AND NOT _read.has_values THEN
+      _keys := ARRAY(
+        SELECT key FROM {schema}.table_rows WHERE table_id = _read.id AND key >= _read.low AND key < _read.high
+        ORDER BY key LIMIT _read.count);
+    ELSIF _verdict = 1 AND _read.id IS NOT NULL THEN
       SELECT array_agg(key), array_agg(value), coalesce(sum(octet_length(value)), 0) INTO _keys, _values, _bytes FROM (
         SELECT key, value, sum(octet_length(value)) OVER (ROWS UNBOUNDED PRECEDING) - octet_length(value) AS bytes_before FROM (
           (SELECT key, value FROM {schema}.table_rows
@@ -133,6 +145,8 @@ BEGIN
     RETURN NEXT;
   END LOOP;
 END $$;
+
+-- addition 4
 
 -- Drops the next tables that no longer count, from where the last call has ended.
 CREATE FUNCTION {schema}.drop_orphans(_scope integer, _count_max bigint) RETURNS void LANGUAGE plpgsql AS $$
@@ -192,4 +206,39 @@ BEGIN
     ORDER BY expires LIMIT _count_max FOR UPDATE SKIP LOCKED));
   GET DIAGNOSTICS _count = ROW_COUNT;
   _has_more := cardinality(_dropped) > 0 OR _count = _count_max;
+END $$;
+
+-- addition 6
+
+-- As sweep, but a message that waits to be moved keeps only the key that it repeats.
+CREATE FUNCTION {schema}.sweep_sparing_repeats(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _scans boolean, _count_max bigint, _margin bigint,
+  OUT _has_more boolean, OUT _is_needed boolean
+) LANGUAGE plpgsql {settings} SET enable_sort = off AS $$
+DECLARE
+  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
+  _horizon bigint := {schema}.clock_micros() - _margin;
+  _repeated tid[];
+  _count bigint;
+BEGIN
+  -- With this margin it removes no key.
+  SELECT * INTO _has_more, _is_needed FROM {schema}.sweep(_store, _version, _cluster, _name, _scans, _count_max, 253402300799000000);
+  IF NOT _is_needed OR NOT pg_try_advisory_xact_lock(hashtextextended('haulout sweep {name}', _scope)) THEN
+    RETURN;
+  END IF;
+  PERFORM FROM {schema}.request_keys WHERE scope = _scope AND expires >= 0 AND expires < _horizon ORDER BY expires LIMIT 1;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  _repeated := ARRAY(
+    SELECT k.ctid FROM {schema}.outside_messages m, LATERAL (
+      SELECT ctid FROM {schema}.request_keys
+      WHERE scope = _scope AND target = m.target AND key = 'm'::bytea || m.key AND expires - m.sent >= 0 LIMIT 1
+    ) k WHERE m.scope = _scope AND m.key IS NOT NULL AND m.sent < _horizon);
+  DELETE FROM {schema}.request_keys WHERE ctid = ANY (ARRAY(
+    SELECT ctid FROM {schema}.request_keys
+    WHERE scope = _scope AND expires >= 0 AND expires < _horizon AND ctid NOT IN (SELECT unnest(_repeated))
+    ORDER BY expires LIMIT _count_max FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS _count = ROW_COUNT;
+  _has_more := _has_more OR _count = _count_max;
 END $$;

@@ -2,6 +2,8 @@
 --
 -- As for messages, each query can use only one index, because a connection keeps the plans that it made while the tables were empty.
 
+-- addition 4
+
 -- A table is dropped by removing its owner, and its rows are swept later. The columns of type text are those of the view.
 --
 -- Nodes that do not know this addition delete states too. So a table counts only while its owner has a state and a mark. The mark is a
@@ -93,3 +95,21 @@ BEGIN
     OR EXISTS (SELECT FROM {schema}.request_keys WHERE scope = _scope)
     OR EXISTS (SELECT FROM {schema}.outside_messages WHERE scope = _scope);
 END $$;
+
+-- addition 6
+
+-- All tables of all actors share table_rows, so by default the dead rows of one queue would have to reach a fifth of everything.
+--
+-- This lock stalls no node. The setting is skipped if another role owns the table, or while an index is built on it.
+BEGIN
+  PERFORM set_config('lock_timeout', '2s', true);
+  IF NOT EXISTS (
+    SELECT FROM pg_class c, unnest(c.reloptions) setting
+    WHERE c.oid = '{schema}.table_rows'::regclass AND setting LIKE 'autovacuum_vacuum_%'
+  ) THEN
+    ALTER TABLE {schema}.table_rows SET (autovacuum_vacuum_scale_factor = 0.005, autovacuum_vacuum_threshold = 1000);
+  END IF;
+  PERFORM set_config('lock_timeout', '20s', true);
+EXCEPTION WHEN insufficient_privilege OR lock_not_available THEN
+  NULL;
+END;

@@ -1,5 +1,6 @@
-
 -- Durable children.
+
+-- addition 0
 
 -- This function and the next return a table, so that the planner inlines them.
 CREATE FUNCTION {schema}.has_seen(_scope integer, _writer bigint, _serial bigint)
@@ -82,6 +83,28 @@ BEGIN
   LEFT JOIN LATERAL (SELECT * FROM {schema}.children c WHERE c.scope = _scope AND c.id = u.id LIMIT 1) c ON true
   WHERE _all OR (c.writer, c.serial) IS DISTINCT FROM (u.writer, u.serial);
 END $$;
+
+-- addition 1
+
+-- As read_children. The row about the scope also has the kind of each child's state.
+CREATE FUNCTION {schema}.inspect_children(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _writers bigint[], _serials bigint[]
+) RETURNS TABLE (
+  id bytea, writer bigint, serial bigint, birth bigint, over_writer bigint, over_serial bigint, run bigint, runner bigint, hash bigint,
+  spec bytea, top bigint, is_over boolean, kinds bytea[]
+) LANGUAGE plpgsql STABLE {settings} AS $$
+DECLARE
+  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
+BEGIN
+  RETURN QUERY SELECT r.*, CASE WHEN r.id IS NULL THEN ARRAY(
+    SELECT (
+      SELECT k.kind FROM {schema}.state_kinds k WHERE k.scope = _scope AND k.id = u.id
+      AND k.token = (SELECT s.token FROM {schema}.slots s WHERE s.scope = _scope AND s.id = u.id AND s.state IS NOT NULL)
+    ) FROM unnest(_ids) WITH ORDINALITY u (id, n) ORDER BY u.n) END
+  FROM {schema}.read_children(_store, _version, _cluster, _name, _ids, _writers, _serials, false) r;
+END $$;
+
+-- addition 0
 
 -- Returns a row with the scope's top, checksum and seen ranges, and unless the checksum is _unless one for each child. A stable function
 -- reads everything from one snapshot.
@@ -175,4 +198,37 @@ BEGIN
   -- This writes even if nothing has changed, so that the commit waits for a synchronous standby.
   UPDATE {schema}.scopes SET top = greatest(top, _top), checksum = {schema}.wrap(checksum + _added - _removed)
   WHERE id = _scope RETURNING top INTO _new_top;
+END $$;
+
+-- addition 5
+
+-- Like write_children, but ignores the removals of a child whose row keeps its new version out. The store would otherwise know that a version
+-- is over without holding its successor, which is how a terminated child looks.
+CREATE FUNCTION {schema}.update_children(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _top bigint,
+  _removed_ids bytea[], _removed_writers bigint[], _removed_serials bigint[],
+  _ids bytea[], _writers bigint[], _serials bigint[], _births bigint[], _over_writers bigint[], _over_serials bigint[], _runs bigint[],
+  _runners bigint[], _hashes bigint[], _specs bytea[],
+  OUT _new_top bigint, OUT _differing bigint[]
+) LANGUAGE plpgsql {settings} AS $$
+DECLARE
+  _scope integer := coalesce({schema}.enter(_store, _version, _cluster, _name), {schema}.create_scope(_cluster, _name));
+  _refused bytea[];
+BEGIN
+  -- The rows are read after the lock is taken, so that they can't change before the write.
+  PERFORM FROM {schema}.scopes WHERE id = _scope FOR NO KEY UPDATE;
+  _refused := ARRAY(
+    SELECT id FROM (
+      SELECT u.id, c.writer, c.serial FROM unnest(_ids, _writers, _serials) u (id, writer, serial),
+      LATERAL (SELECT writer, serial FROM {schema}.children WHERE scope = _scope AND id = u.id LIMIT 1) c
+      WHERE (c.writer, c.serial) <> (u.writer, u.serial)
+      EXCEPT SELECT * FROM unnest(_removed_ids, _removed_writers, _removed_serials)) other);
+  IF cardinality(_refused) > 0 THEN
+    SELECT coalesce(array_agg(id), '{}'), coalesce(array_agg(writer), '{}'), coalesce(array_agg(serial), '{}')
+    INTO _removed_ids, _removed_writers, _removed_serials
+    FROM unnest(_removed_ids, _removed_writers, _removed_serials) u (id, writer, serial) WHERE id NOT IN (SELECT unnest(_refused));
+  END IF;
+  SELECT * INTO _new_top, _differing FROM {schema}.write_children(
+    _store, _version, _cluster, _name, _top, _removed_ids, _removed_writers, _removed_serials,
+    _ids, _writers, _serials, _births, _over_writers, _over_serials, _runs, _runners, _hashes, _specs);
 END $$;

@@ -1,5 +1,7 @@
 -- Ids and names are bytea, because text cannot hold NUL. There are no foreign keys, because they would lock the rows that they refer to.
 
+-- addition 0
+
 CREATE TABLE {schema}.store (
   one boolean PRIMARY KEY DEFAULT true CHECK (one),
   id bigint NOT NULL,
@@ -119,3 +121,12 @@ BEGIN
   END IF;
   RETURN greatest(_last, _floor, (extract(epoch FROM clock_timestamp() - '2020-01-01 00:00+00') * 1000000)::bigint);
 END $$;
+
+-- addition 1
+
+-- The number of the last addition. Unlike store.version, no node refuses a number that it does not know.
+CREATE TABLE {schema}.schema_additions (
+  one boolean PRIMARY KEY DEFAULT true CHECK (one),
+  last_addition integer NOT NULL
+);
+INSERT INTO {schema}.schema_additions (last_addition) VALUES (0);

@@ -1,5 +1,6 @@
+-- Removing messages, and what operators do to them.
 
--- Deleting states with their alarms, and what operators do to messages.
+-- addition 2
 
 -- Deletes messages by their whole ids. Returns their number.
 CREATE FUNCTION {schema}.remove_messages(_scope integer, _ids bytea[], OUT _count bigint) LANGUAGE plpgsql AS $$
@@ -22,25 +23,6 @@ BEGIN
   IF cardinality(_ids) > 0 THEN
     PERFORM {schema}.remove_messages(_scope, _ids);
   END IF;
-END $$;
-
-CREATE FUNCTION {schema}.save_states_with_alarms(
-  _store bigint, _version integer, _cluster bytea, _name bytea, _ids bytea[], _tokens bigint[], _numbers bigint[], _states bytea[],
-  _kinds bytea[], OUT _verdicts bigint[]
-) LANGUAGE plpgsql {settings} AS $$
-BEGIN
-  _verdicts := {schema}.save_states_with_kinds(_store, _version, _cluster, _name, _ids, _tokens, _numbers, _states, _kinds);
-  PERFORM {schema}.cancel_alarms({schema}.enter(_store, _version, _cluster, _name), ARRAY(
-    SELECT u.id FROM unnest(_ids, _states, _verdicts) u (id, state, verdict) WHERE u.verdict = 1 AND u.state IS NULL));
-END $$;
-
-CREATE FUNCTION {schema}.erase_states_with_alarms(
-  _store bigint, _version integer, _cluster bytea, _name bytea, _floor bigint, _ids bytea[], _tokens bigint[], OUT _verdicts bigint[]
-) LANGUAGE plpgsql {settings} AS $$
-BEGIN
-  _verdicts := {schema}.erase_states(_store, _version, _cluster, _name, _floor, _ids, _tokens);
-  PERFORM {schema}.cancel_alarms({schema}.enter(_store, _version, _cluster, _name), ARRAY(
-    SELECT u.id FROM unnest(_ids, _verdicts) u (id, verdict) WHERE u.verdict = 0));
 END $$;
 
 -- Returns a page of the messages to _target, or to all children if that is empty. An empty page is one row with only the time.

@@ -1,3 +1,7 @@
+-- The fence for users' own transactions.
+
+-- addition 0
+
 -- For users' transactions: fails unless the token is current, and keeps it current until the transaction ends. It runs with its owner's
 -- rights, so that a caller needs none on the tables.
 CREATE FUNCTION {schema}.check_token(child_id bytea, token bigint)

@@ -1,5 +1,6 @@
+-- Sending messages from outside.
 
--- Messages from outside.
+-- addition 4
 
 -- Sends an actor a durable message in the caller's transaction. This is a public interface.
 --
@@ -44,7 +45,104 @@ BEGIN
   END IF;
   RAISE 'haulout: nothing was sent, because %', _problem USING ERRCODE = 'invalid_parameter_value';
 END $$;
+
 REVOKE EXECUTE ON FUNCTION {schema}.send FROM PUBLIC;
+
+-- addition 6
+
+-- As send, but the message is dropped unless the actor has a saved state when it is due. This is a public interface.
+--
+-- It runs with the rights of its caller, who needs those on send. src/runtime/codec/bodies.rs describes the envelope.
+CREATE FUNCTION {schema}.send_if_exists(
+  scope text, kind text, actor text, request text, body jsonb DEFAULT '{}', key text DEFAULT NULL, due timestamptz DEFAULT NULL,
+  cluster text DEFAULT NULL
+) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM {schema}.send(scope, kind, actor, request, (repeat('[', 128) || '"e", ' || body::text || repeat(']', 128))::jsonb, key, due, cluster);
+END $$;
+
+-- addition 8
+
+-- As send, for one message to each of the actors. This is a public interface.
+--
+-- It runs with the rights of its owner. For any argument that it refuses it calls send, so that both give the same reasons.
+CREATE FUNCTION {schema}.send_many(
+  scope text, kind text, actors text[], request text, bodies jsonb[] DEFAULT NULL, keys text[] DEFAULT NULL,
+  dues timestamptz[] DEFAULT NULL, cluster text DEFAULT NULL
+) RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+  _count integer := coalesce(cardinality(actors), 0);
+  _now bigint := {schema}.clock_micros();
+  _accepted {schema}.accepted_requests;
+  _bad record;
+BEGIN
+  IF cardinality(bodies) <> _count OR cardinality(keys) <> _count OR cardinality(dues) <> _count THEN
+    RAISE 'haulout: nothing was sent, because bodies, keys and dues must each be NULL or have as many items as actors, which has %', _count
+    USING ERRCODE = 'invalid_parameter_value';
+  END IF;
+  SELECT * INTO _accepted FROM {schema}.accepted_requests a
+  WHERE a.scope_name = convert_to(send_many.scope, 'UTF8') AND a.kind = convert_to(send_many.kind, 'UTF8') AND a.kind <> ''
+    AND a.request = convert_to(send_many.request, 'UTF8') AND a.cluster = coalesce(convert_to(send_many.cluster, 'UTF8'), (
+      SELECT (array_agg(s.cluster))[1] FROM {schema}.accepted_requests s
+      WHERE s.scope_name = convert_to(send_many.scope, 'UTF8') AND s.kind = '' HAVING count(*) = 1));
+  IF NOT FOUND THEN
+    PERFORM {schema}.send(scope, kind, '', request, cluster => cluster);
+    RAISE 'haulout: nothing was sent, because a node has opted in during the call: try again' USING ERRCODE = 'serialization_failure';
+  END IF;
+
+  WITH encoded AS (
+    SELECT u.n, u.due, convert_to(send_many.kind || '/' || u.actor, 'UTF8') AS target, convert_to(u.key, 'UTF8') AS key,
+      decode('c1006a', 'hex') || convert_to(b.body::text, 'UTF8') AS body,
+      CASE WHEN u.key IS NULL THEN 1 ELSE jsonb_hash_extended(b.body, 0) << 2 | 1 END AS digest
+    FROM unnest(actors, bodies, keys, dues) WITH ORDINALITY u (actor, body, key, due, n),
+      LATERAL (SELECT CASE WHEN bodies IS NULL THEN '{}' ELSE u.body END AS body) b
+    OFFSET 0
+  ), items AS MATERIALIZED (
+    SELECT *, (target IS NULL OR body IS NULL OR octet_length(target) > 255 OR octet_length(body) > 65536
+      OR octet_length(key) NOT BETWEEN 1 AND 255 OR due >= '10000-01-01 00:00+00') IS TRUE AS is_bad
+    FROM encoded
+  ), appended AS (
+    INSERT INTO {schema}.outside_messages (scope, target, spec, name, body, due, key, digest, sent)
+    SELECT _accepted.scope, target, _accepted.spec, _accepted.request, body,
+      CASE WHEN due IS NOT NULL THEN least(ceil(extract(epoch FROM greatest(due, 'epoch')) * 1000000), 253402300799000000) END,
+      key, digest, _now
+    FROM items WHERE NOT is_bad
+  )
+  SELECT min(n) AS n INTO _bad FROM items WHERE is_bad;
+  IF _bad.n IS NULL THEN
+    RETURN;
+  END IF;
+
+  SELECT * INTO _bad FROM unnest(actors, bodies, keys, dues) WITH ORDINALITY u (actor, body, key, due, n) WHERE u.n = _bad.n;
+  BEGIN
+    PERFORM {schema}.send(
+      scope, kind, _bad.actor, request, CASE WHEN bodies IS NULL THEN '{}' ELSE _bad.body END, _bad.key, _bad.due, cluster);
+    RAISE 'haulout: nothing was sent, because an argument is invalid' USING ERRCODE = 'invalid_parameter_value';
+  EXCEPTION WHEN invalid_parameter_value THEN
+    RAISE '% (item % of %, for the actor %)', SQLERRM, _bad.n, _count, quote_nullable(left(_bad.actor, 255))
+    USING ERRCODE = 'invalid_parameter_value';
+  END;
+END $$;
+
+-- The roles that may call send may call send_many, and no others, whatever the default privileges have granted. The role 0 is PUBLIC.
+DECLARE
+  _change text;
+BEGIN
+  FOR _change IN
+    SELECT format(
+      CASE WHEN bool_or(p.proname = 'send') THEN 'GRANT EXECUTE ON FUNCTION %s.send_many TO %s'
+      ELSE 'REVOKE EXECUTE ON FUNCTION %s.send_many FROM %s' END,
+      '{schema}', CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END)
+    FROM pg_catalog.pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
+    WHERE p.pronamespace = '{schema}'::regnamespace AND p.proname IN ('send', 'send_many') AND p.proargnames[1] = 'scope'
+      AND a.grantee <> (SELECT oid FROM pg_catalog.pg_roles WHERE rolname = current_user)
+    GROUP BY a.grantee
+  LOOP
+    EXECUTE _change;
+  END LOOP;
+END;
+
+-- addition 4
 
 CREATE FUNCTION {schema}.accept_requests(
   _store bigint, _version integer, _cluster bytea, _name bytea, _kinds bytea[], _requests bytea[], _specs bytea[]
@@ -93,93 +191,4 @@ BEGIN
     SELECT _scope, target, coalesce(known_spec, spec), name, body, due, key, digest, deadline, coalesce(sent, _now) FROM judged WHERE verdict = 1
   )
   SELECT ARRAY(SELECT verdict FROM judged) INTO _verdicts;
-END $$;
-
--- As claim_wakes_from. It also says whether any node has opted in to messages from outside, and whether some wait.
-CREATE FUNCTION {schema}.claim_with_outside(
-  _store bigint, _version integer, _cluster bytea, _name bytea, _count_max bigint, _bytes_target bigint, _overdue_after bigint,
-  _overdue_max bigint, _from_at bigint, _from_target bytea, _groups bytea[], _is_inverted boolean, _scanned_max bigint,
-  OUT _now bigint, OUT _next bigint, OUT _overdue bigint, OUT _oldest bigint,
-  OUT _targets bytea[], OUT _times bigint[], OUT _claims bigint[], OUT _specs bytea[], OUT _end_at bigint, OUT _end_target bytea,
-  OUT _is_open boolean, OUT _has_outside boolean
-) LANGUAGE plpgsql {settings} AS $$
-BEGIN
-  SELECT true, (SELECT true FROM {schema}.outside_messages m WHERE m.scope = a.scope LIMIT 1) INTO _is_open, _has_outside
-  FROM {schema}.accepted_requests a WHERE scope_name = _name AND kind = '' AND request = '' AND cluster = _cluster;
-  SELECT * INTO _now, _next, _overdue, _oldest, _targets, _times, _claims, _specs, _end_at, _end_target FROM {schema}.claim_wakes_from(
-    _store, _version, _cluster, _name, _count_max, _bytes_target, _overdue_after, _overdue_max, _from_at, _from_target, _groups,
-    _is_inverted, _scanned_max);
-END $$;
-
--- Returns the numbers of the next messages from outside, up to a count and a size.
-CREATE FUNCTION {schema}.next_outside(_scope integer, _after bigint, _count_max bigint, _bytes_target bigint)
-RETURNS bigint[] LANGUAGE plpgsql STABLE SET enable_sort = off AS $$
-BEGIN
-  RETURN ARRAY(
-    SELECT number FROM (
-      SELECT number, sum(size) OVER (ROWS UNBOUNDED PRECEDING) - size AS bytes_before FROM (
-        SELECT number, octet_length(body) AS size FROM {schema}.outside_messages WHERE scope = _scope AND number > _after
-        ORDER BY number LIMIT _count_max
-      ) page
-    ) sized WHERE bytes_before < _bytes_target);
-END $$;
-
--- Moves the oldest messages from outside to durable_messages, and drops those whose key is known. Returns the new ones, the number of
--- the others, and those of them that had another request. The first result is NULL if another node is moving.
---
--- One node moves at a time, so messages keep their order, and no two transactions add the same key.
-CREATE FUNCTION {schema}.move_outside(
-  _store bigint, _version integer, _cluster bytea, _name bytea, _retention bigint, _count_max bigint, _bytes_target bigint,
-  OUT _repeats bigint, OUT _targets bytea[], OUT _specs bytea[], OUT _dues bigint[], OUT _other_targets bytea[], OUT _other_keys bytea[],
-  OUT _now bigint
-) LANGUAGE plpgsql {settings} AS $$
-DECLARE
-  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
-  _is_free boolean := pg_try_advisory_xact_lock(hashtextextended('haulout move {name}', coalesce(_scope, 0)));
-  _numbers bigint[];
-  _new bigint[];
-BEGIN
-  _now := {schema}.clock_micros();
-  IF NOT _is_free THEN
-    RETURN;
-  END IF;
-  _repeats := 0;
-  _numbers := {schema}.next_outside(_scope, 0, _count_max, _bytes_target);
-  IF cardinality(_numbers) = 0 THEN
-    RETURN;
-  END IF;
-  WITH taken AS (
-    SELECT m.number, m.target, m.spec, m.name, coalesce(m.due, _now) AS due, m.key, m.digest,
-      k.reply IS NULL AND (m.key IS NULL OR row_number() OVER w = 1) AS is_new,
-      coalesce(k.reply, first_value(m.name) OVER w) AS first_name, coalesce(k.digest, first_value(m.digest) OVER w) AS first_digest
-    FROM unnest(_numbers) u (number)
-    CROSS JOIN LATERAL (SELECT * FROM {schema}.outside_messages WHERE scope = _scope AND number = u.number LIMIT 1) m
-    LEFT JOIN LATERAL (
-      SELECT digest, reply FROM {schema}.request_keys
-      WHERE scope = _scope AND target = m.target AND key = 'm'::bytea || m.key AND expires - m.sent >= 0 LIMIT 1
-    ) k ON true WINDOW w AS (PARTITION BY m.target, m.key, k.reply IS NULL ORDER BY m.number)
-  )
-  SELECT array_agg(number) FILTER (WHERE is_new), count(*) FILTER (WHERE NOT is_new), array_agg(target) FILTER (WHERE is_new),
-    array_agg(spec) FILTER (WHERE is_new), array_agg(due) FILTER (WHERE is_new),
-    array_agg(target) FILTER (WHERE is_other), array_agg(key) FILTER (WHERE is_other)
-  INTO _new, _repeats, _targets, _specs, _dues, _other_targets, _other_keys FROM (
-    SELECT *, NOT is_new AND (name <> first_name OR digest <> first_digest AND digest & 3 = first_digest & 3) AS is_other
-    FROM taken ORDER BY number
-  ) t;
-  PERFORM {schema}.lock_wakes(_scope, _targets, _dues, _specs);
-  WITH taken AS (
-    DELETE FROM {schema}.outside_messages WHERE ctid = ANY (ARRAY(
-      SELECT (SELECT ctid FROM {schema}.outside_messages WHERE scope = _scope AND number = u.number) FROM unnest(_numbers) u (number)))
-    RETURNING *
-  ), added AS MATERIALIZED (
-    SELECT * FROM taken WHERE number = ANY (_new)
-  ), keys AS (
-    INSERT INTO {schema}.request_keys
-    SELECT _scope, target, 'm'::bytea || key, digest, name, least(coalesce(deadline, sent + _retention), 253402300799000000)
-    FROM added WHERE key IS NOT NULL
-    ON CONFLICT (scope, target, key) DO UPDATE SET digest = excluded.digest, reply = excluded.reply, expires = excluded.expires
-  )
-  INSERT INTO {schema}.durable_messages (scope, id, target, name, body, due, next_at)
-  SELECT _scope, int4send(_scope) || int8send(_now) || int8send(number) || int4send(-1), target, name, body, coalesce(due, _now),
-    coalesce(due, _now) FROM added;
 END $$;

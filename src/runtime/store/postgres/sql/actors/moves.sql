@@ -1,3 +1,65 @@
+-- Moves of messages from outside that share their work between kinds, and pass each dead row about once.
+--
+-- An index by kind can't be added, because that would wait for every open sender and stall all others meanwhile. So each node keeps a
+-- cursor, and passes it with every move. It says where the messages with a number up to its head can be:
+--
+-- - in a backlog: the messages of one kind, above a floor and up to a last number, or
+-- - in the transaction of a sender that was still open, above the floor of that sender.
+--
+-- A cursor stays true whatever other nodes move, and one that is all zero and empty is always true.
+
+-- addition 6
+
+CREATE FUNCTION {schema}.kind_prefix(_target bytea) RETURNS bytea LANGUAGE sql IMMUTABLE AS $$
+  SELECT substr(_target, 1, position('/'::bytea IN _target))
+$$;
+
+-- The same as Digest::contradicts.
+CREATE FUNCTION {schema}.digests_contradict(_one bigint, _other bigint) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
+  SELECT CASE
+    WHEN _one & 3 = 3 AND _other & 3 = 3 THEN ((_one # _other) >> 24) & 1048575 = 0 AND (_one # _other) & 16777215 <> 0
+    WHEN (_one & 3, _other & 3) IN ((0, 3), (3, 0)) THEN (_one # _other) >> 44 <> 0
+    ELSE _one & 3 = _other & 3 AND _one <> _other
+  END
+$$;
+
+-- Whether the transaction with this 32-bit id has ended, as seen by the calling statement.
+CREATE FUNCTION {schema}.has_ended(_xid bigint) RETURNS boolean LANGUAGE sql STABLE AS $$
+  SELECT pg_visible_in_snapshot((top + ((_xid - top + 2147483648) & 4294967295) - 2147483648)::text::xid8, pg_current_snapshot())
+  FROM (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint) s (top)
+$$;
+
+-- Returns the highest number that a sender of any scope has drawn. It runs with the rights of its owner, because a service has none on
+-- the sequence.
+CREATE FUNCTION {schema}.last_outside_number() RETURNS bigint
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM {schema}.outside_messages_number_seq);
+END $$;
+
+-- Counts the first messages that wait, and returns the earliest time of sending and the lowest number among them. It runs with the rights
+-- of its owner, so that a node needs none unless it has opted in.
+CREATE FUNCTION {schema}.count_outside(_scope integer, _count_max bigint, OUT _count bigint, OUT _oldest bigint, OUT _lowest bigint)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  SELECT count(*), min(sent), min(number) INTO _count, _oldest, _lowest FROM (
+    SELECT sent, number FROM {schema}.outside_messages WHERE scope = _scope ORDER BY number LIMIT _count_max
+  ) page;
+END $$;
+
+-- addition 8
+
+-- Whether a message with a number above this one waits to be moved. It writes nothing, and does not see a sender before its commit.
+CREATE FUNCTION {schema}.check_outside(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _after bigint, OUT _is_waiting boolean
+) LANGUAGE plpgsql STABLE {settings} AS $$
+DECLARE
+  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
+BEGIN
+  _is_waiting := EXISTS (SELECT FROM {schema}.outside_messages WHERE scope = _scope AND number > _after);
+END $$;
+
+-- addition 9
 
 -- Moves the next messages from outside to durable_messages, and drops those whose key is known. One node moves at a time, so messages keep
 -- their order, and no two transactions add the same key. _count is NULL if another node is moving.
