@@ -74,7 +74,7 @@ fn read_unconverted<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     if bytes.starts_with(&EXTENDED) || depth::is_deep(bytes) {
         return read_own(bytes);
     }
-    // rmp-serde is faster, but it doesn't say where it failed.
+    // Our own reader takes three times as long as rmp-serde for most values. But rmp-serde doesn't say where it has failed.
     let budget = Budget::in_place(Purpose::Reading);
     let result = T::deserialize(guard(&mut rmp_serde::Deserializer::from_read_ref(bytes), &budget));
     if budget.is_exceeded() {

@@ -7,7 +7,9 @@ use std::time::Duration;
 use haulout::proto::crdt::comparison::SeenStep;
 use haulout::proto::crdt::replica::{Record, Span};
 use haulout::proto::crdt::trie::Sums;
-use haulout::proto::crdt::{ChildKey, Claim, ClaimState, Desired, MemberRecord, Owned, OwnedKey, Ranges, Remark};
+use haulout::proto::crdt::{
+    ChildKey, Claim, ClaimState, Desired, KindSet, MemberRecord, MemberStore, Owned, OwnedKey, Place, Ranges, Remark,
+};
 use haulout::proto::transport::state_transfer::{Chunk, Missing, Receipt};
 use haulout::proto::wire::evidence::{Batch, Down, DownCause, DownReport, Release, SuspectReport, Suspicion};
 use haulout::proto::wire::preferences::{BUCKETS, Load, LoadDetails, Mover, NodeLoad, Preference, PreferenceReport};
@@ -73,6 +75,43 @@ fn member_record() -> Arc<MemberRecord> {
         left: true,
         ..MemberRecord::default()
     })
+}
+
+/// Returns a record with every fact. With many labels, it does not fit into the form of the previous release.
+fn member_with_facts(labels: usize) -> Arc<MemberRecord> {
+    let kinds: KindSet = postcard::from_bytes(&[1, 1]).expect("the set of the first kind");
+    Arc::new(MemberRecord {
+        labels: vec![("z".into(), String::new()); labels],
+        draining: true,
+        protocol: 3,
+        has_quarantine: true,
+        store: Some(MemberStore { id: 7, has_lease: true, is_backfilling: false, is_failing: true }),
+        startup_hash: 8,
+        contested: Some(9),
+        place: Place::Taken("seal-0".into()),
+        is_drained: true,
+        leave_stage: Some(-1),
+        is_lingering: true,
+        is_flapping: true,
+        version_appeared: Some(10),
+        permit_waiters: Some(11),
+        aliases: Some(vec![(0, 0)]),
+        actors: kinds.clone(),
+        loading: kinds.clone(),
+        blamed: kinds.clone(),
+        confirmed: kinds.clone(),
+        proven: kinds,
+        ..Arc::unwrap_or_clone(member_record())
+    })
+}
+
+/// Returns a claim of a later release: it has the tagged form, with a remark and an unknown field.
+fn tagged_claim() -> Record<Owned> {
+    let plain = claim(ClaimState::Running);
+    let Owned::Claim(Claim { state, version, epoch, since_ms, restarts, .. }) = plain.value else { unreachable!() };
+    let fields: &[u8] = &[1, 3, 1, 2, 3, 99, 1, 7];
+    let encoded = postcard::to_vec(&(5_u8, state, version, epoch, since_ms, restarts, fields)).expect("plain data");
+    Record { value: Owned::Claim(postcard::from_bytes(&encoded).expect("a claim")), ..plain }
 }
 
 fn member() -> Record<Owned> {
@@ -344,6 +383,9 @@ fn of_values() -> Vec<(&'static str, ScopeMessage)> {
         ("Shutdown::Infinity", put(Restart::Permanent, Shutdown::Infinity)),
         ("Owned::Member", ScopeMessage::PutOwned(OwnedKey::member(identity(2).instance), member())),
         ("Owned::Claim", claimed(ClaimState::Running)),
+        ("MemberRecord::Labelled", ScopeMessage::Absent { record: member_with_facts(1), ago: Duration::ZERO }),
+        ("MemberRecord::Tagged", ScopeMessage::Absent { record: member_with_facts(15), ago: Duration::ZERO }),
+        ("Claim::Tagged", ScopeMessage::PutOwned(OwnedKey::claim(&key(), identity(2).instance), tagged_claim())),
         ("ClaimState::Starting", claimed(ClaimState::Starting)),
         ("ClaimState::Running", claimed(ClaimState::Running)),
         ("ClaimState::Stopping", claimed(ClaimState::Stopping)),

@@ -134,6 +134,9 @@ impl ChildContext {
     /// run can't overwrite it. The type may change between versions of the service in the same ways as
     /// [arguments](crate::Child#how-arguments-may-change).
     ///
+    /// If the run fails after its last load could not read the state, haulout knows that, whatever the run's error says. During a deploy,
+    /// an on-demand child then moves to a node of the older version at once.
+    ///
     /// # Example
     /// ```
     /// # use haulout::{BoxError, ChildContext};
