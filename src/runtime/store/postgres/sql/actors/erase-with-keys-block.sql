@@ -1,8 +1,5 @@
--- As erase_unless_busy. It also deletes the keys of the erased children, and the messages that they have sent to themselves. It leaves the
--- key _mark for those that had keys of calls. It is no function of the schema, so that it needs no further addition.
---
--- The keys go first, because erasing locks the counter, for which all first loads wait. The lock on a slot keeps its run from recording
--- more. The advisory lock keeps a repeated request from waiting for the first.
+-- As erase_with_keys. It also deletes the messages that the erased children have sent to themselves, and leaves the key _mark for those
+-- that had keys of calls. It is no function of the schema, so that it needs no further addition.
 DECLARE
   _scope integer := {schema}.enter(_store, _version, _cluster, _name);
   _called bytea[] := '{}';

@@ -49,3 +49,39 @@ BEGIN
     SELECT (SELECT ctid FROM {schema}.request_keys WHERE scope = _scope AND target = _target AND key = u.key) FROM unnest(_keys) u (key)));
   GET DIAGNOSTICS _count = ROW_COUNT;
 END $$;
+
+-- As erase_unless_busy, and deletes the keys of the children that it erases.
+--
+-- The keys go first, because erasing locks the counter, for which all first loads wait. The lock on a slot keeps its run from recording
+-- more. The advisory lock keeps a repeated request from waiting for the first.
+CREATE FUNCTION {schema}.erase_with_keys(
+  _store bigint, _version integer, _cluster bytea, _name bytea, _floor bigint, _ids bytea[], _tokens bigint[], OUT _verdicts bigint[]
+) LANGUAGE plpgsql {settings} AS $$
+DECLARE
+  _scope integer := {schema}.enter(_store, _version, _cluster, _name);
+  _ready bigint[];
+  _erased bigint[];
+BEGIN
+  _verdicts := ARRAY(
+    SELECT CASE
+      WHEN s.token <> u.token THEN s.token
+      WHEN NOT pg_try_advisory_xact_lock(hashtextextended('haulout erase {name} ' || encode(u.id, 'hex'), coalesce(_scope, 0))) THEN -1
+      WHEN s.token IS NULL THEN 0
+      ELSE coalesce((SELECT 0 FROM {schema}.slots WHERE scope = _scope AND id = u.id AND token = u.token FOR UPDATE SKIP LOCKED), -1)
+    END FROM unnest(_ids, _tokens) WITH ORDINALITY u (id, token, n)
+    LEFT JOIN LATERAL (SELECT token FROM {schema}.slots WHERE scope = _scope AND id = u.id LIMIT 1) s ON true ORDER BY u.n);
+  _ready := array_positions(_verdicts, 0::bigint);
+  BEGIN
+    IF {schema}.has_actor_data(_scope) THEN
+      PERFORM {schema}.delete_unneeded_keys(_scope, _ids[n], NULL, NULL, '{}') FROM unnest(_ready) n;
+    END IF;
+    _erased := {schema}.erase_unless_busy(
+      _store, _version, _cluster, _name, _floor, ARRAY(SELECT _ids[n] FROM unnest(_ready) n), ARRAY(SELECT _tokens[n] FROM unnest(_ready) n));
+    IF 0 <> ANY (_erased) THEN
+      RAISE SQLSTATE 'HL100';
+    END IF;
+  EXCEPTION WHEN SQLSTATE 'HL100' THEN
+    -- One of them was busy after all, or has got a slot. So all keep their keys and their states for now.
+    _verdicts := array_replace(_verdicts, 0::bigint, -1::bigint);
+  END;
+END $$;
