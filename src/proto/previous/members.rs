@@ -129,11 +129,12 @@ impl<'a> Labels<'a> {
         }
     }
 
-    /// Puts a text in front of the features, if there is room for it.
+    /// Puts a text in front of the parts, if there is room for it.
     fn prepend(&mut self, text: &str) {
-        self.features.insert_str(0, text);
+        let at = if self.features.starts_with(DRAINED) { DRAINED.len() } else { 0 };
+        self.features.insert_str(at, text);
         if !self.fit() {
-            self.features.drain(..text.len());
+            self.features.drain(at..at + text.len());
         }
     }
 
@@ -171,6 +172,9 @@ fn write(record: &MemberRecord) -> Body {
         Place::Taken(name) => Some(name.to_string()),
     };
     labels.add_label(PLACE, place);
+    if record.is_drained {
+        labels.prepend(DRAINED);
+    }
     labels.add_kinds("actors", &record.actors);
     labels.add_part("lingers", record.is_lingering.then(|| "1".into()));
     labels.add_part("flaps", record.is_flapping.then(|| "1".into()));
@@ -185,9 +189,6 @@ fn write(record: &MemberRecord) -> Body {
     labels.add_label(CONTESTED, record.contested.map(|hash| format!("{hash:016x}")));
     let later = fields_above(&record.to_fields(), LAST_TAG);
     labels.add_part("tagged", (!later.is_empty()).then(|| hex_text(&later)));
-    if record.is_drained {
-        labels.prepend(DRAINED);
-    }
 
     labels.plain.push((FEATURES.into(), labels.features));
     body(labels.plain)

@@ -149,6 +149,7 @@ impl Inbox {
         loop {
             match self.next_step().await {
                 Step::Take(mut taken) => {
+                    self.ctx.note_going_on();
                     let metadata = std::mem::take(&mut taken.request.options.metadata);
                     return Some(Received {
                         ctx: self.ctx.clone(),

@@ -22,6 +22,10 @@ enum Release {
     Panics,
     /// It fails to load a text, and then loads the number.
     TriesBothTypes,
+    /// It fails to load a text, and deletes the state. Its first run then fails.
+    StartsAfresh,
+    /// It fails to load a text, and goes on without it. Its first run fails after one request.
+    DoesWithout,
     /// It loads a number without a version, and adds context to the error.
     KnowsNoVersion,
     /// It loads the number, and its first run fails with the words of an unreadable state.
@@ -49,6 +53,13 @@ async fn prepare(ctx: &ChildContext, release: Release, is_first_run: bool) -> Re
                 return Err("connection refused".into());
             }
         }
+        Release::StartsAfresh if is_first_run => {
+            assert!(ctx.load::<String>().await.is_err());
+            ctx.delete_saved().await?;
+            return Err("connection refused".into());
+        }
+        Release::StartsAfresh => {}
+        Release::DoesWithout => assert!(ctx.load::<String>().await.is_err()),
         Release::Imitates => {
             ctx.load::<u64>().await?;
             if is_first_run {
@@ -67,6 +78,9 @@ async fn serve(ctx: ChildContext, release: Release, runs: Runs) -> Result<(), Bo
     let mut inbox = ctx.inbox();
     while let Some((_, reply)) = inbox.next().await.and_then(|received| received.into_raw()) {
         reply.send_raw(format!("{release:?}"));
+        if release == Release::DoesWithout && is_first_run {
+            return Err("connection refused".into());
+        }
     }
     Ok(())
 }
@@ -101,6 +115,7 @@ async fn deploy(cluster: &Cluster, first: Release, second: Release) -> Result<[u
     // The new node waits 30 s for a place.
     cluster.advance(secs(35)).await;
     let answered = call_tenants(&old.supervisor(), second).await?;
+    cluster.advance(secs(1)).await;
 
     let mut runs = runs.lock().unwrap().clone();
     let count = runs.len();
@@ -131,10 +146,10 @@ fn a_child_that_finds_a_newer_state_falls_back_whatever_its_error_says() {
     });
 }
 
-/// Goal: a child that has loaded its state restarts in place, even if its error reads like that of a load, or an earlier load has failed.
+/// Goal: a child that fails for another reason restarts in place, even if its error reads like that of a load, or a load has failed.
 #[test]
-fn a_child_that_has_loaded_does_not_fall_back() {
-    for release in [Release::Imitates, Release::TriesBothTypes] {
+fn a_child_that_has_gone_on_does_not_fall_back() {
+    for release in [Release::Imitates, Release::TriesBothTypes, Release::StartsAfresh, Release::DoesWithout] {
         seeds(3, async |cluster| {
             let [tried, runs, answered] = deploy(&cluster, Release::Saves(0), release).await?;
             assert_eq!((runs, answered), (2 * tried, tried), "{release:?}");

@@ -24,7 +24,7 @@ impl Roster {
             return Err(format!("a plan can add at most {ADDED_MAX} nodes"));
         }
 
-        let mut roster = Roster::new(self.scope, self.me);
+        let mut roster = Roster::new(self.scope, self.me, self.whole_record.clone());
         for (instance, member) in self.iter() {
             let is_removed = plan.without.iter().any(|name| **name == *member.record.name);
             if !is_removed {

@@ -4,10 +4,13 @@
 //! later, through a seed of the previous release. It then counts like any member: it owns children, and is asked before each start. If it
 //! were ignored, it would run a second copy of every child.
 
+use std::borrow::Cow;
+
 use super::{Member, Roster};
 use crate::base::releases;
 use crate::logging::line;
 use crate::proto::context::Context;
+use crate::proto::crdt::MemberRecord;
 use crate::proto::previous;
 use crate::proto::scope::table::Table;
 
@@ -23,15 +26,35 @@ impl Roster {
         self.others().any(|(_, member)| member.protocol.is_previous() && !member.record.left)
     }
 
-    /// Writes this node's record again, if a member of the previous release has arrived that could not read it.
-    pub(crate) fn adapt_to_previous(&mut self, cx: &mut Context, table: &mut Table) {
-        if !self.has_changed || !self.has_previous() {
-            return;
+    /// Returns this node's record in a form that all members can read.
+    pub(super) fn record_to_publish(&self) -> Cow<'_, MemberRecord> {
+        if self.has_previous() {
+            Cow::Owned(previous::fit_record(&self.whole_record))
+        } else {
+            Cow::Borrowed(&self.whole_record)
         }
-        let Some(me) = self.get(self.me) else { return };
-        let fitted = previous::fit_record(&me.record);
-        if fitted != *me.record {
-            self.write_me(cx, table, fitted);
+    }
+
+    /// Writes this node's record again if the first member of the previous release has arrived, or the last has gone, and the record is too
+    /// full for that release.
+    pub(crate) fn adapt_to_previous(&mut self, cx: &mut Context, table: &mut Table) {
+        if self.has_changed && self.get(self.me).is_some_and(|me| *me.record != *self.record_to_publish()) {
+            self.write_me(cx, table);
+        }
+    }
+
+    /// Warns once if the record that is about to be published lacks a fact.
+    pub(super) fn log_if_fitted(&mut self, table: &Table, record: &MemberRecord) {
+        if !self.has_logged_fitting && *record != self.whole_record {
+            self.has_logged_fitting = true;
+            line!(
+                SCOPE,
+                [scope = table.scope_name()],
+                warn!(
+                    scope = &*scope,
+                    "kinds and labels leave no room for all of this node's state beside the previous release; finish the upgrade"
+                )
+            );
         }
     }
 }
@@ -106,9 +129,9 @@ mod tests {
         assert!(nodes.scope(1).roster.has_previous() && !nodes.scope(0).roster.has_previous());
     }
 
-    /// Goal: a full record has all its facts, until a rollback brings a member that could not read it.
+    /// Goal: a full record has all its facts, except while a member could not read it.
     #[test]
-    fn a_full_record_is_fitted_when_the_previous_release_arrives() {
+    fn a_full_record_is_fitted_only_beside_the_previous_release() {
         let mut nodes = Nodes::settled(2);
         let stage_of_first = |nodes: &mut Nodes| {
             let (_, member) = nodes.scope(1).roster.others().next().expect("the first node");
@@ -124,5 +147,8 @@ mod tests {
         assert_eq!(stage_of_first(&mut nodes), None);
         publish(&mut nodes, 0, |record| record.leave_stage = Some(4));
         assert_eq!(stage_of_first(&mut nodes), None);
+
+        publish(&mut nodes, 1, |record| record.protocol = Protocol::CURRENT.0);
+        assert_eq!(stage_of_first(&mut nodes), Some(4));
     }
 }

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
+use super::safety::start::may_restart;
 use super::start_reason::reason_after_wait;
-use super::{Clearance, Runner, expected};
+use super::{Runner, expected};
 use crate::base::backoff::Backoff;
 use crate::base::start_budget::Attempt;
 use crate::proto::context::{Context, ScopeTimer};
@@ -87,7 +88,7 @@ impl Runner<'_> {
                 return;
             }
 
-            let Some(clearance) = expected(Clearance::in_place(run.has_launched())) else {
+            let Some(clearance) = expected(may_restart(run)) else {
                 self.ask_again(cx, key);
                 return;
             };

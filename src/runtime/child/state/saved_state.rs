@@ -134,8 +134,9 @@ impl ChildContext {
     /// run can't overwrite it. The type may change between versions of the service in the same ways as
     /// [arguments](crate::Child#how-arguments-may-change).
     ///
-    /// If the run fails after its last load could not read the state, haulout knows that, whatever the run's error says. During a deploy,
-    /// an on-demand child then moves to a node of the older version at once.
+    /// If the load can't read the state and the run then fails, haulout takes the state for the cause, whatever the run's error says.
+    /// During a deploy, an on-demand child then moves to a node of the older version at once. That no longer holds once the run has
+    /// loaded again, deleted the state, finished its `init` or taken another request.
     ///
     /// # Example
     /// ```
@@ -239,6 +240,13 @@ impl ChildContext {
         loaded
     }
 
+    /// Notes that the run has got on with its work, even if its last load has failed.
+    pub(in crate::runtime::child) fn note_going_on(&self) {
+        if let Some(store) = self.store_use() {
+            store.forget_failed_load();
+        }
+    }
+
     fn note_result_of_load(&self, error: Option<&LoadError>) {
         if let Some(store) = self.store_use() {
             store.set_failed_load(error.and_then(failure_of));
@@ -325,7 +333,11 @@ impl ChildContext {
             Ok(())
         };
         match store.request(send).await {
-            Some(Completed::Save(result)) => result.map(drop),
+            Some(Completed::Save(Ok(_))) => {
+                store.forget_failed_load();
+                Ok(())
+            }
+            Some(Completed::Save(Err(error))) => Err(error),
             _ => Err(SaveError::Superseded { may_be_saved }),
         }
     }

@@ -101,6 +101,8 @@ pub(crate) struct StoreUse {
     is_revoked: AtomicBool,
     is_executing: AtomicBool,
     aborts_process: AtomicBool,
+    /// Whether `inner` has a failed load. It spares each request that lock.
+    has_failed_load: AtomicBool,
     /// Whether the run ignores its idle timeout for now. It may still be stopped to make room.
     pub(in crate::runtime::child) postpones_idle: AtomicBool,
     /// Whether the run is an actor that only waits for a request.
@@ -124,6 +126,7 @@ impl StoreUse {
             is_revoked: AtomicBool::new(false),
             is_executing: AtomicBool::new(false),
             aborts_process: AtomicBool::new(false),
+            has_failed_load: AtomicBool::new(false),
             postpones_idle: AtomicBool::new(false),
             is_parked: AtomicBool::new(false),
             is_reserved: AtomicBool::new(false),
@@ -178,7 +181,15 @@ impl StoreUse {
     }
 
     pub(super) fn set_failed_load(&self, failure: Option<LoadFailure>) {
+        self.has_failed_load.store(failure.is_some(), Ordering::Relaxed);
         lock(&self.inner).failed_load = failure.map(Box::new);
+    }
+
+    /// Notes that the run goes on without the state that it could not read, so that a later failure has another cause.
+    pub(in crate::runtime::child) fn forget_failed_load(&self) {
+        if self.has_failed_load.load(Ordering::Relaxed) {
+            self.set_failed_load(None);
+        }
     }
 
     pub(in crate::runtime::child) fn failed_load(&self) -> Option<LoadFailure> {

@@ -31,9 +31,8 @@ impl Clearance {
         Clearance(Basis::Permitted { until, silent })
     }
 
-    /// Returns the clearance for a restart, if the child has had a run on this node since it came here.
-    pub(crate) fn in_place(has_run_here: bool) -> Option<Self> {
-        has_run_here.then_some(Clearance(Basis::InPlace))
+    pub(super) fn in_place() -> Self {
+        Clearance(Basis::InPlace)
     }
 
     /// Whether the child comes to this node with this run.
@@ -72,18 +71,12 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn only_a_child_that_has_run_here_restarts_in_place() {
-        assert!(Clearance::in_place(false).is_none());
-        assert!(Clearance::in_place(true).is_some_and(|clearance| !clearance.is_arrival()));
-    }
-
     /// Goal: a permit ends with its answers, and a restart in place with a run elsewhere. Method: a table of all cases.
     #[test]
     fn each_clearance_expires_for_its_own_reason() {
         let now = Time::ZERO + Duration::from_secs(10);
         let permitted_for = |nanos| Clearance::permitted(now + Duration::from_nanos(nanos), Vec::new());
-        let in_place = || Clearance::in_place(true).expect("a clearance");
+        let in_place = Clearance::in_place;
         let voided = |mut clearance: Clearance| {
             clearance.void_answers();
             clearance

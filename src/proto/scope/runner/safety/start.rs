@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use super::clearance::Clearance;
-use crate::proto::scope::table::Round;
+use crate::proto::scope::table::{Round, Run};
 use crate::proto::{InstanceId, Rule, Rules, Time};
 
 /// The right to start one run of a child on this node.
@@ -110,6 +110,11 @@ pub(crate) fn may_start(
     Some(StartPermit(grounds))
 }
 
+/// Returns the clearance for a restart in place, if the child has had a run on this node since it came here.
+pub(crate) fn may_restart(run: &Run) -> Option<Clearance> {
+    run.has_launched().then(Clearance::in_place)
+}
+
 /// Whether `count` members are most of a cluster of this size. A node that reaches fewer may have been declared down by the rest.
 pub(crate) fn is_majority(count: usize, size: usize, rules: Rules) -> bool {
     2 * count > size || rules.lacks(Rule::SkipsNeedMajority)
@@ -168,8 +173,9 @@ impl<Others: Iterator<Item = InstanceId>> Tally<'_, Others> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::Dot;
     use crate::proto::scope::table::Skip;
+    use crate::proto::testing::spec;
+    use crate::proto::{Dot, Epoch, RunId};
 
     const TTL: Duration = Duration::from_secs(2);
     const NOW: u64 = 10;
@@ -293,6 +299,15 @@ mod tests {
         let StartPermit(grounds) = recorded.permit(tally(&round, 3), vec![member(2)]);
         assert_eq!((grounds.missing, grounds.silent), (vec![member(1), member(2)], vec![member(2)]));
         assert!(StartPermit::for_mutant(tally(&round, 3), Rules::default()).is_none());
+    }
+
+    #[test]
+    fn only_a_child_that_has_run_here_restarts_without_a_permit() {
+        let version = Dot { writer: member(0), n: 1 };
+        let mut run = Run::new(spec("child").spec().clone().into(), version, Epoch::default(), at(NOW));
+        assert!(may_restart(&run).is_none());
+        run.launch(RunId(1), version, Epoch::default(), at(NOW), true);
+        assert!(may_restart(&run).is_some_and(|clearance| !clearance.is_arrival()));
     }
 
     /// Goal: each mutant makes the mistake that it stands for. Method: a round that all rules refuse gets a permit without one of them.
