@@ -116,8 +116,9 @@ fn the_error_of_a_handler_is_never_taken_for_a_refusal_of_haulout() {
 #[test]
 fn the_refusal_of_a_plain_child_is_of_haulout_only_if_its_monitor_has_worded_it() {
     seeds(1, async |cluster| {
-        for node in cluster.start(2, service).await? {
-            let plain = node.supervisor().on_demand(ChildSpec::raw("plain/1", "plain", "")?);
+        // A child may pass one refusal of its monitor on to many callers, so each round needs a child whose monitor has said nothing yet.
+        for (round, node) in cluster.start(2, service).await?.into_iter().enumerate() {
+            let plain = node.supervisor().on_demand(ChildSpec::raw(format!("plain/{round}"), "plain", "")?);
             for text in OWN_WORDS {
                 assert_is_of_user(&plain.call_raw("say", text, secs(5)).await.unwrap_err(), text);
             }

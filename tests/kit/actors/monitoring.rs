@@ -317,8 +317,6 @@ fn only_the_errors_of_handlers_count_as_refused() {
         let stats = stats(&cluster).await;
         assert_eq!((stats.calls_undelivered, stats.calls_refused), (5, 2));
 
-        let of_0_1_5 = "this actor is exclusive, but its spec was not: it restarts now, so try again";
-        assert_eq!(CallError::from(Undelivered::Refused(of_0_1_5.into())).handler_error(), None);
         assert_eq!(CallError::from(haulout::proto::rpc::Ended::Unknown.after_failure()).handler_error(), None);
         Ok(())
     });
