@@ -32,6 +32,9 @@ pub use periodic::{AttemptOutcome, JobAttempt, JobInfo, Jobs, PeriodicStatus};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
 pub use rates::RateStatus;
+#[allow(unused_imports, reason = "only the back ends of a store count overdue messages")]
+pub(crate) use status::OVERDUE_MAX;
+pub(crate) use status::UNMOVED_TOO_LONG;
 #[doc(hidden)]
 pub use status::rounded;
 pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, Report, ScopeStatus, UnmovedMessages};
@@ -39,7 +42,6 @@ pub use status::{Counts, LostMember, MemberStatus, NodeReport, OverdueMessages, 
 pub(crate) use status::{
     HaltedRollout, ListFailure, LostCommits, Observations, RefusedHost, SingletonProblem, UnknownField,
 };
-pub(crate) use status::{OVERDUE_MAX, UNMOVED_TOO_LONG};
 pub use tasks::{TaskInfo, TaskState, TaskWait};
 
 #[cfg(feature = "runtime")]

@@ -13,7 +13,6 @@ pub use super::message_id::MessageId;
 use super::outside_messages::{OutsideStatus, Unmoved};
 use super::rows::RowChanges;
 use super::saves::{Save, Saved};
-pub(crate) use crate::admin::OVERDUE_MAX;
 pub use crate::base::store_time::{TIME_MAX, from_system_time, micros, second_of, to_system_time};
 use crate::error::StoreError;
 use crate::proto::crdt::ChildKey;

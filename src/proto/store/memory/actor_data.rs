@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Transaction, set, visit_rows};
+use crate::admin::OVERDUE_MAX;
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::messages::OVERDUE_MAX;
 use crate::proto::store::outside_messages::{OutsideRow, Unmoved, kind_prefix};
 use crate::proto::store::request_keys::{KeyRow, RequestKey};
 use crate::proto::store::rows::{Range, successor};

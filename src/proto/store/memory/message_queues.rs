@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::Transaction;
+use crate::admin::OVERDUE_MAX;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::TOKEN_EPOCH;
 use crate::proto::store::messages::{
-    AlarmRange, MessageId, MessageQuery, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition,
+    AlarmRange, MessageId, MessageQuery, MessageRow, QueuePosition, Wake, WakePosition,
 };
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
 

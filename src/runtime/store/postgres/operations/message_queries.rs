@@ -14,10 +14,11 @@ use std::sync::Arc;
 
 use tokio_postgres::Row;
 
+use crate::admin::OVERDUE_MAX;
 use crate::proto::store::Answer;
 use crate::proto::store::messages::{
     AlarmQuery, Commit, Content, Edit, FETCH_BYTES_TARGET, Listed, MessageId, MessageQuery, MessageRow, OVERDUE_AFTER,
-    OVERDUE_MAX, Polled, SCANNED_MAX, Scan, Scanned, Wake, WakeGroup, micros,
+    Polled, SCANNED_MAX, Scan, Scanned, Wake, WakeGroup, micros,
 };
 use crate::proto::store::outside_messages::{OutsideStatus, Unmoved};
 use crate::proto::store::transactions::Result;

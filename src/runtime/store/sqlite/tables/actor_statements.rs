@@ -7,8 +7,8 @@ use rusqlite::{Row, params};
 
 use super::message_rows::optional;
 use super::{ScopeTables, bytes, classify, get};
+use crate::admin::OVERDUE_MAX;
 use crate::proto::crdt::ChildKey;
-use crate::proto::store::messages::OVERDUE_MAX;
 use crate::proto::store::outside_messages::{OutsideRow, Unmoved};
 use crate::proto::store::request_keys::{KeyRow, RequestKey};
 use crate::proto::store::rows::{Range, successor};

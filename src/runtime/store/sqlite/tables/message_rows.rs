@@ -3,9 +3,10 @@
 use rusqlite::{Params, Row, params};
 
 use super::{ScopeTables, bytes, classify, get};
+use crate::admin::OVERDUE_MAX;
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::messages::{
-    AlarmRange, Content, MessageId, MessageQuery, MessageRow, OVERDUE_MAX, QueuePosition, Wake, WakePosition,
+    AlarmRange, Content, MessageId, MessageQuery, MessageRow, QueuePosition, Wake, WakePosition,
 };
 use crate::proto::store::transactions::{MessageTables, Result, Visit};
 use crate::runtime::store::columns::{self, MessageColumns, RowDecoder, ordered};
