@@ -16,7 +16,7 @@ if [[ -n ${FOOTPRINT_TIMES:-} ]]; then
 fi
 
 # The stripped size of the README's program, with Rust 1.100.
-PROGRAM_BYTES=11018888
+PROGRAM_BYTES=9827840
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 mkdir -p "${CARGO_TARGET_DIR:=$root/target}/footprint"

@@ -85,6 +85,7 @@ pub(crate) fn without_reference(name: &str) -> &str {
 }
 
 #[cfg(test)]
+#[allow(clippy::disallowed_types, reason = "only the names of these types are used")]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, HashSet, VecDeque, hash_set};
     use std::sync::Arc;
