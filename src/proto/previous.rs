@@ -6,9 +6,11 @@
 //! Member records and claims take two releases. This release reads their tagged form, and still writes the form of 0.2.0. The next release
 //! writes only the tagged form, and keeps the readers in `claims` and `members`.
 
+mod arguments;
 mod claims;
 mod members;
 
+pub(crate) use self::arguments::{may_add_to, readable_spec};
 #[cfg(feature = "runtime")]
 pub(crate) use self::members::USER_BYTES_MAX;
 pub(crate) use self::members::{fit_record, has_room_for_essentials};

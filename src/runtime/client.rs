@@ -336,7 +336,7 @@ impl Client {
         };
         match changed {
             Changed::Done { is_new } => Ok(is_new),
-            Changed::AlreadyStarted(existing) => Err(ClientError::AlreadyStarted { existing }),
+            Changed::AlreadyStarted(existing) => Err(ClientError::AlreadyStarted { existing: Box::new(existing.shown()) }),
             Changed::NotFound => Err(ClientError::NotFound),
         }
     }

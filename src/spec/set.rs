@@ -30,6 +30,8 @@ pub struct ChildSet {
     children: Arc<Vec<ChildSpec>>,
     /// The indices of `children`, sorted by id.
     order: Vec<u32>,
+    /// Whether it takes the place of another list with the same revision number.
+    pub(crate) replaces_list: bool,
 }
 
 impl ChildSet {
@@ -59,7 +61,8 @@ impl ChildSet {
 
         let mut scratch = Vec::new();
         let digest = children.iter().map(|child| digest(child, &mut scratch)).fold(0, u64::wrapping_add);
-        Ok(ChildSet { mark, revision: Revision { number: revision, digest }, children: Arc::new(children), order })
+        let revision = Revision { number: revision, digest };
+        Ok(ChildSet { mark, revision, children: Arc::new(children), order, replaces_list: false })
     }
 
     /// Returns the id under which the set's revision is stored. No child of the set can have this id.
@@ -83,6 +86,12 @@ impl ChildSet {
         self.children.clone()
     }
 
+    /// Lets this list take the place of another one with the same revision number.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn replacing_list(self) -> Self {
+        ChildSet { replaces_list: true, ..self }
+    }
+
     /// Whether `id` has the set's prefix but is not in the list.
     pub fn lacks(&self, id: &ChildId) -> bool {
         is_under(&self.mark, id)
@@ -103,10 +112,9 @@ fn is_under(mark: &ChildId, id: &ChildId) -> bool {
 
 /// Hashes a child, using the form of its arguments that is the same in every process.
 fn digest(child: &ChildSpec, scratch: &mut Vec<u8>) -> u64 {
-    let spec = &child.spec;
+    let spec = child.spec.without_names_check();
     let policies = (&spec.kind, spec.restart, spec.shutdown, spec.max_restarts, spec.max_restart_window);
-    let forms = child.forms();
-    let args = forms.identifying().or(forms.plain).unwrap_or_default();
+    let args = child.forms().digested();
     scratch.clear();
     postcard_writer::append(scratch, &(&child.id, policies, &spec.node_selector, args));
     XxHash3_64::oneshot(scratch)
@@ -175,10 +183,7 @@ mod tests {
     #[test]
     fn equal_lists_have_equal_digests() {
         let digest = |children: Vec<ChildSpec>| ChildSet::new("a", 1, children).unwrap().revision().digest;
-        let with_map = |order: &[u8]| {
-            let names = both(order, b"in order")[order.len()..].into();
-            ChildSpec { names, ..ChildSpec::raw("a/1", "kind", order.to_vec()).unwrap() }
-        };
+        let with_map = |order: &[u8]| ChildSpec::raw("a/1", "kind", both(order, b"in order")).unwrap();
         let first = digest(vec![with_map(b"xy"), child("a/2")]);
         assert_eq!(first, digest(vec![child("a/2"), with_map(b"yx")]));
         let others = [

@@ -2,10 +2,7 @@
 //!
 //! Users never see it in a spec, and comparisons of specs ignore it. A node that does not know the option runs no child that has it.
 
-use std::borrow::Cow;
-
 use super::error::SpecError;
-use super::options::{SHARED, with_pair};
 use super::{NodeSelector, Spec, selector_error};
 
 /// The beginning of this option in the shared `haulout:options` label. Its whole form is `suspended:<since>:<l or u>:<by>`.
@@ -61,16 +58,14 @@ impl Spec {
         }
     }
 
-    /// Returns the node selector as the user has written it.
-    pub(super) fn own_selector(&self) -> Cow<'_, NodeSelector> {
-        if self.is_suspended() { Cow::Owned(self.selector_with(None)) } else { Cow::Borrowed(&self.node_selector) }
+    /// Returns the node selector without the suspension.
+    pub(super) fn unsuspended_selector(&self) -> NodeSelector {
+        if self.is_suspended() { self.selector_with(None) } else { self.node_selector.clone() }
     }
 
     fn selector_with(&self, suspension: Option<Suspension<'_>>) -> NodeSelector {
         let added = suspension.map(Suspension::to_option);
-        let others = self.shared_options().filter(|option| !option.starts_with(SUSPENDED));
-        let options = Vec::from_iter(others.chain(added.as_deref())).join(",");
-        with_pair(&self.node_selector, SHARED, Some(options.as_str()).filter(|options| !options.is_empty()))
+        self.selector_without(&[SUSPENDED], added.as_deref())
     }
 }
 

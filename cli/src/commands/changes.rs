@@ -76,7 +76,7 @@ fn changes(old: &Spec, new: &Spec) -> String {
     let differing = ["kind", "restart", "shutdown", "options"].into_iter().filter(|name| before[name] != after[name]);
     let mut changes: Vec<_> =
         differing.map(|name| format!("{name}: {} becomes {}", before[name], after[name])).collect();
-    if old.args != new.args {
+    if (&old.args, &old.names) != (&new.args, &new.names) {
         changes.push("other arguments".into());
     }
     if changes.is_empty() { "other restart limits".into() } else { changes.join("; ") }

@@ -15,8 +15,7 @@ use crate::spec::{ChildSpec, Kind, NodeSelector, Restart, Shutdown, Spec};
 
 const ENDED: &str = "haulout:ended";
 
-/// Identifies an entry in a list of start-up children, by one hash for each encoding of its arguments. One matching hash is enough, because
-/// the plain encoding of a map has a different order in each process.
+/// Identifies an entry in a list of start-up children, by one hash for each encoding of its arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryName {
     /// The hash without field names. It identifies the stored records whose arguments lack those names.
@@ -33,11 +32,13 @@ impl EntryName {
             debug_assert!(encoded.is_ok(), "a spec can't fail to be encoded");
             XxHash3_64::oneshot(&encoded.unwrap_or_default())
         };
-        let named = child.forms().identifying().map(|named| {
-            let spec = Spec { args: Bytes::copy_from_slice(named), ..child.spec().clone() };
-            hash(&spec)
-        });
-        EntryName { plain: hash(&child.spec().without_order()), named }
+        let plain = Spec { names: Bytes::new(), ..child.spec().without_names_check().into_owned() };
+        let named = match child.spec().names_check() {
+            Some(check) => Some(Bytes::copy_from_slice(&check.identity.to_be_bytes())),
+            None => child.forms().named.map(Bytes::copy_from_slice),
+        };
+        let named = named.map(|args| hash(&Spec { args, ..plain.clone() }));
+        EntryName { plain: hash(&plain.without_order()), named }
     }
 
     /// Returns a hash that is the same on every node that lists the entry.
@@ -45,9 +46,12 @@ impl EntryName {
         self.named.unwrap_or(self.plain)
     }
 
-    /// Whether both identify the same entry.
+    /// Whether both identify the same entry. The names decide if both have them.
     pub fn is_same(self, other: EntryName) -> bool {
-        self.plain == other.plain || self.named.is_some() && self.named == other.named
+        match (self.named, other.named) {
+            (Some(own), Some(other)) => own == other,
+            _ => self.plain == other.plain,
+        }
     }
 
     fn to_bytes(self) -> Bytes {
@@ -66,6 +70,7 @@ pub(super) fn placeholder_spec(args: Bytes) -> Spec {
     Spec {
         kind: Kind::new(ENDED).expect("a short kind"),
         args,
+        names: Bytes::new(),
         restart: Restart::Permanent,
         shutdown: Shutdown::Brutal,
         max_restarts: 0,
@@ -114,7 +119,7 @@ mod tests {
         let entry = |plain, named| EntryName { plain, named };
         let ended = record(0, entry(7, Some(8)));
         assert!(ended.is_ended() && !record(1, entry(7, Some(8))).is_ended());
-        assert!(ended.ends(entry(7, None)) && ended.ends(entry(9, Some(8))) && !ended.ends(entry(8, Some(7))));
+        assert!(ended.ends(entry(7, None)) && ended.ends(entry(9, Some(8))) && !ended.ends(entry(7, Some(9))));
         assert!(!record(0, entry(7, None)).ends(entry(8, None)));
     }
 }

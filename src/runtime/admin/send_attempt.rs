@@ -55,7 +55,7 @@ pub(in crate::runtime) async fn attempt_send(
 impl Answers<'_> {
     pub(super) async fn send_outside(&self, request: SendOutside) -> Answer<Attempt> {
         let SendOutside { scope, id, spec, name, body, due, key, digest, deadline, within } = request;
-        let checked = |spec: Spec| ChildSpec::from_parts(&id, spec).and_then(ChildSpec::into_on_demand).map(Arc::new);
+        let checked = |spec: Spec| ChildSpec::checked_from(&id, spec).and_then(ChildSpec::into_on_demand).map(Arc::new);
         let spec = spec.map(checked).transpose().map_err(|error| error.to_string())?;
         let row = OutsideRow {
             to: ChildKey::new(id),

@@ -42,9 +42,10 @@ impl Supervisor {
     /// old version. A renamed field counts as one lost field and one gained field.
     ///
     /// Any other difference between the two lists fails with [`ApplyError::SameRevision`], including a field that `skip_serializing_if`
-    /// omits in only one list, and other bytes in a [`ChildSpec::raw`]. A valid list can get that error too, if listed children have ended
-    /// or been updated since, or if the other version has only just begun to apply the revision. The error lasts until the other version
-    /// applies its list again, or until you increase the revision.
+    /// omits in only one list, and other bytes in a [`ChildSpec::raw`]. A valid list can get that error too, if some listed children have
+    /// ended or been updated since, or if the other version has only just begun to apply the revision. The error lasts until the other
+    /// version applies its list again, or until you increase the revision. If all children of the set have ended, nothing is left to
+    /// compare with, and any list of typed children is accepted.
     ///
     /// Only members that can reach each other compare revisions. If each side of a network partition applies a revision, the higher
     /// revision is kept when the partition heals. Apply that revision again afterwards.
@@ -119,6 +120,14 @@ async fn apply_as_written_before(
 ) -> Result<Applied, ApplyError> {
     let refusal = Err(ApplyError::SameRevision { revision });
     let held = supervisor.specs(Which::Global).await?;
+    let set = ChildSet::new(name, revision, listed.iter().cloned())?;
+    let has_children = held.iter().any(|child| child.id().as_bytes().starts_with(set.mark().as_bytes()));
+    // All children of the set have ended, so nothing is left to show how the other version has written them. Raw arguments have no type
+    // that could have changed.
+    if !has_children && listed.iter().any(|child| child.convert.is_some()) {
+        return send(supervisor, set.replacing_list()).await;
+    }
+
     let mut compared = Vec::with_capacity(listed.len());
     for child in listed {
         consume_budget().await;

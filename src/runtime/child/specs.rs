@@ -73,6 +73,6 @@ impl ChildSpec {
             let name = type_name::<C>();
             return Err(SpecError::Deserialize(format!("kind {kind:?} is neither KIND nor in FORMER_KINDS of {name}")));
         }
-        arguments::read(self.forms()).map_err(SpecError::Deserialize)
+        arguments::read(&self.spec).map_err(SpecError::Deserialize)
     }
 }

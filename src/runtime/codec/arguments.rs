@@ -2,6 +2,7 @@
 //!
 //! `src/spec/argument_forms.rs` defines how both are joined into one byte string.
 
+mod check;
 mod digest;
 mod named;
 mod plain;
@@ -24,7 +25,8 @@ use self::named::Named;
 use super::{depth, stack, values};
 use crate::error::SpecError;
 use crate::runtime::sync::panic_text;
-use crate::spec::{ARGS_BYTES_MAX, ChildId, ChildSpec, Forms};
+use crate::spec::argument_forms::plain_hash;
+use crate::spec::{ARGS_BYTES_MAX, ChildId, ChildSpec, Forms, Spec};
 
 /// The arguments of a kind of child.
 pub(crate) trait Arguments: Serialize + DeserializeOwned + 'static {
@@ -44,7 +46,7 @@ where
 
 /// Returns a spec whose arguments are those of `other`, as this type reads and writes them.
 fn convert<C: Arguments>(other: &ChildSpec) -> Option<ChildSpec> {
-    let child = read::<C>(other.forms()).ok()?;
+    let child = read::<C>(other.spec()).ok()?;
     write_forms(other.id(), &child).ok()
 }
 
@@ -55,35 +57,52 @@ where
     C: Arguments,
 {
     let encoded = values::with_room_for(child, |is_deep| encode(child, is_deep)).map_err(named::unwritable::<C>)?;
-    let Some(Encoded { plain, named }) = encoded else { return ChildSpec::raw(id, C::KIND, Bytes::new()) };
+    let Some(Encoded { plain, named, is_hashed }) = encoded else { return ChildSpec::raw(id, C::KIND, Bytes::new()) };
 
-    let (plain, Named { bytes: named, order, .. }) = match (plain, named) {
+    let (plain, Named { bytes: mut named, order, .. }) = match (plain, named) {
         // A type that normalises does so in both forms. So postcard was misread, and a set had another order the second time.
         (Some((_, Fidelity::Tidied)), Ok(named)) if named.fidelity == Fidelity::Same => (Vec::new(), named),
         (plain, Ok(named)) => (plain.map(|(plain, _)| plain).unwrap_or_default(), named),
-        (Some((plain, _)), Err(_)) => return ChildSpec::raw(id, C::KIND, plain),
+        (Some((plain, _)), Err(_)) => return check::add::<C>(ChildSpec::raw(id, C::KIND, plain)?, None),
         (None, Err(error)) => return Err(error),
     };
 
     let order = if order.is_empty() { None } else { Some(&order[..]) };
-    let mut forms = Forms { plain: Some(&plain), named: Some(&named), order };
+    let both = Forms { plain: Some(&plain), named: Some(&named), order };
     if plain.is_empty() {
-        return ChildSpec::raw(id, C::KIND, forms.joined());
+        return ChildSpec::raw(id, C::KIND, both.joined());
+    }
+    let spec = ChildSpec::raw(id, C::KIND, Bytes::copy_from_slice(&plain))?;
+    let with_names = |spec: ChildSpec, forms: Forms<'_>| {
+        let names = Bytes::copy_from_slice(&forms.joined()[plain.len()..]);
+        Ok(ChildSpec { spec: Spec { names, ..spec.spec }, ..spec })
+    };
+    if both.joined_len() <= ARGS_BYTES_MAX {
+        return with_names(spec, both);
+    }
+    // The plain form preserves the order of maps too.
+    let unordered = Forms { order: None, ..both };
+    if unordered.joined_len() <= ARGS_BYTES_MAX && !both.is_extended() {
+        return with_names(spec, unordered);
     }
 
-    // The plain form preserves the order of maps too.
-    if forms.joined_len() > ARGS_BYTES_MAX && !forms.is_extended() {
-        forms.order = None;
+    // Only one form can be stored. The hash of a plain form with a random order would make equal arguments differ.
+    if !is_hashed {
+        named.extend(plain_hash(&plain));
     }
-    let names =
-        if forms.joined_len() <= ARGS_BYTES_MAX { forms.joined()[plain.len()..].into() } else { Box::default() };
-    Ok(ChildSpec { names, ..ChildSpec::raw(id, C::KIND, Bytes::copy_from_slice(&plain))? })
+    let only_named = Forms { plain: None, named: Some(&named), order };
+    if only_named.joined_len() <= ARGS_BYTES_MAX && plain.len() < ARGS_BYTES_MAX {
+        return with_names(spec, Forms { plain: Some(&plain), ..only_named });
+    }
+    check::add::<C>(spec, Some(&named))
 }
 
 /// Arguments in each form that survives the round trip.
 struct Encoded {
     plain: Option<(Vec<u8>, Fidelity)>,
     named: Result<Named, SpecError>,
+    /// Whether the plain form differs from process to process.
+    is_hashed: bool,
 }
 
 /// Returns `None` for arguments that take no bytes.
@@ -93,7 +112,8 @@ fn encode<C: Arguments>(child: &C, is_deep: bool) -> Option<Encoded> {
     if plain.as_ref().is_some_and(|(plain, _)| plain.is_empty()) {
         return None;
     }
-    Some(Encoded { plain, named: named::write(child, digested) })
+    let is_hashed = digested.is_some_and(Digested::is_hashed);
+    Some(Encoded { plain, named: named::write(child, digested), is_hashed })
 }
 
 /// Enough for most arguments in one form, so that the buffer need not grow.
@@ -159,10 +179,11 @@ fn guarded<C: Arguments, E: Display>(read: impl FnOnce() -> Result<C, E>) -> Res
 }
 
 /// Decodes arguments, which another version of the service may have written. Uses the named form if there is one.
-pub(crate) fn read<C: Arguments>(forms: Forms<'_>) -> Result<C, String> {
+pub(crate) fn read<C: Arguments>(spec: &Spec) -> Result<C, String> {
+    let forms = spec.forms();
     let read = match (forms.named, forms.plain) {
         (Some(named), _) => named::read(named, forms.order).map(|child| in_plain_order(forms, &child).unwrap_or(child)),
-        (None, plain) => read_grown(plain.unwrap_or_default()),
+        (None, plain) => read_grown(plain.unwrap_or_default()).and_then(|child| check::verify(spec, child)),
     };
     read.map_err(|error| format!("{error}; give new fields #[serde(default)], or replace the child with or_update"))
 }

@@ -37,6 +37,11 @@ pub(crate) fn is_hash_map(name: &str) -> bool {
     is_type(name, "::HashMap")
 }
 
+/// Like [`is_hash_map`], for a set or its iterator. A `LinkedHashSet` keeps its order, and must not count.
+pub(crate) fn is_hash_set(name: &str) -> bool {
+    is_type(name, "::HashSet") || is_type(name, "::hash::set::Iter")
+}
+
 pub(crate) fn is_sorted_map(name: &str) -> bool {
     is_type(name, "::BTreeMap")
 }

@@ -40,9 +40,9 @@ pub(crate) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8
     write_cached(&|decide| writer::write(value, decide), Check::of::<T>(), false)
 }
 
-/// Like [`write()`] without the cache: the bytes depend only on the value, which is read back every time.
+/// Like [`write()`] without the cache, and with sorted sets: the bytes depend only on the value, which is read back every time.
 pub(crate) fn write_uncached<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, String> {
-    let write: Write<'_> = &|decide| writer::write(value, decide);
+    let write: Write<'_> = &|decide| writer::write_sorted(value, decide);
     write_with(write, &choose_marks(write, Check::of::<T>())?)
 }
 

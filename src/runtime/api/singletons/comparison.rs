@@ -72,9 +72,8 @@ impl<'a> Comparison<'a> {
         if !matches!(earlier, Listed::Missing) {
             return Err("it is listed more than once".into());
         }
-        let ChildSpec { spec, names, .. } = args?;
-        let spec = Spec { args: spec.args, ..self.template.clone() };
-        entry.listed = Listed::Valid(ChildSpec { id, spec, names, convert: None });
+        let child = ChildSpec::with_arguments_of(id, self.template, args?.spec()).map_err(|error| error.to_string())?;
+        entry.listed = Listed::Valid(child);
         Ok(())
     }
 
@@ -89,6 +88,7 @@ impl<'a> Comparison<'a> {
         let mut stopped = Vec::new();
         let mut children = Vec::new();
         let mut new = Vec::new();
+        let mut adds_names = false;
         for (id, entry) in self.entries {
             match (entry.listed, entry.existing) {
                 (Listed::Valid(child), None) => new.push(child),
@@ -96,22 +96,24 @@ impl<'a> Comparison<'a> {
                     if !child.is_equivalent_to(&existing) {
                         stopped.push(id);
                     }
+                    adds_names |= child.spec().adds_to(&existing);
                     children.push(child);
                 }
                 (Listed::Bad, Some(existing)) => {
                     // It gets the current policies: without a store, one exclusive child would have the whole list refused.
-                    let kept =
-                        Spec { kind: existing.kind.clone(), args: existing.args.clone(), ..self.template.clone() };
-                    if !kept.is_same(&existing) {
-                        stopped.push(id.clone());
+                    let template = Spec { kind: existing.kind.clone(), ..self.template.clone() };
+                    let kept = ChildSpec::with_arguments_of(id.clone(), &template, &existing)
+                        .unwrap_or_else(|_| ChildSpec::of_desired(id.clone(), &existing));
+                    if !kept.is_equivalent_to(&existing) {
+                        stopped.push(id);
                     }
-                    children.push(ChildSpec::of_desired(id, &kept));
+                    children.push(kept);
                 }
                 (Listed::Missing, Some(_)) => stopped.push(id),
                 (Listed::Missing | Listed::Bad, None) => {}
             }
         }
-        if stopped.is_empty() && new.is_empty() {
+        if stopped.is_empty() && new.is_empty() && !adds_names {
             return None;
         }
         // An apply ends at the first start that exceeds `children_max`, so the updates go first.

@@ -20,12 +20,21 @@ pub(super) struct Digested {
     /// Whether the value contains a map whose entries could have another order.
     pub(super) has_map: bool,
     /// Whether one of those is a `HashMap`, whose order differs from process to process.
-    pub(super) has_hash_map: bool,
+    has_hash_map: bool,
+    /// Whether the value contains a `HashSet` with several items, whose order differs in the same way.
+    pub(super) has_hash_set: bool,
+    /// If the names of fields and variants are hashed: how many more fields count.
+    fields_left: Option<u64>,
     /// A hash of the order of the keys in all maps that may keep the order in which they are read; 0 if there is none.
     pub(super) order: u64,
 }
 
 impl Digested {
+    /// Whether the order in which the value is serialized differs from process to process.
+    pub(super) fn is_hashed(self) -> bool {
+        self.has_hash_map || self.has_hash_set
+    }
+
     /// Whether both values serialize and are equal, apart from the order of maps and sequences.
     pub(super) fn is_same(one: Option<Digested>, other: Option<Digested>) -> bool {
         match (one, other) {
@@ -42,12 +51,21 @@ pub(super) fn digest<T: Serialize>(value: &T) -> Option<Digested> {
     Some(digest)
 }
 
+/// Hashes a value with the names of its variants and of its first `fields_max` fields, and ignores the further fields. Returns the number
+/// of hashed fields and the hash, which are a stored format.
+pub(super) fn digest_with_names<T: Serialize>(value: &T, fields_max: u64) -> Option<(u64, u64)> {
+    let mut digest = Digested { fields_left: Some(fields_max), ..Digested::new() };
+    value.serialize(&mut digest).ok()?;
+    Some((fields_max - digest.fields_left?, digest.hash))
+}
+
 /// Odd, so that multiplying by it loses nothing.
 const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 impl Digested {
     fn new() -> Self {
-        Digested { hash: FACTOR, has_map: false, has_hash_map: false, order: 0 } // a zero hash would ignore leading zeros
+        // A zero hash would ignore leading zeros.
+        Digested { hash: FACTOR, has_map: false, has_hash_map: false, has_hash_set: false, fields_left: None, order: 0 }
     }
 
     /// One multiplication is enough here: two different values must only be unlikely to agree in all 64 bits.
@@ -72,8 +90,29 @@ impl Digested {
         Ok(self)
     }
 
+    /// Begins a struct. If names are hashed, their number does not count, because a later type may have more.
+    fn fields(&mut self, len: usize) -> Result<&mut Self, Error> {
+        self.ordered(if self.fields_left.is_some() { 0 } else { len })
+    }
+
+    fn add_variant(&mut self, index: u32, name: &str) -> Result<(), Error> {
+        if self.fields_left.is_some() { self.add_bytes(name.as_bytes()) } else { self.add(index.into()) }
+    }
+
+    /// Begins a field, and returns whether its value counts.
+    fn add_field(&mut self, name: &str) -> Result<bool, Error> {
+        match &mut self.fields_left {
+            None => return Ok(true),
+            Some(0) => return Ok(false),
+            Some(left) => *left -= 1,
+        }
+        self.add_bytes(name.as_bytes())?;
+        Ok(true)
+    }
+
     fn unordered(&mut self) -> Unordered<'_> {
-        Unordered { digest: self, sum: 0, count: 0, item: Digested::new(), keys: Some(FACTOR) }
+        let item = Digested { fields_left: self.fields_left, ..Digested::new() };
+        Unordered { digest: self, sum: 0, count: 0, item, keys: Some(FACTOR) }
     }
 }
 
@@ -98,6 +137,8 @@ impl Unordered<'_> {
     fn end_all(self) -> Result<(), Error> {
         self.digest.has_map |= self.item.has_map;
         self.digest.has_hash_map |= self.item.has_hash_map;
+        self.digest.has_hash_set |= self.item.has_hash_set;
+        self.digest.fields_left = self.item.fields_left;
         self.digest.order = self.digest.order.wrapping_add(self.item.order);
         self.digest.add(self.sum)?;
         self.digest.add(self.count)
@@ -172,8 +213,8 @@ impl<'a> Serializer for &'a mut Digested {
         Ok(())
     }
 
-    fn serialize_unit_variant(self, _: &str, index: u32, _: &str) -> Result<(), Error> {
-        self.add(index.into())
+    fn serialize_unit_variant(self, _: &str, index: u32, name: &str) -> Result<(), Error> {
+        self.add_variant(index, name)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result<(), Error> {
@@ -184,15 +225,24 @@ impl<'a> Serializer for &'a mut Digested {
         self,
         _: &str,
         index: u32,
-        _: &str,
+        name: &str,
         value: &T,
     ) -> Result<(), Error> {
-        self.add(index.into())?;
+        self.add_variant(index, name)?;
         value.serialize(self)
     }
 
     fn serialize_seq(self, _len: Option<usize>) -> Result<Unordered<'a>, Error> {
         Ok(self.unordered())
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<(), Error> {
+        let mut sequence = self.unordered();
+        for item in items {
+            sequence.serialize_element(&item)?;
+        }
+        sequence.digest.has_hash_set |= sequence.count > 1 && type_names::is_hash_set(type_name::<I>());
+        SerializeSeq::end(sequence)
     }
 
     fn serialize_tuple(self, len: usize) -> Result<Self, Error> {
@@ -203,8 +253,8 @@ impl<'a> Serializer for &'a mut Digested {
         self.ordered(len)
     }
 
-    fn serialize_tuple_variant(self, _: &str, index: u32, _: &str, len: usize) -> Result<Self, Error> {
-        self.add(index.into())?;
+    fn serialize_tuple_variant(self, _: &str, index: u32, name: &str, len: usize) -> Result<Self, Error> {
+        self.add_variant(index, name)?;
         self.ordered(len)
     }
 
@@ -227,12 +277,12 @@ impl<'a> Serializer for &'a mut Digested {
     }
 
     fn serialize_struct(self, _: &str, len: usize) -> Result<Self, Error> {
-        self.ordered(len)
+        self.fields(len)
     }
 
-    fn serialize_struct_variant(self, _: &str, index: u32, _: &str, len: usize) -> Result<Self, Error> {
-        self.add(index.into())?;
-        self.ordered(len)
+    fn serialize_struct_variant(self, _: &str, index: u32, name: &str, len: usize) -> Result<Self, Error> {
+        self.add_variant(index, name)?;
+        self.fields(len)
     }
 
     /// As in postcard: some types have a different human-readable form.
@@ -283,12 +333,15 @@ impl SerializeMap for Unordered<'_> {
 
 /// Compound values whose parts have a fixed order.
 macro_rules! ordered {
-    ($($part:ident::$method:ident($($name:ty)?)),* $(,)?) => {
+    ($($part:ident::$method:ident($($name:ident)?)),* $(,)?) => {
         $(impl $part for &mut Digested {
             type Ok = ();
             type Error = Error;
 
-            fn $method<T: Serialize + ?Sized>(&mut self, $(_: $name,)? value: &T) -> Result<(), Error> {
+            fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result<(), Error> {
+                $(if !self.add_field($name)? {
+                    return Ok(());
+                })?
                 value.serialize(&mut **self)
             }
 
@@ -303,6 +356,6 @@ ordered!(
     SerializeTuple::serialize_element(),
     SerializeTupleStruct::serialize_field(),
     SerializeTupleVariant::serialize_field(),
-    SerializeStruct::serialize_field(&'static str),
-    SerializeStructVariant::serialize_field(&'static str),
+    SerializeStruct::serialize_field(name),
+    SerializeStructVariant::serialize_field(name),
 );

@@ -1,4 +1,4 @@
-//! The named form of arguments. Its maps are sorted, so that their order does not make two specs differ. If the order is part of the value,
+//! The named form of arguments. Its maps and sets are sorted, so that their order does not make two specs differ. If the order is part of the value,
 //! it is stored separately.
 
 use std::any::type_name;
@@ -36,7 +36,10 @@ pub(super) fn write<C: Arguments>(child: &C, digested: Option<Digested>) -> Resu
         // The other writer names the field.
         values::write_for(child, None).err().map_or(error, unwritable::<C>)
     })?;
-    let (written, write): (_, Write<C>) = if Digested::is_same(plain.digested, digested) {
+    let (written, write): (_, Write<C>) = if digested.is_some_and(|digested| digested.has_hash_set) {
+        // Only the writer of the extended form sorts sets.
+        (write_extended(child, digested)?, write_extended)
+    } else if Digested::is_same(plain.digested, digested) {
         (plain, write_plain)
     } else {
         match write_extended(child, digested)? {
@@ -88,8 +91,8 @@ fn write_extended<C: Arguments>(child: &C, digested: Option<Digested>) -> Result
         order.clear();
     }
 
-    let has_hash_map = digested.is_some_and(|digested| digested.has_hash_map);
-    let bytes = [&EXTENDED[..], &bytes, &[u8::from(has_hash_map)]].concat();
+    let is_hashed = digested.is_some_and(Digested::is_hashed);
+    let bytes = [&EXTENDED[..], &bytes, &[u8::from(is_hashed)]].concat();
     let needed_order = if order.is_empty() { None } else { Some(&order[..]) };
     let back = read::<C>(&bytes, needed_order);
     Ok(Written { digested: back.as_ref().ok().and_then(digest), bytes, order, back })

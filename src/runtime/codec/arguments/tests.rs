@@ -80,8 +80,8 @@ fn forms<T: Serialize + DeserializeOwned + Send + 'static>(value: T) -> (bool, b
     let digested = digest(&value);
     let spec = spec(value).unwrap();
     let forms = spec.forms();
-    for args in [forms.plain, Some(&[&*spec.spec.args, &spec.names].concat())].into_iter().flatten() {
-        let read: With<T> = read(Forms::of(args)).unwrap();
+    for stored in [spec.to_reduced(false), spec.to_desired()] {
+        let read: With<T> = read(&stored).unwrap();
         assert!(Digested::is_same(digest(&read.0), digested));
     }
     (forms.plain.is_some(), forms.named.is_some())
@@ -157,7 +157,8 @@ fn a_form_that_does_not_bring_a_value_back_is_not_used() {
     assert_eq!(only_named, [(false, true); 6]);
     assert_eq!(forms(Unit), (true, false), "there is nothing to name");
     let large = |bytes| forms("a".repeat(bytes));
-    assert_eq!((large(30_000), large(40_000)), ((true, true), (true, false)), "both would be too long");
+    assert_eq!((large(30_000), large(40_000)), ((true, true), (true, true)));
+    assert_eq!(spec("a".repeat(40_000)).unwrap().to_desired().forms().plain, None, "both would be too long");
 }
 
 /// Goal: arguments that no node can decode are rejected at once, with their type and the remedy. Method: a field that is not written and
@@ -223,8 +224,8 @@ where
     U: Serialize + DeserializeOwned + Send + 'static,
 {
     let spec = spec(old).unwrap();
-    let read = |args: &[u8]| read::<With<U>>(Forms::of(args)).map(|With(value)| value);
-    (read(&spec.to_desired().args), read(&spec.to_reduced(false).args))
+    let read = |stored: Spec| read::<With<U>>(&stored).map(|With(value)| value);
+    (read(spec.to_desired()), read(spec.to_reduced(false)))
 }
 
 fn old() -> Old {
@@ -242,7 +243,7 @@ fn both_forms_are_what_they_were() {
 
     version!(Usual { target: String, interval_ms: u64, retries: u32 });
     let usual = spec(Usual { target: "db.internal:5432".into(), interval_ms: 10_000, retries: 3 }).unwrap();
-    assert_eq!((usual.spec.args.len(), usual.names.len()), (20, 57));
+    assert_eq!((usual.spec.args.len(), usual.spec.names.len()), (20, 57));
 }
 
 /// Goal: a type may change between two versions of a service. Method: each kind of change, with and without names. Without them, only
@@ -297,4 +298,83 @@ fn different_values_have_different_digests() {
     assert_ne!(digest(&HashMap::from([(1, 2), (3, 4)])), digest(&HashMap::from([(1, 4), (3, 2)])));
     assert_ne!(digest(&Some(0)), digest(&None::<i32>));
     assert_eq!(digest(&vec![1, 2]), digest(&vec![2, 1]), "a set may have another order each time");
+}
+
+/// Returns a value as 0.2.0 has stored it, which did not sort sets.
+fn with_unsorted_sets<T: Serialize>(value: &T) -> Spec {
+    let args = crate::spec::argument_forms::both(&postcard::serialize_with_flavor(value, Vec::new()).unwrap(), &rmp_serde::to_vec_named(value).unwrap());
+    ChildSpec::raw("child", "with", args).unwrap().desired()
+}
+
+#[test]
+fn the_order_of_a_set_does_not_count_and_that_of_a_list_does() {
+    version!(Topics { zone: u8, names: HashSet<String>, order: Vec<u8>, by_key: BTreeMap<u8, HashSet<(u8, u8)>> });
+    let topics = |order: [u8; 2]| Topics {
+        zone: 1,
+        names: (0..20).map(|number| number.to_string()).collect(),
+        order: order.into(),
+        by_key: (0..3).map(|key| (key, (0..9).map(|item| (key, item)).collect())).collect(),
+    };
+    let listed = spec(topics([1, 2])).unwrap();
+    assert_eq!(listed.forms().named, spec(topics([1, 2])).unwrap().forms().named);
+    assert_eq!(listed.child::<With<Topics>>().unwrap().0, topics([1, 2]));
+    assert!(listed.is_equivalent_to(&with_unsorted_sets(&topics([1, 2]))));
+    assert!(!listed.is_equivalent_to(&with_unsorted_sets(&topics([2, 1]))));
+    assert!(!listed.is_equivalent_to(&spec(topics([2, 1])).unwrap().desired()));
+    let of_one = || HashSet::from([7]);
+    assert_eq!(spec(of_one()).unwrap().desired(), with_unsorted_sets(&of_one()), "its stored identity stays");
+}
+
+#[test]
+fn large_arguments_keep_their_names_and_equal_what_was_stored_without_them() {
+    let old = || Old { host: "x".repeat(60_000), port: 5 };
+    let (named, _) = after(old());
+    assert_eq!(named, Ok(Swapped { port: 5, host: old().host }));
+
+    let listed = spec(old()).unwrap();
+    let nameless = listed.to_reduced(false);
+    assert!(!listed.to_desired().is_too_large() && listed.spec().adds_to(&nameless));
+    assert!(listed.is_equivalent_to(&nameless) && listed.to_desired().is_same(&nameless));
+    let saved = serde_json::to_string(listed.spec()).unwrap();
+    assert_eq!(ChildSpec::from_parts("child", serde_json::from_str(&saved).unwrap()), Ok(listed));
+}
+
+version!(Edge { source_node: u8, target_node: u8 });
+version!(Reversed { target_node: u8, source_node: u8 });
+version!(Graph { edges: Vec<Edge> });
+version!(ReversedGraph { edges: Vec<Reversed> });
+version!(NamedGraph { edges: Vec<Edge>, #[serde(default)] name: String });
+
+/// Returns a graph whose names don't fit. Each node is as often a source as a target.
+fn ring() -> Graph {
+    let edge = |number: u32| Edge { source_node: (number % 100) as u8, target_node: ((number + 1) % 100) as u8 };
+    Graph { edges: (0..3_500).map(edge).collect() }
+}
+
+#[test]
+fn arguments_whose_names_do_not_fit_are_read_rightly_or_refused() {
+    let listed = spec(ring()).unwrap();
+    assert_eq!((listed.to_desired().args.len(), listed.forms().named), (7_002, None));
+    assert_eq!(after(ring()).0, Ok(ring()));
+    assert_eq!(after(ring()).0, Ok(NamedGraph { edges: ring().edges, name: String::new() }));
+    assert!(after::<_, ReversedGraph>(ring()).0.unwrap_err().contains("the type has changed"));
+
+    let reverse = |edge: Edge| Reversed { target_node: edge.source_node, source_node: edge.target_node };
+    let reversed = spec(ReversedGraph { edges: ring().edges.into_iter().map(reverse).collect() }).unwrap();
+    assert_eq!(reversed.spec().args, listed.spec().args);
+    assert!(!reversed.is_equivalent_to(&listed.to_desired()));
+    assert!(listed.is_equivalent_to(&listed.spec().without_names_check()), "as 0.2.0 has stored them");
+}
+
+#[test]
+fn the_order_of_a_set_does_not_count_without_names_either() {
+    let edges = || ring().edges.iter().enumerate().map(|(key, edge)| (key, Edge { ..*edge })).collect::<HashMap<_, _>>();
+    let [one, other] = [(); 2].map(|()| spec((edges(), (0..99).collect::<HashSet<u8>>())).unwrap());
+    assert!(one.spec().names_check().is_some() && one.is_equivalent_to(&other.to_desired()));
+}
+
+/// Goal: later versions of haulout compute the same check.
+#[test]
+fn the_check_of_names_is_what_it_was() {
+    assert_eq!(spec(ring()).unwrap().spec().node_selector[0].1.as_ref(), "names:");
 }

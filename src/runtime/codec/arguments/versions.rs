@@ -6,6 +6,8 @@
 
 mod tree;
 
+use bytes::Bytes;
+
 use self::tree::Tree;
 use super::sorted::sorted;
 use crate::base::ordered::OrdMap;
@@ -44,16 +46,13 @@ impl<'a> Compared<'a> {
 }
 
 fn relation(listed: &ChildSpec, held: &ChildSpec) -> Relation {
-    let without_arguments = |child: &ChildSpec| Spec { args: Default::default(), ..child.spec.clone() };
-    if without_arguments(listed) != without_arguments(held) {
+    if !listed.spec.is_same_except_arguments(&held.spec) {
         return Relation::Different;
     }
-    let listed_forms = listed.forms();
-    let held_forms = held.forms();
-    if listed_forms.are_same(held_forms) {
-        // After a field was renamed, only the plain forms are equal. The digest is one of the named form.
-        let is_renamed = held_forms.named.is_some() && held_forms.named != listed_forms.named;
-        return if is_renamed { Relation::OtherVersion } else { Relation::Equal };
+    if listed.spec.has_same_arguments(&held.spec) {
+        // The same arguments have other bytes after their fields were reordered, or if an earlier release of haulout has written them.
+        let has_same_digest = listed.forms().digested() == held.forms().digested();
+        return if has_same_digest { Relation::Equal } else { Relation::OtherVersion };
     }
     if agree_in_shared_fields(listed, held) == Some(true) { Relation::OtherVersion } else { Relation::Different }
 }
@@ -65,7 +64,7 @@ fn agree_in_shared_fields(listed: &ChildSpec, held: &ChildSpec) -> Option<bool> 
     let Some(converted) = listed.convert?(held) else {
         return Some(tree_of(listed)?.agrees_in_shared_keys(&tree_of(held)?));
     };
-    if listed.forms().are_same(converted.forms()) {
+    if listed.spec.has_same_arguments(&converted.spec) {
         return Some(true);
     }
     Some(tree_of(listed)?.equals_except_in_defaults(&tree_of(&converted)?, &tree_of(held)?))
@@ -147,5 +146,5 @@ fn rebuild(listed: &ChildSpec, example: &Compared<'_>) -> Option<ChildSpec> {
     if args.len() > ARGS_BYTES_MAX {
         return None;
     }
-    Some(ChildSpec::of_desired(listed.id.clone(), &Spec { args: args.into(), ..listed.spec.clone() }))
+    Some(ChildSpec::of_desired(listed.id.clone(), &Spec { args: args.into(), names: Bytes::new(), ..listed.spec.clone() }))
 }

@@ -11,6 +11,8 @@ use serde::ser::{
 };
 
 use super::{STEPS_MAX, Step, field_name, in_field};
+use crate::base::sort::sort_by;
+use crate::spec::named_form::SET;
 use crate::base::json_forms::RAW_VALUE;
 use crate::base::message_pack::{DEPTH_MAX, EXTENDED, MARK, Mark, NIL, take_value};
 use crate::runtime::codec::budget::{self, Budget, CHAIN_LEVELS_MAX, OUT_OF_STACK, Purpose, TOO_MANY_LEVELS};
@@ -59,6 +61,15 @@ pub(super) fn write<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Res
 pub(super) fn write_state<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Result<Vec<u8>, String> {
     let root = |out: &mut Output<'_>| {
         out.converts_numbers = true;
+        out.part(Position::ROOT, 0, value)
+    };
+    write_root(&root, decide, DEPTH_MAX)?
+}
+
+/// Like [`write()`], with each `HashSet` [as a set](crate::spec::named_form), whose items are in the order of their bytes.
+pub(super) fn write_sorted<T: Serialize + ?Sized>(value: &T, decide: Decide<'_>) -> Result<Vec<u8>, String> {
+    let root = |out: &mut Output<'_>| {
+        out.sorts_sets = true;
         out.part(Position::ROOT, 0, value)
     };
     write_root(&root, decide, DEPTH_MAX)?
@@ -114,6 +125,7 @@ fn attempt(root: Root<'_>, decide: Decide<'_>, depth_max: usize, budget: &Budget
         is_readable: false,
         converts_numbers: false,
         shows_skipped: false,
+        sorts_sets: false,
         depth_max,
         depth_allowed: depth_max,
         budget,
@@ -253,6 +265,7 @@ struct Output<'d> {
     converts_numbers: bool,
     /// Whether a skipped field is written as [`SKIPPED`].
     shows_skipped: bool,
+    sorts_sets: bool,
     /// The nesting depth that arrays and maps must stay below.
     depth_max: usize,
     /// Equal to `depth_max` until a part has reached that depth, and 0 from then on.
@@ -549,6 +562,20 @@ impl<'a, 'd> Serializer for Writer<'a, 'd> {
         self.begin(&ARRAY, len.unwrap_or(0))
     }
 
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Written {
+        let items = items.into_iter();
+        let is_set = self.out.sorts_sets && type_names::is_hash_set(type_name::<I>());
+        let mut parts = self.begin(&ARRAY, items.size_hint().0)?;
+        for item in items {
+            parts.element(0, &item)?;
+        }
+        if is_set && parts.count > 1 {
+            sort_set(&mut parts.out.bytes, parts.head.clone());
+            return Ok(());
+        }
+        parts.finish()
+    }
+
     #[inline]
     fn serialize_tuple(self, len: usize) -> Result<Parts<'a, 'd>, Error> {
         self.begin(&ARRAY, len)
@@ -653,6 +680,18 @@ impl Parts<'_, '_> {
         }
         Ok(())
     }
+}
+
+/// Turns the array at the end of the bytes into a set.
+fn sort_set(bytes: &mut Vec<u8>, head: std::ops::Range<usize>) {
+    let content = bytes.split_off(head.end);
+    let mut rest = &content[..];
+    let mut items = Vec::from_iter(std::iter::from_fn(|| take_value(&mut rest)));
+    sort_by(&mut items, Ord::cmp);
+    bytes.truncate(head.start);
+    bytes.push(SET);
+    bytes.extend((items.len() as u32).to_be_bytes());
+    bytes.extend(items.concat());
 }
 
 fn replace_head(bytes: &mut Vec<u8>, old: std::ops::Range<usize>, heads: &Heads, len: usize) {

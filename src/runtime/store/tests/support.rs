@@ -279,6 +279,7 @@ pub(crate) fn dot(writer: u64, n: u64) -> Dot {
 
 pub(crate) fn record(dot: Dot, args: &[u8]) -> Record<Desired> {
     let spec = Spec {
+        names: Default::default(),
         kind: Kind::new("account").unwrap(),
         args: Bytes::copy_from_slice(args),
         restart: Restart::Transient,
