@@ -12,6 +12,7 @@ mod rollout;
 #[cfg(feature = "cron")]
 mod schedule;
 mod serve;
+mod stop;
 mod store;
 mod streams;
 
@@ -41,6 +42,7 @@ pub use rollout::RolloutError;
 #[cfg(feature = "cron")]
 pub use schedule::ScheduleError;
 pub use serve::ServeError;
+pub use stop::StopError;
 pub use store::{DurabilityError, LoadError, MessageError, SaveError, SendError, StoreError};
 pub use streams::{SendItemError, StreamError};
 

@@ -29,6 +29,7 @@ mod admin_methods;
 
 pub use api::apply::Apply;
 pub use api::node::{Node, NodeBuilder};
+pub use api::stop_command::StopCommand;
 pub use api::or_update::{StartOrUpdate, StartedOrUpdated};
 pub use api::scope_builder::ScopeBuilder;
 pub use api::send_to_actor::SendToActor;

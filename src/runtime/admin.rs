@@ -16,6 +16,7 @@ mod jobs;
 mod overrides;
 mod requests;
 mod send_attempt;
+mod stops;
 mod stored;
 mod tasks;
 

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::admin::{ChildDescription, History, write_arguments};
 use super::api::supervisor::Supervisor;
 use super::client::Client;
+use super::api::stop_command::StopCommand;
 use crate::admin::{
     Activity, BusyChildren, ChildFilter, DrainProgress, Explanation, FoundChildren, Handlers, Jobs, Plan, PlannedMove,
     ScopeStatus,
@@ -283,6 +284,7 @@ macro_rules! admin_methods {
             ///
             /// The future resolves when every member that responds has the change, and the store too if the scope has one. The run has then
             /// been sent its stop signal, with [`StopReason::Suspended`](crate::StopReason::Suspended), but may not have ended yet.
+            /// Chain [`stopped`](StopCommand::stopped) to wait for that.
             ///
             /// A suspended child stays listed, and calls to it fail at once. The suspension lasts through updates, crashes and deploys, and
             /// ends when the child is removed. See [placement](crate::manual::placement#suspending-a-child).
@@ -307,14 +309,17 @@ macro_rules! admin_methods {
             /// # Ok(()) }
             /// ```
             #[doc(alias = "pause", alias = "disable")]
-            pub async fn suspend_child<I>(&self, id: I) -> Result<bool, AdminError>
+            pub fn suspend_child<I>(&self, id: I) -> StopCommand<bool, AdminError>
             where
                 I: TryInto<ChildId>,
                 SpecError: From<I::Error>,
             {
-                let id = id.try_into().map_err(SpecError::from)?;
+                let id = id.try_into().map_err(SpecError::from);
                 let admin = self.admin();
-                admin.access.record("suspend", id.clone(), admin.override_child(id, Override::Suspend)).await
+                StopCommand::for_child(self.admin(), &id.clone(), async move {
+                    let id = id?;
+                    admin.access.record("suspend", id.clone(), admin.override_child(id, Override::Suspend)).await
+                })
             }
 
             /// Lists the [periodic jobs](crate::manual::schedules) with their schedules, their progress and their problems. It asks every

@@ -15,4 +15,5 @@ pub(crate) mod send_to_actor;
 mod serve;
 mod shared_rates;
 pub(crate) mod singletons;
+pub(crate) mod stop_command;
 mod task_scan;

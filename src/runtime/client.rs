@@ -15,6 +15,7 @@ use super::rpc::{
     Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, DeleteWithKeys, Gateway, List,
     Request, unexpected,
 };
+use crate::runtime::api::stop_command::StopCommand;
 use crate::base::ordered::OrdMap;
 use crate::config::Config;
 use crate::config::key::Key;
@@ -181,8 +182,8 @@ impl Client {
     /// client.refresh_rows("feeds").await?;
     /// # Ok(()) }
     /// ```
-    pub async fn refresh_rows(&self, name: &str) -> Result<(), CallError> {
-        singletons::refresh(&self.child(name)).await
+    pub fn refresh_rows(&self, name: &str) -> StopCommand<(), CallError> {
+        singletons::refresh(self.admin(), name, self.child(name))
     }
 
     /// Returns a handle whose calls start the child if there is none. See [`Supervisor::on_demand`](crate::Supervisor::on_demand). Each
@@ -216,8 +217,11 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::NotFound`] if there is no such child. Any other [`ClientError`] is returned within 5 s.
-    pub async fn update_child(&self, spec: ChildSpec) -> Result<(), ClientError> {
-        self.change(Change::Update(spec.id().clone(), spec.desired())).await.map(drop)
+    pub fn update_child(&self, spec: ChildSpec) -> StopCommand<(), ClientError> {
+        let client = self.clone();
+        StopCommand::for_child(self.admin(), &Ok(spec.id().clone()), async move {
+            client.change(Change::Update(spec.id().clone(), spec.desired())).await.map(drop)
+        })
     }
 
     /// Terminates a child, like [`Supervisor::terminate_child`](crate::Supervisor::terminate_child).
@@ -225,14 +229,18 @@ impl Client {
     /// # Errors
     /// [`ClientError::NotFound`] if there is no such child, which includes the case that a node terminated it and left before it could
     /// reply. Any other [`ClientError`] is returned within 5 s.
-    pub async fn terminate_child<I>(&self, id: I) -> Result<(), ClientError>
+    pub fn terminate_child<I>(&self, id: I) -> StopCommand<(), ClientError>
     where
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
         let id = id.try_into().map_err(SpecError::from);
-        tokio::task::coop::consume_budget().await;
-        self.change(Change::Terminate(id?)).await.map(drop)
+        let client = self.clone();
+        let command = StopCommand::for_child(self.admin(), &id.clone(), async move {
+            tokio::task::coop::consume_budget().await;
+            client.change(Change::Terminate(id?)).await.map(drop)
+        });
+        command.unless_gone(|error| if error == ClientError::NotFound { Ok(()) } else { Err(error) })
     }
 
     /// Terminates a child and deletes its saved state, like [`Supervisor::delete_child`](crate::Supervisor::delete_child).
@@ -247,17 +255,12 @@ impl Client {
     /// client.delete_child("cart/42").await?;
     /// # Ok(()) }
     /// ```
-    pub async fn delete_child<I>(&self, id: I) -> Result<(), ClientError>
+    pub fn delete_child<I>(&self, id: I) -> StopCommand<(), ClientError>
     where
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from);
-        tokio::task::coop::consume_budget().await;
-        let id = id?;
-        // Each step of the delete has the time of a command.
-        let delete = self.gateway.ask(Delete { id: id.clone(), by: self.operator.clone() }, 4 * CALL_TIMEOUT);
-        self.access().record("delete", id, delete).await.map(drop)
+        self.delete(id.try_into().map_err(SpecError::from), false)
     }
 
     /// Deletes an actor with its idempotency keys, like [`Supervisor::delete_child_with_keys`](crate::Supervisor::delete_child_with_keys).
@@ -272,17 +275,28 @@ impl Client {
     /// client.delete_child_with_keys("customer/42").await?;
     /// # Ok(()) }
     /// ```
-    pub async fn delete_child_with_keys<I>(&self, id: I) -> Result<(), ClientError>
+    pub fn delete_child_with_keys<I>(&self, id: I) -> StopCommand<(), ClientError>
     where
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from);
-        tokio::task::coop::consume_budget().await;
-        let id = id?;
-        let delete = Delete { id: id.clone(), by: self.operator.clone() };
-        let delete = self.gateway.ask(DeleteWithKeys(delete), 4 * CALL_TIMEOUT);
-        self.access().record("delete with keys", id, delete).await.map(drop)
+        self.delete(id.try_into().map_err(SpecError::from), true)
+    }
+
+    fn delete(&self, id: Result<ChildId, SpecError>, with_keys: bool) -> StopCommand<(), ClientError> {
+        // Each step of the delete has the time of a command.
+        let timeout = 4 * CALL_TIMEOUT;
+        let client = self.clone();
+        StopCommand::for_child(self.admin(), &id.clone(), async move {
+            tokio::task::coop::consume_budget().await;
+            let id = id?;
+            let delete = Delete { id: id.clone(), by: client.operator.clone() };
+            let access = client.access();
+            if with_keys {
+                return access.record("delete with keys", id, client.gateway.ask(DeleteWithKeys(delete), timeout)).await.map(drop);
+            }
+            access.record("delete", id, client.gateway.ask(delete, timeout)).await.map(drop)
+        })
     }
 
     /// Lists all children of the scope as known to the connected node, sorted by id. Costs one round trip per 512 children.
@@ -336,7 +350,9 @@ impl Client {
         };
         match changed {
             Changed::Done { is_new } => Ok(is_new),
-            Changed::AlreadyStarted(existing) => Err(ClientError::AlreadyStarted { existing: Box::new(existing.shown()) }),
+            Changed::AlreadyStarted(existing) => {
+                Err(ClientError::AlreadyStarted { existing: Box::new(existing.shown()) })
+            }
             Changed::NotFound => Err(ClientError::NotFound),
         }
     }

@@ -7,7 +7,7 @@
 //!
 //! - `commands` holds a command until its child has been read from the store, and its reply until the change is committed. `applies` does
 //!   the same for a whole set of children, and `deletions` adds the erasing of a state. `lock_waits` holds the reply to a delete while a
-//!   node that is cut off has the child's lock.
+//!   node that is cut off has the child's lock, and `lost_locks` finds out when such a node has let go of a stopped child.
 //! - `merge` takes rows from the store into the table, and `compare` does that for all children.
 //! - `backfill` stores what members without a store have changed.
 //! - `session` renews the lease and changes locks, and `closing` ends the session of a leaving node.
@@ -43,6 +43,7 @@ mod compare;
 mod deletions;
 mod lock_waits;
 mod loopback;
+mod lost_locks;
 mod merge;
 mod other_server;
 mod session;
@@ -56,6 +57,7 @@ use commands::Commands;
 use compare::Comparisons;
 use deletions::Deletions;
 use lock_waits::LockWaits;
+use lost_locks::LostLocks;
 use status::Status;
 
 /// The commands, comparisons and repairs that wait for the store, and this node's view of that store.
@@ -64,6 +66,7 @@ pub(crate) struct DurabilityState {
     commands: Commands,
     deletions: Deletions,
     lock_waits: LockWaits,
+    lost_locks: LostLocks,
     applies: Applies,
     comparisons: Comparisons,
     backfill: Backfill,
@@ -85,6 +88,7 @@ impl DurabilityState {
             commands: Commands::default(),
             deletions: Deletions::default(),
             lock_waits: LockWaits::default(),
+            lost_locks: LostLocks::default(),
             applies: Applies::default(),
             comparisons: Comparisons::default(),
             backfill: Backfill::default(),
@@ -136,9 +140,9 @@ impl Durability<'_> {
 
     /// Returns all channels, that of the session first. Timeouts are handled in this order.
     fn channels(&self) -> impl Iterator<Item = &Channel> {
-        let DurabilityState { commands, comparisons, deletions, lock_waits, .. } = &*self.state;
+        let DurabilityState { commands, comparisons, deletions, lock_waits, lost_locks, .. } = &*self.state;
         let mut store = self.store.channels();
-        let own = [&commands.channel, &comparisons.channel, &deletions.channel, &lock_waits.channel];
+        let own = [&commands.channel, &comparisons.channel, &deletions.channel, &lock_waits.channel, &lost_locks.channel];
         let session = store.next();
         let journal = store.next();
         session.into_iter().chain(journal).chain(own).chain(store)
@@ -147,8 +151,8 @@ impl Durability<'_> {
     /// Restarts the timeout of a request that is making progress.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
         store_only!();
-        let DurabilityState { commands, comparisons, deletions, lock_waits, .. } = &mut *self.state;
-        let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel, &mut lock_waits.channel];
+        let DurabilityState { commands, comparisons, deletions, lock_waits, lost_locks, .. } = &mut *self.state;
+        let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel, &mut lock_waits.channel, &mut lost_locks.channel];
         for channel in self.store.channels_mut().chain(own) {
             channel.note_progress(cx, ticket);
         }
@@ -215,6 +219,8 @@ impl Durability<'_> {
             self.handle_erased(cx, result);
         } else if self.state.lock_waits.channel.awaits(ticket) {
             self.handle_holders(cx, result);
+        } else if self.state.lost_locks.channel.awaits(ticket) {
+            self.handle_lost_locks(cx, result);
         } else if self.store.journal.channel.awaits(ticket) {
             self.handle_written(cx, result);
         } else if self.state.commands.channel.awaits(ticket) {
@@ -297,6 +303,7 @@ impl Durability<'_> {
             self.send_reads(cx);
             self.send_erasures(cx);
             self.state.lock_waits.send(cx, self.table.scope());
+            self.state.lost_locks.send(cx, self.table);
             self.store.journal.send(cx, self.table);
             self.send_snapshot(cx);
             if let Some(wakes) = &mut self.store.wakes {
@@ -325,6 +332,7 @@ impl Durability<'_> {
         let requests = [
             state.deletions.deadline(),
             state.lock_waits.deadline(),
+            state.lost_locks.deadline(self.table),
             state.commands.read_deadline(),
             store.journal.deadline(),
             state.comparisons.deadline(),

@@ -16,6 +16,7 @@ mod children;
 mod claims;
 mod downtime;
 mod local;
+mod lost_runs;
 mod replication;
 mod round;
 mod specs;
@@ -64,6 +65,7 @@ pub(crate) struct Table {
     /// The children whose records follow the start-up lists, including placeholders and the revisions of sets.
     declared: OrdSet<ChildKey>,
     suspensions: Suspensions,
+    lost_runs: lost_runs::LostRuns,
     dirty: Vec<ChildKey>,
     /// The children of a large batch that are marked in later steps.
     postponed: VecDeque<ChildKey>,
@@ -114,6 +116,7 @@ impl Table {
             declined: OrdSet::new(),
             declared: OrdSet::new(),
             suspensions: Suspensions::default(),
+            lost_runs: lost_runs::LostRuns::default(),
             dirty: Vec::new(),
             postponed: VecDeque::new(),
             chores: Vec::new(),

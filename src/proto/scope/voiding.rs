@@ -7,7 +7,7 @@
 
 use super::Scope;
 use super::backlog::STEP_LEN;
-use super::table::Entry;
+use super::table::{Entry, RunEnd};
 use crate::base::ordered::OrdSet;
 use crate::base::sort::sort_by;
 use crate::proto::context::Context;
@@ -44,6 +44,11 @@ impl Scope {
     pub(super) fn begin_voiding(&mut self, cx: &Context, down: &OrdSet<InstanceId>) {
         if cx.lacks(Rule::DownVoidsClaims) {
             return;
+        }
+        for &instance in down {
+            let Some(member) = self.roster.get(instance).filter(|member| !member.record.left) else { continue };
+            let may_live = self.roster.end_of(instance) == Some(RunEnd::Silent);
+            self.table.lost_runs_mut().add_member(cx.now(), instance, member.addr, member.record.name.clone(), may_live);
         }
         let voiding = self.voiding.get_or_insert_default();
         voiding.down.extend(down.iter().copied());
@@ -99,6 +104,9 @@ impl Scope {
             let key = OwnedKey::claim(child, member);
             let Some(record) = self.table.remove_void_claim(&key) else { return };
             if let Some(claim) = record.value.claim() {
+                if claim.is_live() && cx.obeys(Rule::LostRunsAreRemembered) {
+                    self.table.note_lost_run(member, child, claim.version);
+                }
                 self.writer().note_claim_ended(cx, &key, child, claim);
             }
         }

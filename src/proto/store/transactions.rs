@@ -169,6 +169,7 @@ pub fn execute(tables: &mut impl Tables, rules: Rules, operation: &Operation) ->
         Operation::Forget(slots) => transaction.forget(slots),
         Operation::ReadSlots(keys) => transaction.read_slots(keys),
         Operation::ReadHolders(keys) => transaction.read_holders(keys),
+        Operation::ReadLocks(keys) => transaction.read_locks(keys),
         Operation::Probe => tables.probe().map(|()| Answer::Done),
         Operation::Erase { floor, slots, with_keys } => transaction.erase_all(slots, *floor, *with_keys),
         Operation::Get(keys) => transaction.read_states(keys),
@@ -607,6 +608,16 @@ impl<T: Tables> Transaction<'_, T> {
             holders.push(unused.and_then(|slot| slot.session));
         }
         Ok(Answer::Holders(holders))
+    }
+
+    fn read_locks(&mut self, keys: &[ChildKey]) -> Result<Answer> {
+        let sessions = self.tables.sessions()?;
+        let mut holders = Vec::new();
+        for key in keys {
+            let id = self.tables.slot(key)?.and_then(|slot| slot.session);
+            holders.push(sessions.iter().find(|session| Some(session.id) == id).map(|session| session.instance));
+        }
+        Ok(Answer::Locks(holders))
     }
 
     fn forget(&mut self, slots: &[(ChildKey, u64)]) -> Result<Answer> {

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::answers::Answers;
 use super::overrides::Overridden;
+use super::stops::Stops;
+use crate::proto::scope::{Concerned, HeldRun};
 use crate::admin::{
     BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HandlerError, Handlers,
     HistoryEntry, JobInfo, Minute, NodeReport, PeriodicStatus, Plan, PlannedMove, RunningHandler, ScopeStatus,
@@ -58,6 +60,11 @@ requests! {
     /// Members that can answer are `Silent` in the reply, and their reports are asked for next.
     "survey" Survey { scope: ScopeId } -> ScopeStatus, by survey;
     "report" GetReport { scope: ScopeId } -> NodeReport, by report;
+    /// The owners that may be starting these children.
+    "owners" ListOwners { scope: ScopeId, of: Concerned } -> Vec<HeldRun>, by owners;
+    "own-runs" ListOwnRuns { scope: ScopeId, of: Concerned, end: Option<usize> } -> Part<HeldRun>, by own_runs;
+    /// Whether the outdated runs of these children are over. With `waits`, the answer may take a few seconds.
+    "await-stops" AwaitStops { scope: ScopeId, of: Concerned, known: Vec<HeldRun>, waits: bool } -> Stops, by await_stops;
     "metrics" GetMetrics {} -> String, by metrics;
     "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize> } -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;

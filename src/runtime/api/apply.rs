@@ -1,11 +1,13 @@
 //! `Supervisor::apply`: reconciles a named set of children with a list.
 
 use std::future::IntoFuture;
+use std::time::Duration;
 
 use tokio::task::coop::consume_budget;
 
 use super::supervisor::Supervisor;
-use crate::error::ApplyError;
+use super::stop_command::StopCommand;
+use crate::error::{ApplyError, StopError};
 use crate::proto::{Command, Reply};
 use crate::runtime::codec::arguments::versions::{Compared, Relation, as_written_before};
 use crate::runtime::rpc::unexpected;
@@ -89,6 +91,21 @@ pub struct Apply {
 }
 
 impl Apply {
+    /// Sends the list, and also waits until the runs of the terminated and updated children are over. `timeout` covers both.
+    ///
+    /// # Errors
+    /// The errors of [`StopCommand::stopped`](crate::StopCommand::stopped), which has the details.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor, spec: haulout::ChildSpec) -> Result<(), haulout::BoxError> {
+    /// supervisor.apply("mail", 8, [spec]).stopped(std::time::Duration::from_secs(30)).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn stopped(self, timeout: Duration) -> Result<Applied, StopError<ApplyError>> {
+        StopCommand::for_set(self.supervisor.admin(), &self.name.clone(), self.call()).stopped(timeout).await
+    }
+
     async fn call(self) -> Result<Applied, ApplyError> {
         let set = self.set?;
         let listed = set.shared_children();

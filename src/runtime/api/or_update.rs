@@ -3,7 +3,8 @@
 use std::future::IntoFuture;
 
 use super::supervisor::{StartChild, Started, remaining};
-use crate::error::{StartError, UpdateError};
+use super::stop_command::StopCommand;
+use crate::error::{StartError, StopError, UpdateError};
 use crate::runtime::sync::BoxCall;
 use crate::runtime::system::clock::Clock;
 
@@ -34,6 +35,22 @@ impl StartOrUpdate {
     /// Also waits until the child is running with this spec. `timeout` covers the whole operation. See [`StartChild::running`].
     pub fn running(self, timeout: std::time::Duration) -> Self {
         StartOrUpdate { start: self.start.running(timeout) }
+    }
+
+    /// Sends the command, and also waits until a run with another spec is over. `timeout` covers both.
+    ///
+    /// # Errors
+    /// The errors of [`StopCommand::stopped`](crate::StopCommand::stopped), which has the details.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor, spec: haulout::ChildSpec) -> Result<(), haulout::BoxError> {
+    /// supervisor.start_child(spec).or_update().stopped(std::time::Duration::from_secs(30)).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn stopped(self, timeout: std::time::Duration) -> Result<StartedOrUpdated, StopError<StartError>> {
+        let id = Ok(self.start.spec.id().clone());
+        StopCommand::for_child(self.start.supervisor.admin(), &id, self.call()).stopped(timeout).await
     }
 
     async fn call(self) -> Result<StartedOrUpdated, StartError> {

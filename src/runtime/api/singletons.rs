@@ -24,6 +24,8 @@ pub use self::periodic::Schedule;
 use self::row::{EncodedRow, Row, RowCode};
 use super::scope_builder::ScopeBuilder;
 use super::supervisor::Supervisor;
+use super::stop_command::StopCommand;
+use crate::runtime::admin::Admin;
 use crate::error::{BoxError, CallError, JoinScopeError};
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::kinds;
@@ -282,6 +284,9 @@ impl Supervisor {
     /// children may not be running yet. Concurrent calls share listings. The call waits for up to a minute, which includes any time in
     /// which the lister moves to another node.
     ///
+    /// Chain [`stopped`](StopCommand::stopped) to wait until the runs of deleted and changed rows have ended too. The saved state of a
+    /// deleted row [stays in the store](crate::manual::singletons#deleting-a-row).
+    ///
     /// # Errors
     /// - [`Refused`](crate::Undelivered::Refused), with the reason, if the listing fails or can't be applied.
     /// - The errors of a [call](crate::ChildRef::call) to the lister, for example if the name is unknown or the lister is suspended.
@@ -294,12 +299,12 @@ impl Supervisor {
     /// supervisor.refresh_rows("feeds").await?;
     /// # Ok(()) }
     /// ```
-    pub async fn refresh_rows(&self, name: &str) -> Result<(), CallError> {
-        refresh(&self.child(name)).await
+    pub fn refresh_rows(&self, name: &str) -> StopCommand<(), CallError> {
+        refresh(self.admin(), name, self.child(name))
     }
 }
 
 /// Asks a lister for a listing, and waits until that is applied.
-pub(in crate::runtime) async fn refresh(lister: &ChildRef) -> Result<(), CallError> {
-    lister.call(Refresh {}).within(REFRESH_TIMEOUT).await
+pub(in crate::runtime) fn refresh(admin: Admin, name: &str, lister: ChildRef) -> StopCommand<(), CallError> {
+    StopCommand::for_set(admin, name, async move { lister.call(Refresh {}).within(REFRESH_TIMEOUT).await })
 }

@@ -11,8 +11,9 @@ use tokio::task::coop::consume_budget;
 use super::node::Node;
 use super::or_update::StartOrUpdate;
 use super::rollout::RolloutCheck;
+use super::stop_command::StopCommand;
 use crate::error::{
-    RolloutError, SpecError, StartError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError,
+    RolloutError, SpecError, StartError, StopError, TerminateError, Unavailable, UpdateError, WaitError, WhereisError,
 };
 use crate::proto::{self, Command, Page, Reply, ScopeId, ScopeStats, Time, Unknown};
 use crate::runtime::admin::Admin;
@@ -109,7 +110,8 @@ impl Supervisor {
     ///
     /// The future resolves when every participating member has the new spec, so a later command on any of those members sees the update.
     /// That takes one round trip, or up to `confirm_timeout` if a member does not respond. Chain [`running`](UpdateChild::running) to wait
-    /// until the child is running. In a scope with a store, the future also waits until the update is committed.
+    /// until the child is running, or [`stopped`](UpdateChild::stopped) to wait until the run with the old spec has ended. In a scope with a
+    /// store, the future also waits until the update is committed.
     ///
     /// # Errors
     /// Returns [`UpdateError::NotFound`] if this node does not know the id, and neither do the members that it has asked.
@@ -134,11 +136,7 @@ impl Supervisor {
     /// that point. If this node does not know the id, it asks the other members first. In a scope with a store, the future also waits until
     /// the termination is committed.
     ///
-    /// If the child runs on this node, you can wait for the end of its run by polling [`which_children`](Self::which_children) with
-    /// `Which::Local` until the child is no longer listed. Only the run's own node lists a terminated child, so on any other node such a
-    /// loop ends without waiting.
-    ///
-    /// The manual shows how to [wait until the run has ended](crate::manual::supervision#waiting-until-the-run-has-ended).
+    /// Chain [`stopped`](TerminateChild::stopped) to wait until the run has ended.
     ///
     /// To terminate many children, await the futures concurrently, so that their messages are batched.
     ///
@@ -167,7 +165,8 @@ impl Supervisor {
     /// Terminates a child and deletes its [saved state](crate::ChildContext::save), whether the child is running, idle, stopping or moving.
     ///
     /// When this method returns `Ok`, the state is gone. An earlier run of the child may still be stopping, but it can't save the state
-    /// again. The next start or on-demand call begins without state. The method also succeeds if there is neither a child nor a state.
+    /// again. The next start or on-demand call begins without state. The method also succeeds if there is neither a child nor a state. Chain
+    /// [`stopped`](StopCommand::stopped) to wait until the run has ended too.
     ///
     /// A delete costs about five round trips to the store, and concurrent deletes share those round trips. Without a store, this method
     /// only terminates the child.
@@ -191,14 +190,12 @@ impl Supervisor {
     /// # Ok(()) }
     /// ```
     #[doc(alias = "purge", alias = "erase", alias = "destroy")]
-    pub async fn delete_child<I>(&self, id: I) -> Result<(), TerminateError>
+    pub fn delete_child<I>(&self, id: I) -> StopCommand<(), TerminateError>
     where
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from);
-        consume_budget().await;
-        self.delete(id?, false).await
+        self.delete(id.try_into().map_err(SpecError::from), false)
     }
 
     /// Like [`delete_child`](Self::delete_child), but also deletes the actor's idempotency keys and the replies that are stored with them.
@@ -222,23 +219,25 @@ impl Supervisor {
     /// # Ok(()) }
     /// ```
     #[doc(alias = "gdpr", alias = "forget")]
-    pub async fn delete_child_with_keys<I>(&self, id: I) -> Result<(), TerminateError>
+    pub fn delete_child_with_keys<I>(&self, id: I) -> StopCommand<(), TerminateError>
     where
         I: TryInto<ChildId>,
         SpecError: From<I::Error>,
     {
-        let id = id.try_into().map_err(SpecError::from);
-        consume_budget().await;
-        let id = id?;
-        self.delete(id, true).await
+        self.delete(id.try_into().map_err(SpecError::from), true)
     }
 
-    async fn delete(&self, id: ChildId, with_keys: bool) -> Result<(), TerminateError> {
-        match self.dispatcher().command(Command::Delete { scope: self.inner.scope, id, with_keys }, None).await? {
-            Reply::Terminated(Err(TerminateError::NotFound)) => Ok(()),
-            Reply::Terminated(result) => result,
-            other => Err(unexpected(other).into()),
-        }
+    fn delete(&self, id: Result<ChildId, SpecError>, with_keys: bool) -> StopCommand<(), TerminateError> {
+        let supervisor = self.clone();
+        StopCommand::for_child(self.admin(), &id.clone(), async move {
+            consume_budget().await;
+            let id = id?;
+            match supervisor.command(|scope| Command::Delete { scope, id, with_keys }).await? {
+                Reply::Terminated(Err(TerminateError::NotFound)) => Ok(()),
+                Reply::Terminated(result) => result,
+                other => Err(unexpected(other).into()),
+            }
+        })
     }
 }
 
@@ -893,6 +892,21 @@ impl UpdateChild {
         self
     }
 
+    /// Sends the update, and also waits until the run with the old spec is over. `timeout` covers both.
+    ///
+    /// # Errors
+    /// The errors of [`StopCommand::stopped`](crate::StopCommand::stopped), which has the details.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor, spec: haulout::ChildSpec) -> Result<(), haulout::BoxError> {
+    /// supervisor.update_child(spec).stopped(std::time::Duration::from_secs(30)).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn stopped(self, timeout: Duration) -> Result<(), StopError<UpdateError>> {
+        StopCommand::for_child(self.supervisor.admin(), &Ok(self.spec.id().clone()), self.into_future()).stopped(timeout).await
+    }
+
     /// Executes the update. Returns `false` if the spec was already equal.
     pub(crate) async fn call(self) -> Result<bool, UpdateError> {
         let UpdateChild { supervisor, spec, replicated, running } = self;
@@ -935,6 +949,24 @@ impl TerminateChild {
     pub fn replicated(mut self, members: usize) -> Self {
         self.replicated = members;
         self
+    }
+
+    /// Sends the command, and also waits until the run of the child is over. `timeout` covers both. If the child is gone already, this
+    /// still waits for its last run, and does not fail with `NotFound`.
+    ///
+    /// # Errors
+    /// The errors of [`StopCommand::stopped`](crate::StopCommand::stopped), which has the details.
+    ///
+    /// # Example
+    /// ```no_run
+    /// # async fn example(supervisor: haulout::Supervisor, spec: haulout::ChildSpec) -> Result<(), haulout::BoxError> {
+    /// supervisor.terminate_child(spec.id()).stopped(std::time::Duration::from_secs(30)).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn stopped(self, timeout: Duration) -> Result<(), StopError<TerminateError>> {
+        let command = StopCommand::for_child(self.supervisor.admin(), &self.id.clone(), self.call());
+        let unless_gone = |error| if error == TerminateError::NotFound { Ok(()) } else { Err(error) };
+        command.unless_gone(unless_gone).stopped(timeout).await
     }
 
     async fn call(self) -> Result<(), TerminateError> {

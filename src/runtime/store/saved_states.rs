@@ -291,6 +291,14 @@ impl SavedStates {
         self.store.batches.run(&self.store, &self.scope, operation).await
     }
 
+    /// Returns the node that holds the lock of each child.
+    pub(in crate::runtime) async fn lock_holders(&self, ids: &[ChildId]) -> Result<Vec<Option<InstanceId>>, StoreError> {
+        match self.run(Operation::ReadLocks(ids.iter().cloned().map(ChildKey::new).collect())).await? {
+            Answer::Locks(holders) if holders.len() == ids.len() => Ok(holders),
+            _ => Err(unexpected_answer()),
+        }
+    }
+
     pub(super) async fn run(&self, operation: Operation) -> Result<Answer, StoreError> {
         self.store.run(&self.scope, operation, TIMEOUT).await
     }

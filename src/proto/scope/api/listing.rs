@@ -88,8 +88,10 @@ impl<'a> Listing<'a> {
         let spec = record.map(|record| &record.value.spec).or_else(|| entry.run().map(Run::spec))?;
         let held = if claim.is_none() { self.held_suspect(key) } else { None };
         let suspension = if claim.is_none() { spec.suspension() } else { None };
+        let lock_holder = suspension.and_then(|_| self.0.table.lost_lock_holder(key));
         let state = match (claim, child.owner().or_else(|| self.0.current(key))) {
             (Some((_, claim)), _) => state_of(claim),
+            (None, _) if lock_holder.is_some() => ChildState::Stopping,
             (None, _) if suspension.is_some() => ChildState::Suspended(suspension?.by.into()),
             (None, _) if held.is_some() => ChildState::Backoff,
             (None, _) if self.0.is_dormant(key) => ChildState::Dormant,
@@ -108,7 +110,7 @@ impl<'a> Listing<'a> {
         Some(ChildInfo {
             id: key.id().clone(),
             kind: spec.kind.clone(),
-            node: node.and_then(|node| self.0.roster.name_of(node)),
+            node: node.and_then(|node| self.0.roster.name_of(node)).or_else(|| lock_holder.cloned()),
             state,
             epoch: claim.map_or(Epoch::default(), |claim| claim.epoch),
             since: since_ms.and_then(|ms| SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(ms))),

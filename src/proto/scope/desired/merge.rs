@@ -152,6 +152,7 @@ impl Writer<'_> {
     /// Like `claim_removed`, but leaves it to the caller to mark the child.
     pub(crate) fn note_claim_ended(&mut self, cx: &Context, key: &OwnedKey, child: &ChildKey, claim: &Claim) {
         self.note_run(cx, child, claim);
+        self.table.review_earlier_claims(child);
         let was_declined = self.table.set_declined(key, false);
         if was_declined {
             self.placement.place(self.table, self.roster, child);

@@ -32,6 +32,8 @@ pub(super) fn verify<C: Arguments>(spec: &Spec, child: C) -> Result<C, String> {
         if hash(&child, check.fields) == Some((check.fields, check.hash)) {
             return Ok(child);
         }
-        Err("they are too large to be stored with their field names, and the type has changed in more than new fields at its end")
+        Err(
+            "they are too large to be stored with their field names, and the type has changed in more than new fields at its end",
+        )
     })
 }

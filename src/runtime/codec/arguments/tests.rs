@@ -302,7 +302,10 @@ fn different_values_have_different_digests() {
 
 /// Returns a value as 0.2.0 has stored it, which did not sort sets.
 fn with_unsorted_sets<T: Serialize>(value: &T) -> Spec {
-    let args = crate::spec::argument_forms::both(&postcard::serialize_with_flavor(value, Vec::new()).unwrap(), &rmp_serde::to_vec_named(value).unwrap());
+    let args = crate::spec::argument_forms::both(
+        &postcard::serialize_with_flavor(value, Vec::new()).unwrap(),
+        &rmp_serde::to_vec_named(value).unwrap(),
+    );
     ChildSpec::raw("child", "with", args).unwrap().desired()
 }
 
@@ -368,7 +371,8 @@ fn arguments_whose_names_do_not_fit_are_read_rightly_or_refused() {
 
 #[test]
 fn the_order_of_a_set_does_not_count_without_names_either() {
-    let edges = || ring().edges.iter().enumerate().map(|(key, edge)| (key, Edge { ..*edge })).collect::<HashMap<_, _>>();
+    let edges =
+        || ring().edges.iter().enumerate().map(|(key, edge)| (key, Edge { ..*edge })).collect::<HashMap<_, _>>();
     let [one, other] = [(); 2].map(|()| spec((edges(), (0..99).collect::<HashSet<u8>>())).unwrap());
     assert!(one.spec().names_check().is_some() && one.is_equivalent_to(&other.to_desired()));
 }

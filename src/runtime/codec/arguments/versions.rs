@@ -146,5 +146,8 @@ fn rebuild(listed: &ChildSpec, example: &Compared<'_>) -> Option<ChildSpec> {
     if args.len() > ARGS_BYTES_MAX {
         return None;
     }
-    Some(ChildSpec::of_desired(listed.id.clone(), &Spec { args: args.into(), names: Bytes::new(), ..listed.spec.clone() }))
+    Some(ChildSpec::of_desired(
+        listed.id.clone(),
+        &Spec { args: args.into(), names: Bytes::new(), ..listed.spec.clone() },
+    ))
 }

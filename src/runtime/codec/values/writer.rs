@@ -11,13 +11,13 @@ use serde::ser::{
 };
 
 use super::{STEPS_MAX, Step, field_name, in_field};
-use crate::base::sort::sort_by;
-use crate::spec::named_form::SET;
 use crate::base::json_forms::RAW_VALUE;
 use crate::base::message_pack::{DEPTH_MAX, EXTENDED, MARK, Mark, NIL, take_value};
+use crate::base::sort::sort_by;
 use crate::runtime::codec::budget::{self, Budget, CHAIN_LEVELS_MAX, OUT_OF_STACK, Purpose, TOO_MANY_LEVELS};
 use crate::runtime::codec::type_names;
 use crate::runtime::codec::{depth, json_numbers};
+use crate::spec::named_form::SET;
 
 /// Most values fit, so that their buffer need not grow.
 const FIRST_BYTES: usize = 128;

@@ -69,6 +69,7 @@ async fn dispatch(caller: &Caller<'_>, operation: &Operation) -> Result<Answer> 
         Operation::Save(saves) => states::save(caller, saves).await,
         Operation::Forget(slots) => states::forget(caller, slots).await,
         Operation::ReadSlots(keys) => states::read_slots(caller, keys).await,
+        Operation::ReadLocks(keys) => states::read_locks(caller, keys).await,
         Operation::ReadHolders(keys) => states::read_holders(caller, keys).await,
         Operation::Probe => states::probe(caller).await,
         Operation::Erase { floor, slots, with_keys } => states::erase(caller, *floor, slots, *with_keys).await,

@@ -134,6 +134,7 @@ impl Generator {
             22 => Operation::Get((0..3).map(|_| key(IDS[self.below(7) as usize])).collect()),
             23..26 => Operation::Inspect(self.held(scope)),
             26 if self.serial.is_multiple_of(3) => Operation::Probe,
+            26 if self.serial % 6 == 4 => Operation::ReadLocks(IDS.map(key).into()),
             26 if self.serial % 3 == 1 => Operation::ReadHolders(IDS.map(key).into()),
             26 => Operation::ReadSlots(IDS.map(key).into()),
             27 => Operation::Erase {

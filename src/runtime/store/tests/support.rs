@@ -346,6 +346,7 @@ pub(crate) fn one_of_each_operation() -> [Operation; 16] {
         Operation::Inspect(vec![(key("a"), None)]),
         Operation::ReadSlots(vec![key("a")]),
         Operation::ReadHolders(vec![key("a")]),
+        Operation::ReadLocks(vec![key("a")]),
         Operation::Probe,
         Operation::Erase { floor: 0, slots: vec![(key("a"), 1)], with_keys: false },
         Operation::Get(vec![key("a")]),
