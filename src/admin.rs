@@ -17,6 +17,7 @@ mod periodic;
 mod plan;
 mod problems;
 mod rates;
+mod startup_lists;
 mod status;
 mod tasks;
 mod unknown_fields;
@@ -34,6 +35,7 @@ pub use problems::{Problem, ProblemKind};
 pub use rates::RateStatus;
 #[allow(unused_imports, reason = "only the back ends of a store count overdue messages")]
 pub(crate) use status::OVERDUE_MAX;
+pub(crate) use startup_lists::{LIST_REPORTED_MAX, LISTS_DIFFER_FOR, ListReport};
 pub(crate) use status::UNMOVED_TOO_LONG;
 #[doc(hidden)]
 pub use status::rounded;

@@ -105,6 +105,7 @@ use security::Redacted;
 /// | `bind` | `HAULOUT_BIND` | `"127.0.0.1:0"` |
 /// | `advertise` | `HAULOUT_ADVERTISE` | the bound address |
 /// | `seeds` | `HAULOUT_SEEDS` | `[]` |
+/// | `begin_alone` | `HAULOUT_BEGIN_ALONE` | `false` |
 /// | `profile` | `HAULOUT_PROFILE` | `"lan"` |
 /// | `sync_interval` | `HAULOUT_SYNC_INTERVAL` | `"5s"` |
 /// | `settle_timeout` | `HAULOUT_SETTLE_TIMEOUT` | `"2s"` |
@@ -152,6 +153,13 @@ pub struct Config {
     ///
     /// A node ignores addresses whose IP version differs from that of `bind`.
     pub seeds: Vec<String>,
+    /// Whether this node may begin a cluster when no seed answers, although it has no store and is not among its own seeds. Default: `false`,
+    /// so such a node runs no children until it meets another node.
+    ///
+    /// Set it on the first node if each node lists only the others, or if a node can't reach its own address. If the seeds are running and
+    /// out of reach, the node then runs a second copy of each start-up child. The setting also lets a node without seeds join a scope
+    /// without a store before its scope with a store, which is safe only for a single process.
+    pub begin_alone: bool,
     /// The timings of failure detection, which decide how soon an unresponsive node is declared down. Default: [`Profile::Lan`].
     pub profile: Profile,
     /// The interval of reconciliation and anti-entropy, 50 ms to 1 h. Default: 5 s.
@@ -225,6 +233,7 @@ impl Default for Config {
             bind: SocketAddr::from(([127, 0, 0, 1], 0)),
             advertise: None,
             seeds: Vec::new(),
+            begin_alone: false,
             profile: Profile::Lan,
             sync_interval: Duration::from_secs(5),
             settle_timeout: Some(Duration::from_secs(2)),
@@ -249,6 +258,7 @@ impl fmt::Debug for Config {
             .field("bind", &self.bind)
             .field("advertise", &self.advertise)
             .field("seeds", &self.seeds.iter().cloned().map(Redacted).collect::<Vec<_>>())
+            .field("begin_alone", &self.begin_alone)
             .field("profile", &self.profile)
             .field("sync_interval", &self.sync_interval)
             .field("settle_timeout", &self.settle_timeout)

@@ -293,6 +293,13 @@ pub enum Unavailable {
         #[serde(skip)]
         seed: &'static str,
     },
+    /// For 30 s, the node has been [`Standing::Unanswered`](crate::Standing::Unanswered): it has no store, no seed answers, and it is not a
+    /// seed itself.
+    #[error(
+        "no seed answers, and this node is not among its seeds, so it runs no children: start a seed or check the network; if this node \
+         may begin the cluster, add its own address to HAULOUT_SEEDS or set HAULOUT_BEGIN_ALONE=true"
+    )]
+    Unanswered,
 }
 
 debug_with_message!(
@@ -539,6 +546,18 @@ pub enum JoinScopeError {
     /// `on_demand_max` names a kind that this node has not registered.
     #[error("on_demand_max names the kind {0:?}, which this node has not registered: register it, or correct the name")]
     UnknownKind(Arc<str>),
+    /// The node has no seeds, and has joined a scope without a store before its first scope with a store. Nothing was joined.
+    #[error(
+        "this node has no seeds, so it finds the other nodes only through its store, and the children of the scope {earlier:?} would run \
+         twice: join the scope {scope:?}, which has the store, before {earlier:?}"
+    )]
+    #[non_exhaustive]
+    StoreComesFirst {
+        /// The scope with the store.
+        scope: Arc<str>,
+        /// The scope without a store.
+        earlier: Arc<str>,
+    },
     /// A shared rate has an invalid name or two limits, or a type of task names one that this node has not declared.
     #[error("the shared rate {name:?} can't be used, because {reason}")]
     #[non_exhaustive]

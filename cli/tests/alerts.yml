@@ -17,6 +17,17 @@ tests:
         exp_samples:
           - { labels: '{alertname="HauloutClusterSplit"}', value: 1 }
           - { labels: '{alertname="HauloutCallsFailing"}', value: 1 }
+  # The last worker dies, and a web replica of the same job stays.
+  - interval: 1m
+    input_series:
+      - { series: 'haulout_scope_members{job="j",scope="web",node="a"}', values: 1x20 }
+      - { series: 'haulout_scope_members{job="j",scope="workers",node="b"}', values: 1x5 stale }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 5m, exp_samples: [] }
+      - expr: count by (alertname, scope) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="HauloutAbsent", scope="workers"}', value: 1 }
   # Two healthy clusters with the same scope look like a split one if they share a job, and not if each has its own.
   - interval: 1m
     input_series:

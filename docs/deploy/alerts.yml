@@ -7,12 +7,12 @@ groups:
     rules:
       - alert: HauloutAbsent
         expr: >-
-          (count by (job) (max_over_time(haulout_scope_members[1d])) unless count by (job) (haulout_scope_members))
+          (count by (job, scope) (max_over_time(haulout_scope_members[1d])) unless count by (job, scope) (haulout_scope_members))
           or absent_over_time(haulout_scope_members[1d])
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "No node reports metrics, so no other alert can fire. All processes are gone, or none is scraped."
+          summary: "No node of the scope {{ $labels.scope }} reports metrics, so its children may run nowhere. See `haulout status`."
 
       - alert: HauloutChildrenUnplaced
         expr: max by (job, scope) (haulout_scope_children_unplaced) > 0

@@ -1,6 +1,7 @@
 //! What needs attention in a status, causes before their effects.
 //! [`manual::troubleshooting`](crate::manual::troubleshooting) explains each item.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
@@ -49,7 +50,7 @@ pub enum ProblemKind {
     /// The store fails on some members, they do not all use the same one, or one has found several database servers that accept writes.
     /// Or an anonymous role can read the store's tables.
     Store,
-    /// A member is [lost](ScopeStatus::lost_members).
+    /// A member is [lost](ScopeStatus::lost_members), or another scope of the store has children and no member.
     MemberLost,
     /// A live member does not answer, can't start a kind, can't open connections, is flapping, or has the name of another.
     Member,
@@ -91,7 +92,7 @@ impl Problem {
 }
 
 /// Keeps the first few of `count` problems, and adds one for the rest. The nouns are for one and for several.
-fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&str; 2], what: &str) -> Vec<Problem> {
+pub(super) fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&str; 2], what: &str) -> Vec<Problem> {
     let mut problems: Vec<_> = named.into_iter().take(NAMED_MAX).collect();
     let text = match count.saturating_sub(problems.len()) {
         0 => return problems,
@@ -129,6 +130,8 @@ impl ScopeStatus {
     /// | a crash loop | A child has failed 3 times on one node, with no run of 10 minutes between. | until it moves, is updated, or has run 3 times as long as its longest run between the failures: 30 s to 10 minutes |
     /// | a list that keeps restarting children | Listings have stopped one child five times, over a minute or more. | for 2 minutes, or three intervals of the lister if that is longer |
     /// | a singleton that differs from its declaration | No member with start-up children has joined or gone for a minute. | while it differs |
+    /// | start-up lists that differ, and a start-up child that no member lists | No member with start-up children has joined or gone for a minute. | while that is true |
+    /// | another scope with children and no member | No node has renewed its session in that scope of the store for 1.5 s. | while that is true |
     /// | an unreadable state | An actor has failed because of it. | until it is repaired or deleted, or the actor's node ends |
     /// | an unknown field | A handler was undone because of it. | for 10 minutes |
     /// | a failing task | An attempt or `finish` has failed, or three crashes in a row have interrupted it. | until an attempt succeeds or the task ends |
@@ -150,6 +153,7 @@ impl ScopeStatus {
 
         problems.extend(self.rollout_problems());
         problems.extend(self.waiting_rollout_problem());
+        problems.extend(self.abandoned_scope_problems());
         problems.extend(self.loss_problems());
         problems.extend(self.member_problems());
         problems.extend(self.refusal_problems());
@@ -158,6 +162,8 @@ impl ScopeStatus {
         problems.extend(self.hold_problems());
         problems.extend(self.list_problems());
         problems.extend(self.singleton_problems());
+        problems.extend(self.differing_lists_problem());
+        problems.extend(self.unlisted_problems());
         for condition in [Condition::Doubled, Condition::Unplaced, Condition::Failing, Condition::Waiting] {
             problems.extend(self.child_problems(condition));
         }
@@ -180,6 +186,15 @@ impl ScopeStatus {
         let rank = |problem: &Problem| (problem.kind != ProblemKind::Store, !problem.is_effect);
         sort_by(&mut problems, |a, b| rank(a).cmp(&rank(b)));
         problems
+    }
+
+    fn abandoned_scope_problems(&self) -> Vec<Problem> {
+        let problem = |(scope, count): &(Arc<str>, usize)| {
+            let children = if *count == 1 { "1 child".into() } else { format!("{count} children") };
+            let text = format!("the scope {scope} has {children} and no member: start its nodes, or terminate its children to retire it");
+            Problem::new(ProblemKind::MemberLost, text)
+        };
+        summarised(self.abandoned_scopes.iter().map(problem), self.abandoned_scopes.len(), ["scope", "scopes"], "without a member")
     }
 
     /// Names an update that waits for permits, unless it is halted anyway.

@@ -41,6 +41,9 @@ pub struct ScopeStatus {
     /// A few actors that can't load their states, each with its first failure and the error. The asking side adds them.
     #[serde(default)]
     pub(crate) unloadable: Vec<(ChildId, SystemTime, Arc<str>)>,
+    /// The other scopes of the store that have no member, each with its number of children. The asking side adds them.
+    #[serde(default)]
+    pub(crate) abandoned_scopes: Vec<(Arc<str>, usize)>,
 }
 
 /// One member in a [`ScopeStatus`].
@@ -138,6 +141,7 @@ pub(crate) struct Observations {
     pub(crate) rollout_waiters: u32,
     pub(crate) list_failures: Vec<ListFailure>,
     pub(crate) singleton_problems: Vec<SingletonProblem>,
+    pub(crate) startup_list: Option<super::ListReport>,
     /// The fields for which it has lately undone a handler.
     pub(crate) blocking_fields: Vec<UnknownField>,
     /// The fields with data that its actors keep, and that no newer release has written.

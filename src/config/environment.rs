@@ -161,6 +161,7 @@ mod tests {
             sync_interval: Duration::from_secs(5),
             settle_timeout: None,
             check_source: true,
+            begin_alone: false,
             limits: crate::Limits { children_max: 1_000, ..crate::Limits::default() },
             security: Security::Keyring { keys: Vec::new(), file: None, env: Some("HAULOUT_RING".into()) },
             ..Config::default()

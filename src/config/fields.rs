@@ -37,6 +37,7 @@ pub(super) const NODE: &[Field<Config>] = fields! { Config:
     backoff_min duration
     backoff_max duration
     check_source boolean
+    begin_alone boolean
 };
 
 /// The fields of the `limits` table.

@@ -3,6 +3,7 @@
 //! A request is an ordinary call, addressed to a node instead of a child. So it uses the connections for calls, passes through a client's
 //! node like any other, and costs nothing while nobody asks. The asking side combines the answers of several nodes.
 
+mod abandoned_scopes;
 mod activity;
 mod actor_keys;
 mod answers;

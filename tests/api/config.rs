@@ -106,6 +106,7 @@ fn every_wrong_field_is_named_at_once() {
         backoff_max: Duration::from_secs(1_000_000),
         security: Security::default(),
         check_source: false,
+        begin_alone: false,
         limits: haulout::Limits {
             scopes_max: 0,
             members_max: 0,

@@ -24,6 +24,7 @@ const VARIABLES: [(&str, &str); 9] = [
     ("sync_interval", "5S"),
     ("settle_timeout", "Never"),
     ("check_source", "true"),
+    ("begin_alone", "true"),
     ("limits__children_max", "1000"),
     ("security__mode", "Keyring"),
     ("security__env", "CHECKOUT_KEYS"),
@@ -38,6 +39,7 @@ fn expected() -> Config {
         sync_interval: Duration::from_secs(5),
         settle_timeout: None,
         check_source: true,
+        begin_alone: true,
         limits: haulout::Limits { children_max: 1_000, ..haulout::Limits::default() },
         security: Security::Keyring { keys: Vec::new(), file: None, env: Some("CHECKOUT_KEYS".into()) },
         ..Config::default()

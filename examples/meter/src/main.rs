@@ -2,6 +2,7 @@ mod usage;
 mod web;
 
 use std::env;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use haulout::singletons::{ChildOptions, Schedule};
@@ -40,6 +41,7 @@ async fn main() -> Result<(), BoxError> {
     let server = axum::serve(listener, web::routes(meter)).with_graceful_shutdown(async { _ = closed.await });
     let server = tokio::spawn(server.into_future());
     shutdown.await;
+    web::IS_STOPPING.store(true, Ordering::Relaxed);
     tokio::time::sleep(Duration::from_secs(2)).await; // until the load balancer has noticed
     drop(close);
     _ = tokio::time::timeout(Duration::from_secs(6), server).await; // requests in progress still need the node

@@ -1,3 +1,4 @@
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::extract::{Path, State};
@@ -10,6 +11,9 @@ use crate::usage::{Add, Total, Usage};
 
 type Meter = State<Supervisor>;
 type Reply = Result<Json<u64>, (StatusCode, String)>;
+
+/// Set at SIGTERM, so that the load balancer stops sending requests.
+pub static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 
 pub fn routes(meter: Supervisor) -> Router {
     Router::new()
@@ -41,7 +45,7 @@ fn reply(result: Result<u64, CallError>) -> Reply {
 
 async fn ready(meter: Meter) -> StatusCode {
     match tokio::time::timeout(Duration::from_millis(500), meter.ready_for_rollout()).await {
-        Ok(Ok(())) => StatusCode::OK,
+        Ok(Ok(())) if !IS_STOPPING.load(Ordering::Relaxed) => StatusCode::OK,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }
 }

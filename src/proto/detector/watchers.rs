@@ -14,7 +14,7 @@ use crate::proto::membership::Membership;
 use crate::proto::packet::Packet;
 use crate::proto::transport::links::Ended;
 use crate::proto::wire::{Message, Purpose};
-use crate::proto::{ConnId, Identity, InstanceId, Time, Wakeup};
+use crate::proto::{ConnId, Identity, InstanceId, Rule, Time, Wakeup};
 
 /// Watchers per member. Two must see a crash; the third covers one of them being dead, cut off or paused. Both ends notice a closed
 /// connection, so about six members watch each node.
@@ -41,6 +41,16 @@ impl Watchers {
     pub(crate) fn choose_soon(&mut self, cx: &mut Context) {
         self.failures = 0;
         self.choose_within(cx, CHOICE_DELAY);
+    }
+
+    /// Chooses again after a change of members. A node without watchers does so at once: children move to a new member within
+    /// milliseconds, and only the probes of SWIM would notice a crash meanwhile.
+    pub(crate) fn members_changed(&mut self, cx: &mut Context) {
+        let has_watcher = self.chosen.iter().any(|watcher| cx.membership().identity_of(watcher.instance).is_some());
+        if !has_watcher && cx.size() > 1 && cx.obeys(Rule::FirstWatchersAreChosenAtOnce) {
+            self.choose_within(cx, Duration::ZERO);
+        }
+        self.choose_soon(cx);
     }
 
     /// Chooses again after the backoff. All failures of one choice count as one.

@@ -84,6 +84,15 @@ impl StatusReporter {
                      publishNotReadyAddresses in the headless Service"
                 )
             ),
+            Standing::Unanswered => line!(
+                MEMBERSHIP,
+                [seeds],
+                warn!(
+                    ?seeds,
+                    "no seed answers, and this node is not among its seeds, so it runs no children; start a seed, check the network, or \
+                     set begin_alone"
+                )
+            ),
             Standing::Alone if self.has_had_members && !cx.has_lost_member() => {
                 line!(
                     MEMBERSHIP,

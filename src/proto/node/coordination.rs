@@ -151,7 +151,7 @@ impl Node {
             }
             self.silence.forget_inactive(&self.cx);
             self.deaths.forget_inactive(&mut self.cx);
-            self.watchers.choose_soon(&mut self.cx);
+            self.watchers.members_changed(&mut self.cx);
         }
 
         let cx = &mut self.cx;

@@ -66,10 +66,16 @@ pub(super) fn join(
         return Err(reason.into());
     }
     check_store(&setup, store)?;
+    if store.is_some() {
+        check_order(cx, scopes, name)?;
+    }
 
     let scope = Scope::new(cx, setup, store)?;
     if store.is_some() {
         cx.admission_mut().do_without_seeds();
+    }
+    if scope.runs_children() {
+        cx.admission_mut().note_kinds();
     }
     scopes.insert(scope);
     cx.add_scope(id);
@@ -82,6 +88,19 @@ pub(super) fn join(
         cx.event(id, Event::Standing(cx.standing().clone()));
     }
     Ok(id)
+}
+
+/// Refuses the first scope with a store on a node without seeds, if a scope without a store came before. Only the store would have shown
+/// the other nodes, so each process would run the children of that scope beside those of the cluster.
+fn check_order(cx: &Context, scopes: &Scopes, name: Arc<str>) -> Result<(), JoinScopeError> {
+    let has_store = scopes.values().any(|scope| scope.table().has_store());
+    if has_store || !cx.config().seeds.is_empty() || cx.config().begin_alone {
+        return Ok(());
+    }
+    match scopes.values().find(|scope| scope.runs_children()) {
+        Some(earlier) => Err(JoinScopeError::StoreComesFirst { scope: name, earlier: earlier.table().scope_name() }),
+        None => Ok(()),
+    }
 }
 
 fn check_store(setup: &ScopeSetup, store: Option<StoreSetup>) -> Result<(), JoinScopeError> {

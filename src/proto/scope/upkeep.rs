@@ -23,6 +23,7 @@ impl Scope {
     /// pass, which begins only if children are added more slowly than they are checked.
     pub(super) fn audit(&mut self, cx: &mut Context) {
         let count = (AUDIT_SCORES_MAX / self.roster.len().max(1)).clamp(1, AUDIT_CHILDREN_MAX);
+        self.table.lost_runs_mut().forget_old(cx.now());
         let position = self.audited;
         let (checked, mut wrong) = self.decisions().find_wrong(cx, position, count);
         self.audited = if checked < count { 0 } else { position + count };

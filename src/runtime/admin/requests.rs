@@ -65,6 +65,8 @@ requests! {
     "own-runs" ListOwnRuns { scope: ScopeId, of: Concerned, end: Option<usize> } -> Part<HeldRun>, by own_runs;
     /// Whether the outdated runs of these children are over. With `waits`, the answer may take a few seconds.
     "await-stops" AwaitStops { scope: ScopeId, of: Concerned, known: Vec<HeldRun>, waits: bool } -> Stops, by await_stops;
+    /// The other scopes in the store of this one that have no member, each with its number of children.
+    "abandoned-scopes" ListAbandoned { scope: ScopeId } -> Vec<(Arc<str>, usize)>, by abandoned_scopes;
     "metrics" GetMetrics {} -> String, by metrics;
     "find" Find { scope: ScopeId, filter: ChildFilter, end: Option<usize> } -> Part<ChildSummary>, by find;
     "plan" ComputePlan { scope: ScopeId, plan: Plan, end: Option<usize> } -> Part<PlannedMove>, by plan;

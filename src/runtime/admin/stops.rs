@@ -68,7 +68,13 @@ impl Admin {
         // The first request returns after one look, so that even a short timeout can name the run.
         let mut waits = false;
         loop {
-            match self.ask_home(AwaitStops { scope: self.access.scope, of: of.clone(), known: known.clone(), waits }).await {
+            let request = AwaitStops { scope: self.access.scope, of: of.clone(), known: known.clone(), waits };
+            // A node answers only a few requests at once, and a wait must not keep out the questions that it asks itself.
+            let answer = match self.home {
+                Some(_) => Answers(&self.access.dispatcher).await_stops(request).await.map_err(AdminError::Refused),
+                None => self.ask_home(request).await,
+            };
+            match answer {
                 Ok(Stops::Over) => return Ok(()),
                 Ok(Stops::Unconfirmed(child, node)) => return Err(StopError::Unconfirmed { child, node }),
                 Ok(Stops::Pending(runs, node)) => {
@@ -78,11 +84,11 @@ impl Admin {
                     known = runs;
                 }
                 Ok(Stops::StoreFails(why)) => *progress = StopError::Unanswered(why),
-                Err(AdminError::Unanswered { .. } | AdminError::NoNode(_)) if self.home.is_none() => {}
+                Err(AdminError::Unanswered { .. } | AdminError::NoNode(_)) => {}
                 Err(error) => return Err(StopError::Unanswered(error.to_string().into())),
             }
             if waits {
-                self.access.dispatcher.timers.sleep(POLL.min).await;
+                self.access.dispatcher.timers.sleep(POLL.max).await;
             }
             waits = true;
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::task::coop::consume_budget;
 
+use crate::proto::scope::Rollout;
 use crate::admin::HaltedRollout;
 use crate::error::{RolloutError, Unavailable};
 use crate::proto::{Node, RolloutPatience, RolloutVerdict, ScopeId};
@@ -84,8 +85,14 @@ async fn verdict(
     scope: ScopeId,
     refused_for: Option<Kind>,
 ) -> Result<RolloutVerdict, Unavailable> {
+    let rollout = survey(dispatcher, scope, refused_for).await?;
+    Ok(rollout.map_or(RolloutVerdict::Proceed, |rollout| rollout.verdict()))
+}
+
+/// Collects the state of a rolling update. Returns `None` unless this node's version is on trial.
+pub(super) async fn survey(dispatcher: &Dispatcher, scope: ScopeId, refused_for: Option<Kind>) -> Result<Option<Rollout>, Unavailable> {
     let Some(mut rollout) = dispatcher.read(move |node| node.rollout(scope, refused_for.clone())).await? else {
-        return Ok(RolloutVerdict::Proceed);
+        return Ok(None);
     };
     loop {
         let next_page = move |node: &Node| {
@@ -95,7 +102,7 @@ async fn verdict(
         };
         let (continued, needs_more) = dispatcher.read(next_page).await?;
         if !needs_more {
-            return Ok(continued.verdict());
+            return Ok(Some(continued));
         }
         rollout = continued;
         consume_budget().await;

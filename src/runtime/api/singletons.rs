@@ -1,5 +1,6 @@
 //! Singletons, periodic jobs and one child for each row: closures on top of start-up children, exclusive children and sets.
 
+mod broken_rows;
 mod churn;
 mod comparison;
 mod first_listing;

@@ -357,8 +357,9 @@ impl Supervisor {
     /// privileges on those tables. That stops a rolling update. The log says what is missing, and children run in the meantime.
     ///
     /// # Errors
-    /// - [`Unavailable::Refused`], [`Unavailable::Unheard`], [`Unavailable::OtherIpVersion`] or [`Unavailable::Unresolved`] if the node has
-    ///   had the corresponding [`Standing`](crate::Standing) for 30 s. The node keeps trying to join, so you can call this method again.
+    /// - [`Unavailable::Refused`], [`Unavailable::Unheard`], [`Unavailable::OtherIpVersion`], [`Unavailable::Unresolved`] or
+    ///   [`Unavailable::Unanswered`] if the node has had the corresponding [`Standing`](crate::Standing) for 30 s. The node keeps trying to
+    ///   join, so you can call this method again.
     /// - [`Unavailable::Duplicate`] in place of `Refused`, if another live node has this node's name or address.
     /// - [`Unavailable::Store`] or [`Unavailable::Loopback`] if the store keeps the node from settling. The node keeps trying in this case
     ///   too.

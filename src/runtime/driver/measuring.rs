@@ -204,6 +204,7 @@ impl Driver {
         let unexplained_fields = unknown_fields.unexplained.current(&reading, scope);
         drop(unknown_fields);
         let observations = Observations {
+            startup_list: node.list_report(clocks.node, scope),
             blocking_fields,
             unexplained_fields,
             lost: lost.collect(),

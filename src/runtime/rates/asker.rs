@@ -115,7 +115,7 @@ impl Drop for Asker {
 }
 
 /// Completes a request with what this node knows, and calls the keeper.
-async fn ask(pool: &Pool, mut request: Ask) -> Result<Grant, CallError> {
+async fn ask(pool: &Arc<Pool>, mut request: Ask) -> Result<Grant, CallError> {
     let dispatcher = pool.dispatcher()?;
     let access = Access::of_node(&dispatcher, pool.scope());
     let may_start = pool.state.read(|state| state.may_start_keeper);
@@ -126,6 +126,7 @@ async fn ask(pool: &Pool, mut request: Ask) -> Result<Grant, CallError> {
         request.node = Some(pool.node);
         pool.state.read(|state| {
             request.hold = state.holds.own.since(dispatcher.clock.now());
+            request.heard_hold = state.holds.left(dispatcher.clock.now());
             request.keeper = state.keeper;
         });
         child.uncounted().call(request).within(kept_max + CALL_TIMEOUT).begin()
@@ -137,11 +138,14 @@ async fn ask(pool: &Pool, mut request: Ask) -> Result<Grant, CallError> {
     };
     pool.state.update_quietly(|state| state.keeper = grant.keeper);
     pool.update_holds(|holds, now| holds.hear(now, grant.hold.min(TIME_MAX)));
+    if !grant.hold.is_zero() {
+        pool.repeat_hold();
+    }
     Ok(grant)
 }
 
 /// Resolves when the keeper runs on another node than at first. A node whose runtime is blocked can't say so in an answer.
-async fn until_keeper_has_moved(pool: &Pool, dispatcher: &Dispatcher) {
+async fn until_keeper_has_moved(pool: &Arc<Pool>, dispatcher: &Dispatcher) {
     let scope = pool.scope();
     let mut first = None;
     loop {
@@ -156,7 +160,7 @@ async fn until_keeper_has_moved(pool: &Pool, dispatcher: &Dispatcher) {
     }
 }
 
-async fn pause_after_failure(pool: &Pool, dispatcher: &Dispatcher) {
+async fn pause_after_failure(pool: &Arc<Pool>, dispatcher: &Dispatcher) {
     dispatcher.timers.sleep(RETRY_PAUSE).await;
     _ = dispatcher.timers.timeout(LOOKUP_INTERVAL, pool.state.wait_for(|state| state.may_start_keeper)).await;
 }
@@ -172,7 +176,7 @@ pub(super) async fn start_keeper(pool: Arc<Pool>) {
 }
 
 /// Tells the keeper of this node's hold.
-pub(super) async fn pass_hold_on(pool: &Pool) -> Result<(), RateError> {
+pub(super) async fn pass_hold_on(pool: &Arc<Pool>) -> Result<(), RateError> {
     let dispatcher = pool.dispatcher()?;
     let calls = async {
         // The first call may go to a keeper that has crashed, or come before there is one.
@@ -188,13 +192,13 @@ pub(super) async fn pass_hold_on(pool: &Pool) -> Result<(), RateError> {
     result.unwrap_or(Err(InDoubt::TimeUp.into())).map_err(RateError::HoldUnconfirmed)
 }
 
-/// Repeats this node's hold until it ends. A keeper that follows a crash or a partition would not hear of it from an idle node.
+/// Repeats the hold that this node knows of until it ends. A keeper that follows a crash or a partition would not hear of it from an idle node.
 pub(super) async fn repeat_hold(pool: Arc<Pool>) {
     let Ok(dispatcher) = pool.dispatcher() else { return };
     loop {
         dispatcher.timers.sleep(REPEAT_INTERVAL).await;
         let is_held = pool.state.update_quietly(|state| {
-            state.repeats_hold = state.holds.own > dispatcher.clock.now();
+            state.repeats_hold = !state.holds.left(dispatcher.clock.now()).is_zero();
             state.repeats_hold
         });
         if !is_held || dispatcher.is_loop_gone() {
@@ -205,7 +209,7 @@ pub(super) async fn repeat_hold(pool: Arc<Pool>) {
 }
 
 /// Makes this node forget its hold, and waits until the keeper has all requests that repeat it. Returns whether the rate was held.
-pub(crate) async fn forget_hold(pool: &Pool) -> Result<bool, CallError> {
+pub(crate) async fn forget_hold(pool: &Arc<Pool>) -> Result<bool, CallError> {
     let was_held = pool.state.read(|state| state.holds.own) > pool.now();
     pool.update_holds(|holds, now| holds.own = holds.own.min(now));
     let grant = ask(pool, Ask::default()).await?;
@@ -215,6 +219,6 @@ pub(crate) async fn forget_hold(pool: &Pool) -> Result<bool, CallError> {
 }
 
 /// Ends the keeper's hold. Each node must have forgotten its own, or its next request would bring it back.
-pub(crate) async fn end_hold(pool: &Pool) -> Result<(), CallError> {
+pub(crate) async fn end_hold(pool: &Arc<Pool>) -> Result<(), CallError> {
     ask(pool, Ask { ends_hold: true, ..Ask::default() }).await.map(drop)
 }

@@ -7,7 +7,7 @@ use crate::proto::Time;
 /// For how long a node reports a hold after the keeper has last named it. A crash may have ended it since.
 const HEARD_FOR: Duration = Duration::from_mins(10);
 
-/// When the holds end. The node enforces and repeats only its own, and the others are for operators.
+/// When the holds end. The node enforces only its own. It tells a keeper that follows a crash of the others too.
 #[derive(Default)]
 pub(super) struct Holds {
     pub(super) own: Time,

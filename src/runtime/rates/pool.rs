@@ -181,6 +181,11 @@ impl Pool {
         let until = self.now() + time.min(TIME_MAX);
         self.update_holds(|holds, _| holds.own = holds.own.max(until));
         self.state.update(|state| state.permits.retain(|due| *due >= until));
+        self.repeat_hold();
+    }
+
+    /// Keeps telling the keeper of the hold that this node knows of, until the hold ends.
+    pub(super) fn repeat_hold(self: &Arc<Self>) {
         let was_repeated = self.state.update_quietly(|state| std::mem::replace(&mut state.repeats_hold, true));
         if !was_repeated && let Ok(dispatcher) = self.dispatcher() {
             dispatcher.user.spawn(erased(asker::repeat_hold(self.clone())));

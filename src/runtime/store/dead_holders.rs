@@ -56,7 +56,7 @@ impl SavedStates {
         Ok(())
     }
 
-    async fn sessions(&self) -> Result<Vec<Session>, StoreError> {
+    pub(in crate::runtime) async fn sessions(&self) -> Result<Vec<Session>, StoreError> {
         let Answer::Sessions(sessions) = self.run(Operation::Sessions).await? else { return Err(unexpected_answer()) };
         Ok(sessions)
     }

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use super::{PendingMessages, ScopeName, Store};
+use crate::proto::crdt::{Desired, Record};
 use crate::error::{LoadError, StoreError};
 use crate::proto::crdt::ChildKey;
 use crate::proto::store::Erased;
@@ -289,6 +290,22 @@ impl SavedStates {
     /// Like [`run`](Self::run), for an operation that may share its statement with those of concurrent calls.
     pub(super) async fn run_in_batch(&self, operation: Operation) -> Result<Answer, StoreError> {
         self.store.batches.run(&self.store, &self.scope, operation).await
+    }
+
+    /// Returns the name of each scope of this cluster, with its states.
+    pub(in crate::runtime) async fn of_all_scopes(&self) -> Result<Vec<(Arc<str>, SavedStates)>, StoreError> {
+        let cluster = &self.scope.cluster;
+        let names = self.store.scopes(cluster).await?;
+        Ok(names.into_iter().map(|name| (name.as_str().into(), self.store.saved_states(cluster, &name))).collect())
+    }
+
+    /// Returns how many children of this scope are meant to run. That reads all of them.
+    pub(in crate::runtime) async fn count_children(&self) -> Result<usize, StoreError> {
+        let Answer::Snapshot(snapshot) = self.run(Operation::Snapshot { unless: None }).await? else {
+            return Err(unexpected_answer());
+        };
+        let is_wanted = |record: &Record<Desired>| !record.is_ended() && !record.value.spec.is_suspended();
+        Ok(snapshot.rows.iter().flatten().filter(|(_, row)| is_wanted(&row.record)).count())
     }
 
     /// Returns the node that holds the lock of each child.

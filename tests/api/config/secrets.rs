@@ -49,6 +49,7 @@ fn no_field_shows_a_key() {
         "settle_timeout",
         "confirm_timeout",
         "check_source",
+        "begin_alone",
         "security",
         "limits",
         "mode",

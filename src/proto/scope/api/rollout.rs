@@ -287,6 +287,17 @@ impl Rollout {
         if is_undecided { RolloutVerdict::Undecided { waiters } } else { RolloutVerdict::Proceed }
     }
 
+    /// Whether an older version has this kind, and no child of it has worked on the new version.
+    pub(crate) fn is_unproven(&self, kind: &Kind) -> bool {
+        self.unproven.contains_key(kind)
+    }
+
+    /// Returns the last error of a kind whose children keep failing on the new version, while no older member can read their arguments.
+    pub(crate) fn error_without_fallback(&self, kind: &Kind) -> Option<Arc<str>> {
+        let progress = self.unproven.get(kind)?;
+        progress.error.clone().filter(|_| progress.is_left_to_newest() && !progress.is_promising)
+    }
+
     /// Returns the verdict on a kind that an older version runs or has run, if this one has shown that it can't.
     fn find_fault(&self, kind: &Kind, progress: &KindProgress) -> Option<RolloutVerdict> {
         // After a refusal, any failure upholds it. An outage that hits the older version too must not resume the update.

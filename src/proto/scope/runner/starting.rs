@@ -70,6 +70,7 @@ impl Runner<'_> {
         run.launch(id, version, last, cx.now(), cx.obeys(Rule::RestartRaisesEpoch));
         let id = key.id().clone();
         let spec = run.spec().clone();
+        let is_temporary = spec.restart == Restart::Temporary;
         let epoch = run.epoch();
         let run = run.id();
 
@@ -90,6 +91,10 @@ impl Runner<'_> {
         cx.output(if prepared.is_some() { Output::PermitChild(start) } else { Output::StartChild(start) });
         self.claims().write_claim(cx, key, ClaimState::Starting);
         self.permissions().report_unconfirmed(cx, key, epoch, clearance.silent());
+        // The leave has waited for the store to record this run, and would not ask for its stop again.
+        if is_temporary && self.stops.is_stopping_all() {
+            self.stop_for_leave(cx, key);
+        }
     }
 }
 

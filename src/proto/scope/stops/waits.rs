@@ -93,7 +93,7 @@ impl Purpose {
             // A run with work is neither idle nor unused.
             Purpose::Idle(_) | Purpose::Unused => &[OtherSaves, Store],
             Purpose::Move(_) => &[Record, Stage, Ask, OwnersStore, Attempt, Work, OtherSaves, Store, Link],
-            Purpose::Leave => &[Work, OtherSaves, Store],
+            Purpose::Leave => &[Record, Work, OtherSaves, Store],
         }
     }
 }
@@ -162,6 +162,9 @@ impl Waits<'_> {
         let Some(run) = self.owners.table.run(key) else { return false };
         let stop = || self.state.stops.get(&run.id());
         match wait {
+            Wait::Record if purpose == Purpose::Leave => {
+                self.awaits_record(cx, key) && !self.state.is_overdue() && cx.obeys(Rule::LeavesAwaitRecords)
+            }
             Wait::Record => self.awaits_record(cx, key),
             Wait::Stage => self.awaits_stage(cx, key),
             Wait::Ask => run.asker().is_none(),

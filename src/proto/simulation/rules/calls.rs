@@ -201,6 +201,27 @@ subject! {
     /// - Unnoticed in random runs: a watcher learns that a child is gone but not how it ended, as when its last node is lost
     EndsAreAsked,
 
+    /// A removed child is reported as stopping to a watcher while a member has or claims a run of it.
+    ///
+    /// Without it: A user who has waited for the end of a terminated child deletes its files, and the child writes them again.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/api/watch.rs` `last_run`
+    /// - Test: `sim/tests/rules/calls/watches.rs` `a_terminated_child_is_gone_only_when_its_run_has_ended`
+    /// - Profile: `swarm`
+    EndsAwaitTheLastRun,
+
+    /// A node remembers the runs of a member that is down. An exclusive child is reported as stopping until its lock is free.
+    ///
+    /// Without it: A child is reported as gone or suspended while it works on a node that is cut off.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/table/lost_runs.rs` `note_lost_run`
+    /// - Test: `sim/tests/rules/calls/watches.rs` `an_exclusive_child_is_gone_only_when_its_lock_is_free`
+    /// - Profile: `store`
+    /// - Unnoticed in random runs: they have no watchers in a scope with a store
+    LostRunsAreRemembered,
+
     /// The outcome of a child is forgotten when it is started again.
     ///
     /// Without it: A terminated child is reported with the outcome of an earlier version.

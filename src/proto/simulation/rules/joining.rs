@@ -115,6 +115,16 @@ subject! {
     /// - Unnoticed in random runs: their names appear within the 30 s for which a node looks for its seeds anyway
     UnresolvedSeedsAreAwaited,
 
+    /// A node with kinds and without a store begins a cluster alone only if it is one of its own seeds, or has none.
+    ///
+    /// Without it: A replica behind a firewall runs a second copy of every singleton.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/admission.rs` `may_begin_alone`
+    /// - Test: `sim/tests/rules/cluster/joining.rs` `a_node_that_is_no_seed_begins_no_cluster`
+    /// - Profile: `swarm`
+    OnlySeedsBeginClusters,
+
     /// A node without a store that other nodes have joined still waits, for up to 30 s, until one of its own seeds resolves.
     ///
     /// Without it: If the names appear late, two seeds each begin a cluster with the first node that joins them.

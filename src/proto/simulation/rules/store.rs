@@ -72,6 +72,18 @@ subject! {
     /// - Part of: D4
     TemporaryRunsAreRecorded,
 
+    /// A leaving node launches a temporary child that the store may have recorded for it, before it stops that child.
+    ///
+    /// Without it: After a stop of all nodes, an acknowledged temporary child counts as done although it has never begun.
+    ///
+    /// - Protects: liveness
+    /// - Code: `src/proto/scope/stops/waits.rs` `holds`
+    /// - Test: `sim/tests/rules/store/durable_children.rs` `a_recorded_temporary_child_begins_although_its_node_leaves`
+    /// - Profile: `store`
+    /// - Unnoticed in random runs: a temporary child is promised at most one run, and a crash may take that
+    /// - Part of: D4
+    LeavesAwaitRecords,
+
     /// A temporary child that starts after its permission has expired still reports the members that were silent.
     ///
     /// Without it: If the store records the node late, a start beside a silent member is not reported as `StartedUnconfirmed`.

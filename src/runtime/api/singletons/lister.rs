@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::task::coop::consume_budget;
 use tracing::{info, warn};
 
+use super::broken_rows::BrokenRows;
 use super::churn::Churn;
 use super::comparison::{Change, Comparison};
 use super::first_listing::FirstListing;
@@ -47,6 +48,7 @@ pub(super) struct List {
     pub(super) timeout: Duration,
     pub(super) read: Box<dyn Fn() -> BoxCall<Result<Rows, BoxError>> + Send + Sync>,
     pub(super) first_listing: Arc<FirstListing>,
+    pub(super) broken_rows: BrokenRows,
 }
 
 /// Asks for a listing, and is answered when that is applied. It goes between versions of haulout, so its form must stay readable.
@@ -146,6 +148,7 @@ pub(super) async fn run(ctx: ChildContext, list: Arc<List>) -> Result<(), BoxErr
                     None => return Ok(()),
                 },
                 () = ctx.dispatcher().timers.sleep(pause) => {}
+                () = list.broken_rows.detect(&ctx, &lister.template.kind) => {}
             }
         }
         waiting.extend(served.into_iter().filter(|reply| !reply.is_closed()));
@@ -182,6 +185,9 @@ impl Lister {
 
     /// Makes the children follow the rows. Returns a description of the bad rows, if there are any.
     async fn follow_rows(&mut self) -> Result<Option<String>, Failure> {
+        if let Some(objection) = self.list.broken_rows.objection(&self.ctx, &self.template.kind).await {
+            return Err(Failure::Listing(objection));
+        }
         for _ in 1..ATTEMPTS_MAX {
             match self.list_and_apply().await {
                 Err(Failure::Apply(ApplyError::Outdated { .. } | ApplyError::SameRevision { .. })) => {}

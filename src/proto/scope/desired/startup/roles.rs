@@ -5,6 +5,9 @@
 //! publishes only the hash of its list, so nobody knows whether another role lists them.
 
 use super::Entry;
+use super::StartupList;
+use crate::admin::{LIST_REPORTED_MAX, LISTS_DIFFER_FOR, ListReport};
+use crate::proto::scope::table::Table;
 use crate::base::sort::sort_by;
 use crate::logging::line;
 use crate::proto::context::Context;
@@ -40,6 +43,21 @@ impl Lists {
     pub(super) fn agreed(&self) -> Option<u64> {
         let first = self.hashes.first().copied().unwrap_or(0);
         self.hashes.iter().all(|hash| *hash == first).then_some(first)
+    }
+}
+
+impl StartupList {
+    /// Returns what the status needs to know of this list, if the lists of the members have differed for long.
+    #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime reports the status"))]
+    pub(crate) fn report(&self, now: Time, table: &Table) -> Option<ListReport> {
+        if self.agreed.is_some() || now.since(self.lists.since) < LISTS_DIFFER_FOR {
+            return None;
+        }
+        let sends_ids = self.turn == 0 && self.entries.len() <= LIST_REPORTED_MAX;
+        let listed = sends_ids.then(|| self.entries.keys().map(|key| ListReport::hash_of(key.id())).collect());
+        let unlisted = table.declared().filter(|(key, _)| !self.entries.contains_key(key) && table.run(key).is_some());
+        let unlisted = unlisted.take(LIST_REPORTED_MAX).map(|(key, _)| key.id().clone()).collect();
+        Some(ListReport { hash: self.hash, listed, unlisted })
     }
 }
 
