@@ -327,6 +327,14 @@ impl<K: Key, V: Value> Replica<K, V> {
         self.write_own(store, key, birth, value)
     }
 
+    /// Returns a new record without writing it. Its dot stays unseen until the record or its removal is merged.
+    pub(crate) fn reserve(&mut self, value: V) -> Record<V> {
+        self.top += 1;
+        let dot = self.next_dot();
+        self.next += 1;
+        Record { dot, birth: self.top, over: None, value }
+    }
+
     /// Like [`write`](Self::write), but with logical clock 0, so that concurrent writes with any other clock win.
     pub fn write_lowest<'a>(&mut self, store: &'a mut impl RecordStore<K, V>, key: K, value: V) -> &'a Record<V> {
         self.write_own(store, key, 0, value)

@@ -8,6 +8,7 @@
 //! - `commands` holds a command until its child has been read from the store, and its reply until the change is committed. `applies` does
 //!   the same for a whole set of children, and `deletions` adds the erasing of a state. `lock_waits` holds the reply to a delete while a
 //!   node that is cut off has the child's lock, and `lost_locks` finds out when such a node has let go of a stopped child.
+//! - `first_writes` lets the store decide between two starts of one new id.
 //! - `merge` takes rows from the store into the table, and `compare` does that for all children.
 //! - `backfill` stores what members without a store have changed.
 //! - `session` renews the lease and changes locks, and `closing` ends the session of a leaving node.
@@ -41,6 +42,7 @@ mod closing;
 mod commands;
 mod compare;
 mod deletions;
+mod first_writes;
 mod lock_waits;
 mod loopback;
 mod lost_locks;
@@ -56,6 +58,7 @@ use closing::Closing;
 use commands::Commands;
 use compare::Comparisons;
 use deletions::Deletions;
+use first_writes::FirstWrites;
 use lock_waits::LockWaits;
 use lost_locks::LostLocks;
 use status::Status;
@@ -65,6 +68,7 @@ use status::Status;
 pub(crate) struct DurabilityState {
     commands: Commands,
     deletions: Deletions,
+    first_writes: FirstWrites,
     lock_waits: LockWaits,
     lost_locks: LostLocks,
     applies: Applies,
@@ -87,6 +91,7 @@ impl DurabilityState {
         DurabilityState {
             commands: Commands::default(),
             deletions: Deletions::default(),
+            first_writes: FirstWrites::default(),
             lock_waits: LockWaits::default(),
             lost_locks: LostLocks::default(),
             applies: Applies::default(),
@@ -140,9 +145,9 @@ impl Durability<'_> {
 
     /// Returns all channels, that of the session first. Timeouts are handled in this order.
     fn channels(&self) -> impl Iterator<Item = &Channel> {
-        let DurabilityState { commands, comparisons, deletions, lock_waits, lost_locks, .. } = &*self.state;
+        let DurabilityState { commands, comparisons, deletions, first_writes, lock_waits, lost_locks, .. } = &*self.state;
         let mut store = self.store.channels();
-        let own = [&commands.channel, &comparisons.channel, &deletions.channel, &lock_waits.channel, &lost_locks.channel];
+        let own = [&commands.channel, &comparisons.channel, &deletions.channel, &lock_waits.channel, &lost_locks.channel, &first_writes.channel];
         let session = store.next();
         let journal = store.next();
         session.into_iter().chain(journal).chain(own).chain(store)
@@ -151,8 +156,8 @@ impl Durability<'_> {
     /// Restarts the timeout of a request that is making progress.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
         store_only!();
-        let DurabilityState { commands, comparisons, deletions, lock_waits, lost_locks, .. } = &mut *self.state;
-        let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel, &mut lock_waits.channel, &mut lost_locks.channel];
+        let DurabilityState { commands, comparisons, deletions, first_writes, lock_waits, lost_locks, .. } = &mut *self.state;
+        let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel, &mut lock_waits.channel, &mut lost_locks.channel, &mut first_writes.channel];
         for channel in self.store.channels_mut().chain(own) {
             channel.note_progress(cx, ticket);
         }
@@ -186,6 +191,7 @@ impl Durability<'_> {
         self.take_commands(cx);
         self.advance_applies(cx);
         self.advance_backfill(cx);
+        self.expire_first_writes(cx);
         self.collect_replies(cx);
         self.release_replies(cx);
         self.advance_deletions(cx);
@@ -219,6 +225,8 @@ impl Durability<'_> {
             self.handle_erased(cx, result);
         } else if self.state.lock_waits.channel.awaits(ticket) {
             self.handle_holders(cx, result);
+        } else if self.state.first_writes.channel.awaits(ticket) {
+            self.handle_first_writes(cx, result);
         } else if self.state.lost_locks.channel.awaits(ticket) {
             self.handle_lost_locks(cx, result);
         } else if self.store.journal.channel.awaits(ticket) {
@@ -305,6 +313,7 @@ impl Durability<'_> {
             self.state.lock_waits.send(cx, self.table.scope());
             self.state.lost_locks.send(cx, self.table);
             self.store.journal.send(cx, self.table);
+            self.state.first_writes.send(cx, self.table);
             self.send_snapshot(cx);
             if let Some(wakes) = &mut self.store.wakes {
                 wakes.send(cx, self.table, may_poll);
@@ -331,6 +340,7 @@ impl Durability<'_> {
         let state = &self.state;
         let requests = [
             state.deletions.deadline(),
+            state.first_writes.deadline(),
             state.lock_waits.deadline(),
             state.lost_locks.deadline(self.table),
             state.commands.read_deadline(),
@@ -350,6 +360,7 @@ impl Durability<'_> {
             probe,
             store.lease.next_phase(),
             state.commands.expiry(&store.journal),
+            state.first_writes.expiry(),
             state.deletions.expiry(),
             state.applies.next_check(cx.now()),
         ];

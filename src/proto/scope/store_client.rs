@@ -38,7 +38,7 @@ mod wakes;
 
 pub(super) use channel::{Channel, REQUEST_TIMEOUT, unexpected};
 pub(super) use health::Health;
-pub(super) use journal::Journal;
+pub(super) use journal::{BYTES_TARGET, CHANGES_MAX, Journal};
 pub(super) use lease::{Lease, Strangers};
 pub(super) use locks::Locks;
 pub(super) use message_mover::Outside;

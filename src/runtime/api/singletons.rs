@@ -231,6 +231,7 @@ impl ScopeBuilder {
             timeout: options.list_timeout,
             read: Box::new(read),
             first_listing: first_listing.clone(),
+            broken_rows: Default::default(),
         });
         let run = Box::new(move |row, ctx: ChildContext| until_stopped(run(row, ctx.clone()), ctx));
         let code = Arc::new(RowCode { first_listing, run });

@@ -94,6 +94,8 @@ pub(crate) struct Dispatcher {
     pub(in crate::runtime) actor_tasks: ActorTasks,
     /// The scopes in which this node has not passed the readiness check of a rolling update, each with its failure if it has failed.
     pub(in crate::runtime) unready_rollouts: Mutex<OrdMap<ScopeId, Option<HaltedRollout>>>,
+    /// The number of children in each scope of the store that has no member, with the time at which they were counted.
+    pub(in crate::runtime) abandoned_scopes: Mutex<OrdMap<Arc<str>, (Time, usize)>>,
     /// What the store's clock showed when the dispatcher's clock began, as far as sends know, or 0.
     pub(in crate::runtime) store_origin: AtomicU64,
     /// In a node, what answers the requests of operators.
@@ -143,6 +145,7 @@ impl Dispatcher {
             tasks: TaskLog::default(),
             actor_tasks: ActorTasks::default(),
             unready_rollouts: Mutex::default(),
+            abandoned_scopes: Mutex::default(),
             store_origin: AtomicU64::new(0),
             handler: OnceLock::new(),
             gateway: None,

@@ -8,7 +8,7 @@
 //!    back here.
 //! 3. It is *uncommitted* until the store has confirmed the child. Then the user gets the reply.
 //!
-//! The report of a completed child waits for the store in the same way (D4).
+//! The start of a new child is written to the store before the second stage (`first_writes`). The report of a completed child waits for the store in the same way (D4).
 //!
 //! - **D2** A command first reads its child. The node raises its clock, drops its version if the store has removed it, and merges the row.
 //!   It reads again if another version has arrived meanwhile, or if an open pull holds the row back. An apply compares all children
@@ -48,11 +48,13 @@ type Failure = fn(DurabilityError) -> Reply;
 
 /// A command that waits for its child to be read.
 #[derive(Debug)]
-struct Unread {
-    request: RequestId,
-    key: ChildKey,
-    command: Command,
+pub(super) struct Unread {
+    pub(super) request: RequestId,
+    pub(super) key: ChildKey,
+    pub(super) command: Command,
     since: Time,
+    /// Whether it was read before, and had to wait for the first write of another start.
+    has_waited: bool,
     /// Whether it is the second terminate of a delete, which has nothing to do unless this node or the store knows of a new version.
     ends_delete: bool,
 }
@@ -128,7 +130,7 @@ impl Commands {
         let key = deletion.key.clone();
         let command = Command::Terminate { scope, id: key.id().clone(), replicated: 0 };
         self.deleting.insert(request, Deletion { is_erased: true, ..deletion });
-        self.unread.push_back(Unread { request, key, command, since, ends_delete: true });
+        self.unread.push_back(Unread { request, key, command, since, has_waited: false, ends_delete: true });
     }
 
     pub(super) fn fail(&mut self, cx: &mut Context, request: RequestId, error: DurabilityError) {
@@ -253,7 +255,7 @@ impl Durability<'_> {
                     commands.answer(cx, request, Reply::Unavailable(Unavailable::Busy));
                 }
                 (None, Some(key)) => {
-                    commands.unread.push_back(Unread { request, key, command, since: cx.now(), ends_delete: false })
+                    commands.unread.push_back(Unread { request, key, command, since: cx.now(), has_waited: false, ends_delete: false })
                 }
             }
         }
@@ -307,6 +309,7 @@ impl Durability<'_> {
 
         // These children have to be read again before their commands can be decided.
         let mut unsure = OrdSet::new();
+        let mut rows = OrdMap::new();
         for (key, asked) in asked {
             let (stored, merged) = match differences.remove(&key) {
                 None => (asked, Merged::Done),
@@ -317,6 +320,7 @@ impl Durability<'_> {
                     (stored, merged)
                 }
             };
+            rows.extend(stored.map(|stored| (key.clone(), stored)));
             // A version that has arrived from another node since the request may be one that the store has removed. One that this node has
             // written since is too new for that.
             let is_checked = |held: Dot| {
@@ -331,17 +335,29 @@ impl Durability<'_> {
             }
         }
 
-        let (again, ready): (Vec<_>, Vec<_>) = read.into_iter().partition(|unread| unsure.contains(&unread.key));
-        for unread in ready {
-            match self.reply_without_change(cx, &unread, saved_by.get(&unread.key)) {
-                Some(reply) => self.state.commands.answer(cx, unread.request, reply),
-                None => self.decide(cx, unread.request, unread.key, unread.command),
+        let mut pauses = !unsure.is_empty();
+        let mut again = Vec::new();
+        for unread in read {
+            if unsure.contains(&unread.key) {
+                again.push(unread);
+            } else if self.awaits_first_writes(cx, &unread) {
+                // That write usually ends before the next read does. Later commands for the child must not overtake this one.
+                pauses |= unread.has_waited;
+                unsure.insert(unread.key.clone());
+                again.push(Unread { has_waited: true, ..unread });
+            } else if let Some(reply) = self.reply_without_change(cx, &unread, saved_by.get(&unread.key)) {
+                self.state.commands.answer(cx, unread.request, reply);
+            } else {
+                let stored = rows.get(&unread.key).copied();
+                if let Some(unread) = self.write_first(cx, unread, stored) {
+                    self.decide(cx, unread.request, unread.key, unread.command);
+                }
             }
         }
 
         let commands = &mut self.state.commands;
         // What holds these children up needs a moment to pass, such as an open pull.
-        if !again.is_empty() {
+        if pauses {
             commands.channel.pause(cx.now());
         }
         for unread in again.into_iter().rev() {
@@ -370,8 +386,17 @@ impl Durability<'_> {
         Some(Reply::Found(Err(Undelivered::other_kind("the saved state", saved_by))))
     }
 
+    /// Tells the members of a child that a first write has created, and answers its start.
+    pub(super) fn confirm_start(&mut self, cx: &mut Context, start: Unread) {
+        let Command::Start { replicated, .. } = start.command else { return };
+        let parent = cx.subcommands().begin();
+        let subcommand = cx.subcommands().next(parent);
+        self.state.commands.deciding.insert(parent, (start.request, start.key.clone()));
+        self.api().announce_start(cx, subcommand, &start.key, replicated);
+    }
+
     /// Carries out a command whose child has been read.
-    fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
+    pub(super) fn decide(&mut self, cx: &mut Context, request: RequestId, key: ChildKey, command: Command) {
         // A call promises nothing about the record, so it does not wait for the commit.
         if let Command::SeekOrStart { not, spec, is_wake_call, until, .. } = &command {
             if self.state.commands.open.remove(&request).is_some() {

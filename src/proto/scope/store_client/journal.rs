@@ -30,9 +30,9 @@ use crate::proto::store::{Change, Operation};
 use crate::proto::{Dot, Time};
 
 /// The most children in one write.
-const CHANGES_MAX: usize = 2_048;
+pub(crate) const CHANGES_MAX: usize = 2_048;
 /// A write ends at this many bytes of arguments.
-const BYTES_TARGET: usize = 2 << 20;
+pub(crate) const BYTES_TARGET: usize = 2 << 20;
 
 /// The shortest interval between writes that nothing waits for.
 ///

@@ -61,6 +61,17 @@ subject! {
     /// - Part of: D3
     RepliesAwaitCommit,
 
+    /// The version of a new child takes effect only when the store has taken it.
+    ///
+    /// Without it: Two starts of one id with different specs are both acknowledged as new, and one is then replaced.
+    ///
+    /// - Protects: safety
+    /// - Code: `src/proto/scope/durability/first_writes.rs` `write_first`
+    /// - Test: `sim/tests/rules/store/durable_children.rs` `of_two_starts_of_one_id_only_one_is_acknowledged`
+    /// - Profile: `store`
+    /// - Part of: D8
+    FirstWritesWin,
+
     /// A temporary child starts only after the store has recorded its node.
     ///
     /// Without it: All nodes stop while a temporary child runs, and it runs again after the cold start.
