@@ -33,9 +33,9 @@ pub use periodic::{AttemptOutcome, JobAttempt, JobInfo, Jobs, PeriodicStatus};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
 pub use rates::RateStatus;
+pub(crate) use startup_lists::{LIST_REPORTED_MAX, LISTS_DIFFER_FOR, ListReport};
 #[allow(unused_imports, reason = "only the back ends of a store count overdue messages")]
 pub(crate) use status::OVERDUE_MAX;
-pub(crate) use startup_lists::{LIST_REPORTED_MAX, LISTS_DIFFER_FOR, ListReport};
 pub(crate) use status::UNMOVED_TOO_LONG;
 #[doc(hidden)]
 pub use status::rounded;

@@ -304,7 +304,7 @@ pub enum Unavailable {
 
 debug_with_message!(
     Unavailable: NodeGone, Leaving, Busy, Refused, Unheard, OtherIpVersion, Store, Loopback, OutdatedMember, OtherCluster,
-    OtherServer, Duplicate, Unresolved
+    OtherServer, Duplicate, Unresolved, Unanswered
 );
 
 /// The error returned by `Supervisor::start_child`.
@@ -600,7 +600,7 @@ pub enum JoinScopeError {
 
 debug_with_message!(
     JoinScopeError: AlreadyJoined, TooManyScopes, NameLength, RecordTooLarge, DuplicateKind, DuplicateChild,
-    UnknownKind, InvalidRate, UnknownTask, MissingResource, InvalidName; wraps Spec, Unavailable, Store
+    UnknownKind, InvalidRate, UnknownTask, MissingResource, InvalidName, StoreComesFirst; wraps Spec, Unavailable, Store
 );
 
 /// The error returned when `Node::leave` does not complete cleanly.

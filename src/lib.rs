@@ -220,7 +220,9 @@ pub mod clients {
 ///
 /// The commands are methods of `Supervisor`.
 pub mod commands {
-    pub use crate::error::{AdminError, ApplyError, StartError, StopError, TerminateError, Unavailable, UpdateError, WaitError};
+    pub use crate::error::{
+        AdminError, ApplyError, StartError, StopError, TerminateError, Unavailable, UpdateError, WaitError,
+    };
     #[cfg(feature = "runtime")]
     pub use crate::runtime::{
         Apply, StartChild, StartOrUpdate, Started, StartedOrUpdated, StopCommand, TerminateChild, UpdateChild,

@@ -29,11 +29,11 @@ mod admin_methods;
 
 pub use api::apply::Apply;
 pub use api::node::{Node, NodeBuilder};
-pub use api::stop_command::StopCommand;
 pub use api::or_update::{StartOrUpdate, StartedOrUpdated};
 pub use api::scope_builder::ScopeBuilder;
 pub use api::send_to_actor::SendToActor;
 pub use api::singletons::{ChildOptions, Schedule};
+pub use api::stop_command::StopCommand;
 pub use api::supervisor::{StartChild, Started, Supervisor, TerminateChild, UpdateChild};
 pub use child::context::{Child, ChildContext};
 pub use child::durable_messages::{Commit, Delivery, Message};

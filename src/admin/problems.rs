@@ -92,7 +92,12 @@ impl Problem {
 }
 
 /// Keeps the first few of `count` problems, and adds one for the rest. The nouns are for one and for several.
-pub(super) fn summarised(named: impl IntoIterator<Item = Problem>, count: usize, nouns: [&str; 2], what: &str) -> Vec<Problem> {
+pub(super) fn summarised(
+    named: impl IntoIterator<Item = Problem>,
+    count: usize,
+    nouns: [&str; 2],
+    what: &str,
+) -> Vec<Problem> {
     let mut problems: Vec<_> = named.into_iter().take(NAMED_MAX).collect();
     let text = match count.saturating_sub(problems.len()) {
         0 => return problems,
@@ -191,10 +196,17 @@ impl ScopeStatus {
     fn abandoned_scope_problems(&self) -> Vec<Problem> {
         let problem = |(scope, count): &(Arc<str>, usize)| {
             let children = if *count == 1 { "1 child".into() } else { format!("{count} children") };
-            let text = format!("the scope {scope} has {children} and no member: start its nodes, or terminate its children to retire it");
+            let text = format!(
+                "the scope {scope} has {children} and no member: start its nodes, or terminate its children to retire it"
+            );
             Problem::new(ProblemKind::MemberLost, text)
         };
-        summarised(self.abandoned_scopes.iter().map(problem), self.abandoned_scopes.len(), ["scope", "scopes"], "without a member")
+        summarised(
+            self.abandoned_scopes.iter().map(problem),
+            self.abandoned_scopes.len(),
+            ["scope", "scopes"],
+            "without a member",
+        )
     }
 
     /// Names an update that waits for permits, unless it is halted anyway.

@@ -36,13 +36,15 @@ impl ListReport {
 
 impl ScopeStatus {
     fn list_reports(&self) -> impl Iterator<Item = (&crate::MemberInfo, &ListReport)> {
-        self.reports().filter_map(|(member, report)| Some((member, report.observations.as_ref()?.startup_list.as_ref()?)))
+        self.reports()
+            .filter_map(|(member, report)| Some((member, report.observations.as_ref()?.startup_list.as_ref()?)))
     }
 
     /// Names the start-up children that no member lists. That is known only if every member has reported its list.
     pub(super) fn unlisted_problems(&self) -> Vec<Problem> {
         let reports = Vec::from_iter(self.list_reports().map(|(_, report)| report));
-        let is_known = |hash: u64| hash == 0 || reports.iter().any(|other| other.hash == hash && other.listed.is_some());
+        let is_known =
+            |hash: u64| hash == 0 || reports.iter().any(|other| other.hash == hash && other.listed.is_some());
         if reports.len() < self.members.len() || !reports.iter().all(|report| is_known(report.hash)) {
             return Vec::new();
         }
@@ -56,7 +58,12 @@ impl ScopeStatus {
             );
             Problem { child: Some((*id).clone()), ..Problem::new(ProblemKind::Child, text) }
         };
-        summarised(unlisted.iter().map(problem), unlisted.len(), ["start-up child", "start-up children"], "listed by no member")
+        summarised(
+            unlisted.iter().map(problem),
+            unlisted.len(),
+            ["start-up child", "start-up children"],
+            "listed by no member",
+        )
     }
 
     /// Names two members of one role and one version whose lists differ. The lists of different roles are meant to differ.

@@ -5,9 +5,9 @@ use std::time::SystemTime;
 use serde::Serialize;
 
 use super::admin::{ChildDescription, History, write_arguments};
+use super::api::stop_command::StopCommand;
 use super::api::supervisor::Supervisor;
 use super::client::Client;
-use super::api::stop_command::StopCommand;
 use crate::admin::{
     Activity, BusyChildren, ChildFilter, DrainProgress, Explanation, FoundChildren, Handlers, Jobs, Plan, PlannedMove,
     ScopeStatus,

@@ -15,13 +15,13 @@ use super::rpc::{
     Access, CALL_TIMEOUT, CallEach, Change, ChangeBy, Changed, ChildRef, Delete, DeleteWithKeys, Gateway, List,
     Request, unexpected,
 };
-use crate::runtime::api::stop_command::StopCommand;
 use crate::base::ordered::OrdMap;
 use crate::config::Config;
 use crate::config::key::Key;
 use crate::error::causes::NoNode;
 use crate::error::{AdminError, CallError, ClientError, ConnectError, SetKeyringError, SpecError};
 use crate::proto::{Command, Reply, ScopeId};
+use crate::runtime::api::stop_command::StopCommand;
 use crate::spec::{ChildId, ChildSpec};
 use crate::status::{ChildInfo, MemberInfo, NotRunning};
 
@@ -293,7 +293,10 @@ impl Client {
             let delete = Delete { id: id.clone(), by: client.operator.clone() };
             let access = client.access();
             if with_keys {
-                return access.record("delete with keys", id, client.gateway.ask(DeleteWithKeys(delete), timeout)).await.map(drop);
+                return access
+                    .record("delete with keys", id, client.gateway.ask(DeleteWithKeys(delete), timeout))
+                    .await
+                    .map(drop);
             }
             access.record("delete", id, client.gateway.ask(delete, timeout)).await.map(drop)
         })

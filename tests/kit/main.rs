@@ -1,6 +1,7 @@
 //! Tests of `haulout::testing`, and tests of the runtime that use it.
 
 mod actors;
+mod arguments;
 mod assistant_example;
 mod backlogs_with_alarms;
 mod bank;
@@ -16,6 +17,7 @@ mod leaves_in_outages;
 mod leaves_with_tasks;
 mod manual;
 mod messages;
+mod once;
 mod outages_with_tasks;
 mod outside_messages;
 mod overload;
@@ -34,6 +36,7 @@ mod sets;
 mod singletons;
 mod slow_members;
 mod status;
+mod stopped;
 mod store_faults;
 mod supervision;
 #[path = "../sockets/support/mod.rs"]
@@ -41,6 +44,7 @@ mod support;
 mod tables;
 mod tasks;
 mod time;
+mod unattended;
 mod watches_in_init;
 mod webhooks_example;
 

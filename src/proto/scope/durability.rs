@@ -145,9 +145,17 @@ impl Durability<'_> {
 
     /// Returns all channels, that of the session first. Timeouts are handled in this order.
     fn channels(&self) -> impl Iterator<Item = &Channel> {
-        let DurabilityState { commands, comparisons, deletions, first_writes, lock_waits, lost_locks, .. } = &*self.state;
+        let DurabilityState { commands, comparisons, deletions, first_writes, lock_waits, lost_locks, .. } =
+            &*self.state;
         let mut store = self.store.channels();
-        let own = [&commands.channel, &comparisons.channel, &deletions.channel, &lock_waits.channel, &lost_locks.channel, &first_writes.channel];
+        let own = [
+            &commands.channel,
+            &comparisons.channel,
+            &deletions.channel,
+            &lock_waits.channel,
+            &lost_locks.channel,
+            &first_writes.channel,
+        ];
         let session = store.next();
         let journal = store.next();
         session.into_iter().chain(journal).chain(own).chain(store)
@@ -156,8 +164,16 @@ impl Durability<'_> {
     /// Restarts the timeout of a request that is making progress.
     pub(crate) fn note_progress(&mut self, cx: &Context, ticket: u64) {
         store_only!();
-        let DurabilityState { commands, comparisons, deletions, first_writes, lock_waits, lost_locks, .. } = &mut *self.state;
-        let own = [&mut commands.channel, &mut comparisons.channel, &mut deletions.channel, &mut lock_waits.channel, &mut lost_locks.channel, &mut first_writes.channel];
+        let DurabilityState { commands, comparisons, deletions, first_writes, lock_waits, lost_locks, .. } =
+            &mut *self.state;
+        let own = [
+            &mut commands.channel,
+            &mut comparisons.channel,
+            &mut deletions.channel,
+            &mut lock_waits.channel,
+            &mut lost_locks.channel,
+            &mut first_writes.channel,
+        ];
         for channel in self.store.channels_mut().chain(own) {
             channel.note_progress(cx, ticket);
         }

@@ -48,7 +48,13 @@ impl Scope {
         for &instance in down {
             let Some(member) = self.roster.get(instance).filter(|member| !member.record.left) else { continue };
             let may_live = self.roster.end_of(instance) == Some(RunEnd::Silent);
-            self.table.lost_runs_mut().add_member(cx.now(), instance, member.addr, member.record.name.clone(), may_live);
+            self.table.lost_runs_mut().add_member(
+                cx.now(),
+                instance,
+                member.addr,
+                member.record.name.clone(),
+                may_live,
+            );
         }
         let voiding = self.voiding.get_or_insert_default();
         voiding.down.extend(down.iter().copied());

@@ -144,7 +144,8 @@ impl Delta {
         let Some(args) = &self.args else { return true };
         let kind = spec.kind.clone();
         let node_selector = spec.node_selector.clone();
-        *spec = Arc::new(Spec { kind, args: Bytes::copy_from_slice(args), names: Bytes::new(), node_selector, ..**spec });
+        *spec =
+            Arc::new(Spec { kind, args: Bytes::copy_from_slice(args), names: Bytes::new(), node_selector, ..**spec });
         !is_large(spec)
     }
 }

@@ -24,15 +24,25 @@ const COUNTED_FOR: Duration = Duration::from_mins(1);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Answers<'_> {
-    pub(super) async fn abandoned_scopes(&self, ListAbandoned { scope }: ListAbandoned) -> Answer<Vec<(Arc<str>, usize)>> {
+    pub(super) async fn abandoned_scopes(
+        &self,
+        ListAbandoned { scope }: ListAbandoned,
+    ) -> Answer<Vec<(Arc<str>, usize)>> {
         let store = self.in_loop(move |access| access.saved_states(scope)).await?.ok_or(NO_STORE)?;
-        let known = |node: &crate::proto::Node| Some((node.scope_names(), OrdSet::from_iter(node.active().into_iter().map(|member| member.instance))));
+        let known = |node: &crate::proto::Node| {
+            Some((node.scope_names(), OrdSet::from_iter(node.active().into_iter().map(|member| member.instance))))
+        };
         let (joined, active) = self.read(known).await?;
         let search = self.0.timers.timeout(SEARCH_TIMEOUT, self.search(&store, &joined, &active)).await;
         search.unwrap_or(Err(StoreError::Timeout)).map_err(|error| error.to_string())
     }
 
-    async fn search(&self, store: &SavedStates, joined: &[Arc<str>], active: &OrdSet<InstanceId>) -> Result<Vec<(Arc<str>, usize)>, StoreError> {
+    async fn search(
+        &self,
+        store: &SavedStates,
+        joined: &[Arc<str>],
+        active: &OrdSet<InstanceId>,
+    ) -> Result<Vec<(Arc<str>, usize)>, StoreError> {
         store_only!();
         let mut silent = Vec::new();
         for (name, other) in store.of_all_scopes().await? {

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use super::answers::Answers;
 use super::overrides::Overridden;
 use super::stops::Stops;
-use crate::proto::scope::{Concerned, HeldRun};
 use crate::admin::{
     BusyChildren, ChildFilter, ChildSummary, DrainProgress, Explanation, Failures, HandlerError, Handlers,
     HistoryEntry, JobInfo, Minute, NodeReport, PeriodicStatus, Plan, PlannedMove, RunningHandler, ScopeStatus,
     TaskInfo,
 };
 use crate::proto::rpc::{self, Ended};
+use crate::proto::{Concerned, HeldRun};
 use crate::proto::{InstanceId, Override, ScopeId};
 use crate::runtime::codec::values;
 use crate::runtime::job_orders::{JobChange, Ordered};

@@ -16,7 +16,7 @@ use super::requests::{AwaitStops, ListOwnRuns, ListOwners, Part};
 use crate::base::backoff::Backoff;
 use crate::base::ordered::{OrdMap, OrdSet};
 use crate::error::{AdminError, StopError};
-use crate::proto::scope::{Concerned, HeldRun, Listing, Reach, Witness};
+use crate::proto::{Concerned, HeldRun, Listing, Reach, Witness};
 use crate::proto::{InstanceId, ScopeId, Time};
 use crate::runtime::rpc::{Access, PEEKED_MAX};
 use crate::spec::ChildId;
@@ -64,14 +64,19 @@ impl Admin {
     }
 
     /// Asks the home node until the runs are over. `progress` is the error for the case that the time is up.
-    async fn await_stops<E>(&self, of: Concerned, mut known: Vec<HeldRun>, progress: &mut StopError<E>) -> Result<(), StopError<E>> {
+    async fn await_stops<E>(
+        &self,
+        of: Concerned,
+        mut known: Vec<HeldRun>,
+        progress: &mut StopError<E>,
+    ) -> Result<(), StopError<E>> {
         // The first request returns after one look, so that even a short timeout can name the run.
         let mut waits = false;
         loop {
             let request = AwaitStops { scope: self.access.scope, of: of.clone(), known: known.clone(), waits };
             // A node answers only a few requests at once, and a wait must not keep out the questions that it asks itself.
             let answer = match self.home {
-                Some(_) => Answers(&self.access.dispatcher).await_stops(request).await.map_err(AdminError::Refused),
+                Some(_) => Answers(&self.access.dispatcher).await_stops(request).await.map_err(|why| AdminError::Refused(why.into())),
                 None => self.ask_home(request).await,
             };
             match answer {
@@ -118,7 +123,10 @@ impl Admin {
         let mut calls = JoinSet::new();
         for (member, of) in questions {
             let admin = self.clone();
-            calls.spawn_on(async move { Some((member, admin.runs_on(member, of).await?)) }, &self.access.dispatcher.user);
+            calls.spawn_on(
+                async move { Some((member, admin.runs_on(member, of).await?)) },
+                &self.access.dispatcher.user,
+            );
         }
         let mut answers = OrdMap::new();
         while let Some(ended) = calls.join_next().await {
@@ -133,13 +141,21 @@ impl Admin {
 // The side that answers.
 impl Answers<'_> {
     /// Returns runs from position `end` on, until there are `max` of them.
-    async fn held_runs(&self, scope: ScopeId, query: Query, end: Option<usize>, max: usize) -> Answer<(Vec<HeldRun>, Option<usize>)> {
+    async fn held_runs(
+        &self,
+        scope: ScopeId,
+        query: Query,
+        end: Option<usize>,
+        max: usize,
+    ) -> Answer<(Vec<HeldRun>, Option<usize>)> {
         if matches!(&query.of, Concerned::Ids(ids) if ids.len() > IDS_MAX) {
             return Err(format!("a request may name {IDS_MAX} children"));
         }
         let query = Arc::new(query);
         let page = move |node: &crate::proto::Node, end| {
-            let Some(listing) = node.listing(scope) else { return Some(Ok(crate::proto::Page { children: Vec::new(), next: None })) };
+            let Some(listing) = node.listing(scope) else {
+                return Some(Ok(crate::proto::Page { children: Vec::new(), next: None }));
+            };
             let mut page = listing.held_runs(&query.of, query.witness, end, PEEKED_MAX);
             if let Witness::Claims = query.witness {
                 page.children.retain(|run| listing.is_outdated(run));
@@ -167,7 +183,14 @@ impl Answers<'_> {
 
     pub(super) async fn await_stops(&self, AwaitStops { scope, of, known, waits }: AwaitStops) -> Answer<Stops> {
         let admin = Admin { access: Access::of_node(self.0, scope), home: None, by: None };
-        let mut wait = Wait { answers: self, admin, scope, pending: Vec::new(), unread_locks: Vec::new(), answered: OrdSet::new() };
+        let mut wait = Wait {
+            answers: self,
+            admin,
+            scope,
+            pending: Vec::new(),
+            unread_locks: Vec::new(),
+            answered: OrdSet::new(),
+        };
         let until = self.0.clock.now() + if waits { WAIT_MAX } else { Duration::ZERO };
         wait.begin(of, known).await?;
         wait.finish(until).await
@@ -215,7 +238,8 @@ impl Wait<'_> {
     }
 
     async fn outdated_claims(&self, of: Concerned) -> Answer<Vec<HeldRun>> {
-        let (runs, _) = self.answers.held_runs(self.scope, Query { of, witness: Witness::Claims }, None, usize::MAX).await?;
+        let (runs, _) =
+            self.answers.held_runs(self.scope, Query { of, witness: Witness::Claims }, None, usize::MAX).await?;
         Ok(runs)
     }
 
@@ -304,7 +328,8 @@ impl Wait<'_> {
                 Reach::Claims => {
                     let asked = OrdSet::from_iter(ids.iter().cloned());
                     let claims = self.outdated_claims(Concerned::Ids(ids)).await?;
-                    let claimed = OrdSet::from_iter(claims.into_iter().filter(|run| run.member == member).map(|run| run.id));
+                    let claimed =
+                        OrdSet::from_iter(claims.into_iter().filter(|run| run.member == member).map(|run| run.id));
                     let mut unannounced = None;
                     self.pending.retain_mut(|run| {
                         if run.member != member || !asked.contains(&run.id) {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::task::coop::consume_budget;
 
-use super::supervisor::Supervisor;
 use super::stop_command::StopCommand;
+use super::supervisor::Supervisor;
 use crate::error::{ApplyError, StopError};
 use crate::proto::{Command, Reply};
 use crate::runtime::codec::arguments::versions::{Compared, Relation, as_written_before};

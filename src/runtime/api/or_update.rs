@@ -2,8 +2,8 @@
 
 use std::future::IntoFuture;
 
-use super::supervisor::{StartChild, Started, remaining};
 use super::stop_command::StopCommand;
+use super::supervisor::{StartChild, Started, remaining};
 use crate::error::{StartError, StopError, UpdateError};
 use crate::runtime::sync::BoxCall;
 use crate::runtime::system::clock::Clock;

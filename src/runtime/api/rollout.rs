@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::task::coop::consume_budget;
 
-use crate::proto::scope::Rollout;
 use crate::admin::HaltedRollout;
 use crate::error::{RolloutError, Unavailable};
+use crate::proto::Rollout;
 use crate::proto::{Node, RolloutPatience, RolloutVerdict, ScopeId};
 use crate::runtime::rpc::{Dispatcher, PEEKED_MAX};
 use crate::runtime::sync::lock;
@@ -90,7 +90,11 @@ async fn verdict(
 }
 
 /// Collects the state of a rolling update. Returns `None` unless this node's version is on trial.
-pub(super) async fn survey(dispatcher: &Dispatcher, scope: ScopeId, refused_for: Option<Kind>) -> Result<Option<Rollout>, Unavailable> {
+pub(super) async fn survey(
+    dispatcher: &Dispatcher,
+    scope: ScopeId,
+    refused_for: Option<Kind>,
+) -> Result<Option<Rollout>, Unavailable> {
     let Some(mut rollout) = dispatcher.read(move |node| node.rollout(scope, refused_for.clone())).await? else {
         return Ok(None);
     };

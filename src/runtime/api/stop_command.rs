@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use crate::error::{SpecError, StopError};
-use crate::proto::scope::Concerned;
+use crate::proto::Concerned;
 use crate::runtime::admin::Admin;
 use crate::runtime::sync::BoxCall;
 use crate::spec::ChildId;
@@ -33,7 +33,11 @@ impl<T, E> StopCommand<T, E> {
         StopCommand { admin, concerned, command: Box::pin(command), unless_gone: Err }
     }
 
-    pub(in crate::runtime) fn for_set(admin: Admin, name: &str, command: impl Future<Output = Result<T, E>> + Send + 'static) -> Self {
+    pub(in crate::runtime) fn for_set(
+        admin: Admin,
+        name: &str,
+        command: impl Future<Output = Result<T, E>> + Send + 'static,
+    ) -> Self {
         let concerned = ChildId::new(format!("{name}/")).ok().map(Concerned::Set);
         StopCommand { admin, concerned, command: Box::pin(command), unless_gone: Err }
     }

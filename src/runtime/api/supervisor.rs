@@ -905,7 +905,9 @@ impl UpdateChild {
     /// # Ok(()) }
     /// ```
     pub async fn stopped(self, timeout: Duration) -> Result<(), StopError<UpdateError>> {
-        StopCommand::for_child(self.supervisor.admin(), &Ok(self.spec.id().clone()), self.into_future()).stopped(timeout).await
+        StopCommand::for_child(self.supervisor.admin(), &Ok(self.spec.id().clone()), self.into_future())
+            .stopped(timeout)
+            .await
     }
 
     /// Executes the update. Returns `false` if the spec was already equal.

@@ -9,9 +9,9 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use super::{PendingMessages, ScopeName, Store};
-use crate::proto::crdt::{Desired, Record};
 use crate::error::{LoadError, StoreError};
 use crate::proto::crdt::ChildKey;
+use crate::proto::crdt::{Desired, Record};
 use crate::proto::store::Erased;
 use crate::proto::store::request_keys::ERASE_WITH_KEYS_MAX;
 use crate::proto::store::{
@@ -309,7 +309,10 @@ impl SavedStates {
     }
 
     /// Returns the node that holds the lock of each child.
-    pub(in crate::runtime) async fn lock_holders(&self, ids: &[ChildId]) -> Result<Vec<Option<InstanceId>>, StoreError> {
+    pub(in crate::runtime) async fn lock_holders(
+        &self,
+        ids: &[ChildId],
+    ) -> Result<Vec<Option<InstanceId>>, StoreError> {
         match self.run(Operation::ReadLocks(ids.iter().cloned().map(ChildKey::new).collect())).await? {
             Answer::Locks(holders) if holders.len() == ids.len() => Ok(holders),
             _ => Err(unexpected_answer()),

@@ -78,7 +78,10 @@ impl StorePath {
 fn is_for_states(operation: &Operation) -> bool {
     use Operation::{Commit, Erase, Forget, Load, Move, Poll, Probe, ReadHolders, ReadRows, ReadSlots, Save, Sweep};
     matches!(operation, Load { .. } | Save(_) | Forget(_) | Probe | Erase { .. } | Commit(_) | Poll { .. })
-        || matches!(operation, ReadRows(_) | ReadSlots(_) | ReadHolders(_) | Operation::ReadLocks(_) | Sweep { .. } | Move { .. })
+        || matches!(
+            operation,
+            ReadRows(_) | ReadSlots(_) | ReadHolders(_) | Operation::ReadLocks(_) | Sweep { .. } | Move { .. }
+        )
 }
 
 /// A request or an answer, as the hook of [`Cluster::on_store_message`] sees it.

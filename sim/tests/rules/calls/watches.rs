@@ -106,3 +106,18 @@ fn a_terminated_child_has_no_outcome_of_an_earlier_version() {
         last_status_is(&mut cluster, |status| *status == ChildStatus::Gone)
     });
 }
+
+/// Goal: a user who waits for the end of a terminated child is not answered while the child is still stopping.
+#[test]
+fn a_terminated_child_is_gone_only_when_its_run_has_ended() {
+    needs(Rule::EndsAwaitTheLastRun, |rules| {
+        let (mut cluster, id) = three(rules);
+        cluster.children().plan_args(b"slow", stopping_in(secs(3)));
+        run_child(&mut cluster, C, spec(&id, "slow"));
+        watch(&mut cluster, &id);
+        let terminate = cluster.terminate(C, &id);
+        accepted(&mut cluster, terminate);
+        last_status_is(&mut cluster, |status| matches!(status, ChildStatus::NotRunning(_)))?;
+        last_status_is(&mut cluster, |status| *status == ChildStatus::Gone)
+    });
+}

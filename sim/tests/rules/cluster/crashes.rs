@@ -253,3 +253,17 @@ fn throttled_nodes_wait_for_the_answer_of_a_live_member() {
         }
     }
 }
+
+/// Goal: a crash is noticed at once from the moment at which children can have moved to the member.
+#[test]
+fn a_crash_just_after_a_join_is_noticed_at_once() {
+    needs(Rule::FirstWatchersAreChosenAtOnce, |rules| {
+        let mut cluster = watching(rules, &["a"]);
+        cluster.add_node("b");
+        cluster.expect(secs(4), "b is a member", |cluster| cluster.members(A).len() == 2);
+        cluster.run_for(millis(50));
+        cluster.crash(B);
+        cluster.run_for(secs(1));
+        (cluster.members(A).len() == 1).then_some(()).ok_or("the crash is unnoticed after a second".into())
+    });
+}

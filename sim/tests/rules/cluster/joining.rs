@@ -193,3 +193,24 @@ fn a_node_joins_as_soon_as_a_seed_has_a_usable_address() {
     cluster.run_for(secs(3));
     assert_eq!(*cluster.standing(newcomer), Standing::Member);
 }
+
+/// Goal: a node that is not among its seeds and reaches none of them runs nothing, says why, and joins when it can.
+#[test]
+fn a_node_that_is_no_seed_begins_no_cluster() {
+    needs(Rule::OnlySeedsBeginClusters, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        run_child(&mut cluster, A, spec("seal", ""));
+        let options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
+        let newcomer = cluster.add_node_with("c", options);
+        cluster.cut(newcomer, A);
+        cluster.cut(newcomer, B);
+        cluster.run_for(secs(45));
+        no_overlap(&cluster)?;
+        let start = cluster.start(newcomer, spec("other", ""));
+        assert_matches!(cluster.wait(start), Reply::Unavailable(Unavailable::Unanswered));
+        cluster.heal();
+        cluster.run_for(secs(15));
+        assert_eq!(*cluster.standing(newcomer), Standing::Member);
+        Ok(())
+    });
+}

@@ -1,11 +1,12 @@
 //! D1 to D5: what was acknowledged survives a stop of all nodes.
 
-use haulout::Restart;
-use haulout::proto::Rule;
-use haulout_sim::Treatment;
+use haulout::proto::store::Operation;
+use haulout::proto::{Reply, Rule};
+use haulout::{ChildStatus, Restart, StartError};
+use haulout_sim::{Cluster, Treatment, Watch};
 
-use super::support::{cluster, cold_start, holds, of_a, treat_writes};
-use crate::support::{A, B, SOON, accepted, is_gone, needs, run_child, runs, scenario_needs, secs, spec};
+use super::support::{cluster, cold_start, exclusive, holds, of_a, treat_writes};
+use crate::support::{A, B, SOON, accepted, child, is_gone, needs, run_child, runs, runs_on, runs_once, scenario_needs, secs, spec};
 
 /// Goal: a terminated child stays terminated. Method: the write of its start reaches the store after that of its terminate.
 #[test]
@@ -142,5 +143,68 @@ fn a_restored_store_is_repaired() {
         cluster.run_for(secs(5));
         cold_start(&mut cluster);
         crate::support::runs_once(&mut cluster, "x", "")
+    });
+}
+
+/// Goal: a child whose node is cut off is not reported as gone while it holds its lock. Method: that node can't read the children in the
+/// store for a while, so it does not learn of the terminate.
+#[test]
+fn an_exclusive_child_is_gone_only_when_its_lock_is_free() {
+    needs(Rule::LostRunsAreRemembered, |rules| {
+        let mut cluster = cluster(rules, &["a", "b"]);
+        run_child(&mut cluster, B, exclusive(""));
+        cluster.on_store_message(|message| match message.operation {
+            Operation::Snapshot { .. } if message.node == A => Treatment::Drop,
+            _ => Treatment::Pass,
+        });
+        cluster.cut(A, B);
+        cluster.watch_child(B, cluster.scope(), &child(&of_a()));
+        let terminate = cluster.terminate(B, &of_a());
+        accepted(&mut cluster, terminate);
+        cluster.run_for(secs(30));
+        assert!(runs_on(&cluster, &of_a(), A));
+        let is_gone = |cluster: &Cluster| cluster.watches().last().and_then(Watch::last) == Some(&ChildStatus::Gone);
+        if is_gone(&cluster) {
+            return Err("the child is reported as gone while it runs".into());
+        }
+        cluster.crash(A);
+        cluster.expect(secs(15), "the lock expires", is_gone);
+        Ok(())
+    });
+}
+
+/// Goal: an acknowledged temporary child begins. Method: the only node leaves while the store is recording it as the runner.
+#[test]
+fn a_recorded_temporary_child_begins_although_its_node_leaves() {
+    needs(Rule::LeavesAwaitRecords, |rules| {
+        let mut cluster = cluster(rules, &["a"]);
+        cluster.on_store_message(|message| match message.operation {
+            Operation::Write { changes, .. } if changes.iter().any(|change| change.runs_here) => Treatment::Delay(SOON / 4),
+            _ => Treatment::Pass,
+        });
+        let _ = cluster.start(A, spec("x", "").restart(Restart::Temporary));
+        cluster.run_for(SOON / 10);
+        let leave = cluster.leave(A);
+        cluster.wait(leave);
+        cold_start(&mut cluster);
+        cluster.run_for(secs(5));
+        (runs(&cluster, "x").len() == 1).then_some(()).ok_or("it has never begun".into())
+    });
+}
+
+/// Goal: a start that is acknowledged as new keeps its spec. Method: two nodes start one id at the same moment.
+#[test]
+fn of_two_starts_of_one_id_only_one_is_acknowledged() {
+    needs(Rule::FirstWritesWin, |rules| {
+        let mut cluster = cluster(rules, &["a", "b", "c"]);
+        let starts = [cluster.start(A, spec("x", "first")), cluster.start(B, spec("x", "second"))];
+        let args = match starts.map(|start| cluster.wait(start).clone()) {
+            [Reply::Started(Ok(true)), Reply::Started(Err(StartError::AlreadyStarted { .. }))] => "first",
+            [Reply::Started(Err(StartError::AlreadyStarted { .. })), Reply::Started(Ok(true))] => "second",
+            replies => return Err(format!("the replies were {replies:?}")),
+        };
+        runs_once(&mut cluster, "x", args)?;
+        assert_eq!(runs(&cluster, "x").len(), 1, "the refused spec never runs");
+        Ok(())
     });
 }

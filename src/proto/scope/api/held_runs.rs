@@ -98,9 +98,17 @@ impl Listing<'_> {
     fn add_runs(self, runs: &mut Vec<HeldRun>, key: &ChildKey, entry: &Entry, witness: Witness) {
         let table = self.0.table;
         let mut add = |member, version, is_stopping| {
-            let is_exclusive = table.has_exclusive_runs(key) || entry.run().is_some_and(|run| member == table.me() && run.spec().is_exclusive());
+            let is_exclusive = table.has_exclusive_runs(key)
+                || entry.run().is_some_and(|run| member == table.me() && run.spec().is_exclusive());
             let is_announced = !matches!(witness, Witness::Owners);
-            runs.push(HeldRun { id: key.id().clone(), member, version: Some(version), is_exclusive, is_announced, is_stopping });
+            runs.push(HeldRun {
+                id: key.id().clone(),
+                member,
+                version: Some(version),
+                is_exclusive,
+                is_announced,
+                is_stopping,
+            });
         };
         match witness {
             Witness::Local => match table.local(key) {
@@ -131,7 +139,12 @@ impl Listing<'_> {
         for lost in self.0.table.lost_runs().members() {
             let Some(run) = lost.runs.get(key) else { continue };
             let version = Some(run.version);
-            runs.push(HeldRun { version, is_exclusive: run.is_exclusive, is_announced: true, ..HeldRun::of_lock(key.id().clone(), lost.instance) });
+            runs.push(HeldRun {
+                version,
+                is_exclusive: run.is_exclusive,
+                is_announced: true,
+                ..HeldRun::of_lock(key.id().clone(), lost.instance)
+            });
         }
     }
 
@@ -148,7 +161,11 @@ impl Listing<'_> {
             if member.record.left {
                 return Reach::Ended;
             }
-            return if member.protocol.is_previous() || member.protocol.is_outdated() { Reach::Claims } else { Reach::Answers };
+            return if member.protocol.is_previous() || member.protocol.is_outdated() {
+                Reach::Claims
+            } else {
+                Reach::Answers
+            };
         }
         match self.0.table.lost_runs().members().iter().find(|lost| lost.instance == instance) {
             Some(lost) if !lost.may_live => Reach::Ended,

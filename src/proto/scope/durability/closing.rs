@@ -66,8 +66,11 @@ impl Durability<'_> {
             closing.repair.get_or_insert(Repair::Due);
         }
 
-        let is_written =
-            store.journal.len() == 0 && store.saves.is_idle() && state.commands.is_idle() && state.first_writes.is_idle() && state.deletions.is_idle();
+        let is_written = store.journal.len() == 0
+            && store.saves.is_idle()
+            && state.commands.is_idle()
+            && state.first_writes.is_idle()
+            && state.deletions.is_idle();
         // The comparison waits for an empty journal. With a change in flight the checksums would differ, and all rows would be read.
         if store.journal.len() == 0
             && let Some(repair) = &mut closing.repair

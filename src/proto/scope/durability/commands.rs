@@ -254,9 +254,14 @@ impl Durability<'_> {
                     cx.count().refused_limit += 1;
                     commands.answer(cx, request, Reply::Unavailable(Unavailable::Busy));
                 }
-                (None, Some(key)) => {
-                    commands.unread.push_back(Unread { request, key, command, since: cx.now(), has_waited: false, ends_delete: false })
-                }
+                (None, Some(key)) => commands.unread.push_back(Unread {
+                    request,
+                    key,
+                    command,
+                    since: cx.now(),
+                    has_waited: false,
+                    ends_delete: false,
+                }),
             }
         }
     }

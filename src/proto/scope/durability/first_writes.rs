@@ -102,7 +102,11 @@ impl Durability<'_> {
     pub(super) fn write_first(&mut self, cx: &Context, read: Unread, stored: Option<Dot>) -> Option<Unread> {
         let Command::Start { spec, .. } = &read.command else { return Some(read) };
         let is_new = self.table.record(&read.key).is_none() && stored.is_none_or(|row| self.table.has_seen(row));
-        if !is_new || !self.api().would_accept(cx, spec) || cx.lacks(Rule::FirstWritesWin) || cx.lacks(Rule::RepliesAwaitCommit) {
+        if !is_new
+            || !self.api().would_accept(cx, spec)
+            || cx.lacks(Rule::FirstWritesWin)
+            || cx.lacks(Rule::RepliesAwaitCommit)
+        {
             return Some(read);
         }
         let spec = previous::readable_spec(self.roster, Arc::new(spec.to_desired()));

@@ -51,7 +51,14 @@ impl LostRuns {
         &self.members
     }
 
-    pub(crate) fn add_member(&mut self, now: Time, instance: InstanceId, addr: SocketAddr, name: Arc<str>, may_live: bool) {
+    pub(crate) fn add_member(
+        &mut self,
+        now: Time,
+        instance: InstanceId,
+        addr: SocketAddr,
+        name: Arc<str>,
+        may_live: bool,
+    ) {
         self.members.retain(|lost| lost.instance != instance);
         if self.members.len() == MEMBERS_MAX {
             self.members.remove(0);
@@ -61,7 +68,8 @@ impl LostRuns {
 
     /// Forgets the runs without a lock of a member that is back, and will claim them again, or whose address another process has now.
     pub(crate) fn member_up(&mut self, member: Identity) {
-        for lost in self.members.iter_mut().filter(|lost| lost.instance == member.instance || lost.addr == member.addr) {
+        for lost in self.members.iter_mut().filter(|lost| lost.instance == member.instance || lost.addr == member.addr)
+        {
             lost.may_live = false;
             lost.runs.retain(|_, run| run.is_exclusive);
         }

@@ -217,7 +217,7 @@ subject! {
     ///
     /// - Protects: safety
     /// - Code: `src/proto/scope/table/lost_runs.rs` `note_lost_run`
-    /// - Test: `sim/tests/rules/calls/watches.rs` `an_exclusive_child_is_gone_only_when_its_lock_is_free`
+    /// - Test: `sim/tests/rules/store/durable_children.rs` `an_exclusive_child_is_gone_only_when_its_lock_is_free`
     /// - Profile: `store`
     /// - Unnoticed in random runs: they have no watchers in a scope with a store
     LostRunsAreRemembered,

@@ -43,6 +43,17 @@ subject! {
     /// - Profile: `swarm`, within a few seeds
     CrashHasTwoWitnesses,
 
+    /// A node without watchers chooses them as soon as it has a member.
+    ///
+    /// Without it: A crash within 200 ms of a join is noticed only by the probes of SWIM, although children have moved already.
+    ///
+    /// - Protects: progress
+    /// - Code: `src/proto/detector/watchers.rs` `members_changed`
+    /// - Test: `sim/tests/rules/cluster/crashes.rs` `a_crash_just_after_a_join_is_noticed_at_once`
+    /// - Profile: `swarm`
+    /// - Unnoticed in random runs: their bounds allow for the probes of SWIM
+    FirstWatchersAreChosenAtOnce,
+
     /// A node whose witnesses are silent declares no crash. One witness may be missing, but only out of three.
     ///
     /// Without it: Two nodes that share a broken network (are *unwell*) confirm each other's observations, and declare the others down.

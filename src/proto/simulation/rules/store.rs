@@ -87,7 +87,7 @@ subject! {
     ///
     /// Without it: After a stop of all nodes, an acknowledged temporary child counts as done although it has never begun.
     ///
-    /// - Protects: liveness
+    /// - Protects: progress
     /// - Code: `src/proto/scope/stops/waits.rs` `holds`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_recorded_temporary_child_begins_although_its_node_leaves`
     /// - Profile: `store`

@@ -7,12 +7,12 @@
 use super::Entry;
 use super::StartupList;
 use crate::admin::{LIST_REPORTED_MAX, LISTS_DIFFER_FOR, ListReport};
-use crate::proto::scope::table::Table;
 use crate::base::sort::sort_by;
 use crate::logging::line;
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::desired::Writer;
+use crate::proto::scope::table::Table;
 use crate::proto::{Rule, Time};
 use crate::spec::Kind;
 
