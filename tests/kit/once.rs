@@ -9,7 +9,8 @@ use std::time::Duration;
 use haulout::rates::RateLimit;
 use haulout::testing::Host;
 use haulout::{
-    BoxError, ChildContext, ChildSpec, Config, JoinScopeError, Node, Restart, StartError, Supervisor, Unavailable, Which,
+    BoxError, ChildContext, ChildSpec, Config, JoinScopeError, Node, Restart, StartError, Supervisor, Unavailable,
+    Which,
 };
 
 use crate::{secs, seeds};
@@ -29,7 +30,8 @@ fn readiness_alone(change: fn(&mut Config), has_kinds: bool, has_store: bool) ->
             nobody.set_port(9);
             let mut config = Config { seeds: vec![nobody.to_string()], ..host.config() };
             change(&mut config);
-            let mut scope = Node::builder(config).start().await?.scope("s").shared_rate("api", RateLimit::new(5, secs(1)));
+            let mut scope =
+                Node::builder(config).start().await?.scope("s").shared_rate("api", RateLimit::new(5, secs(1)));
             if has_kinds {
                 scope = scope.singleton("billing", idle);
             }
@@ -81,7 +83,8 @@ fn a_node_without_seeds_has_to_join_its_scope_with_a_store_first() {
         let service = async |host: Host| {
             let node = Node::builder(Config { seeds: Vec::new(), ..host.config() }).start().await?;
             node.scope("calls-only").join().await?;
-            let bank = node.scope("bank").store(host.store()).shared_rate("api", RateLimit::new(5, secs(1))).join().await?;
+            let bank =
+                node.scope("bank").store(host.store()).shared_rate("api", RateLimit::new(5, secs(1))).join().await?;
             node.scope("mail").singleton("mailer", idle).join().await?;
             node.scope("ledger").store(host.store()).join().await?;
             Ok(bank)
@@ -213,7 +216,9 @@ fn each_acknowledged_temporary_child_begins_once_through_a_stop_of_all_nodes() {
 fn a_hold_lasts_while_a_node_lives_that_has_heard_of_it() {
     for holder in 0..3 {
         seeds(3, async |cluster| {
-            let service = async |host: Host| Ok(host.scope("s").await?.shared_rate("api", RateLimit::new(5, secs(1))).join().await?);
+            let service = async |host: Host| {
+                Ok(host.scope("s").await?.shared_rate("api", RateLimit::new(5, secs(1))).join().await?)
+            };
             let mut nodes = cluster.start(3, service).await?;
             let rate = |node: &haulout::testing::TestNode| node.supervisor().node().shared_rate("api").unwrap();
             let holder = nodes.remove(holder);

@@ -48,7 +48,13 @@ impl World {
             let work = move |ctx, args: bytes::Bytes| for_kind.clone().work(ctx, String::from_utf8_lossy(&args).into());
             let list = move || std::future::ready(Ok(for_list.rows.lock().unwrap().clone()));
             let row = move |(_, version): (u32, u32), ctx| for_rows.clone().work(ctx, format!(":{version}"));
-            Ok(host.scope("s").await?.kind_fn("work", work).child_per_row("rows", secs(3_600), list, row).join().await?)
+            Ok(host
+                .scope("s")
+                .await?
+                .kind_fn("work", work)
+                .child_per_row("rows", secs(3_600), list, row)
+                .join()
+                .await?)
         };
         Ok((world, cluster.start(count, service).await?))
     }
@@ -133,7 +139,10 @@ fn a_wait_that_has_timed_out_can_be_repeated() {
         assert_matches!(error, StopError::StillRunning { node, .. } if &*node == host.name());
         other.terminate_child("x").stopped(LIMIT).await?;
         assert_eq!(world.runs("x"), 0);
-        assert_matches!(other.terminate_child("").stopped(LIMIT).await, Err(StopError::Command(TerminateError::Spec(_))));
+        assert_matches!(
+            other.terminate_child("").stopped(LIMIT).await,
+            Err(StopError::Command(TerminateError::Spec(_)))
+        );
         Ok(())
     });
 }

@@ -42,7 +42,10 @@ fn a_scope_with_children_and_no_member_is_reported_by_the_other_scopes() {
             }
             cluster.advance(secs(10)).await;
             let found = problems(&web).await?;
-            assert!(found.iter().any(|text| text.starts_with("the scope workers has 1 child and no member")), "{found:?}");
+            assert!(
+                found.iter().any(|text| text.starts_with("the scope workers has 1 child and no member")),
+                "{found:?}"
+            );
             worker.restart().await?;
             assert_eq!(problems(&web).await?, [""; 0]);
             Ok(())
@@ -71,7 +74,10 @@ fn a_start_up_child_that_no_role_lists_is_reported() {
         }
         cluster.advance(secs(70)).await;
         let found = problems(&web).await?;
-        assert!(found.len() == 1 && found[0].starts_with("former is a start-up child that no member lists"), "{found:?}");
+        assert!(
+            found.len() == 1 && found[0].starts_with("former is a start-up child that no member lists"),
+            "{found:?}"
+        );
         web.supervisor().terminate_child("former").stopped(secs(10)).await?;
         assert_eq!(problems(&web).await?, [""; 0]);
         Ok(())
@@ -99,7 +105,11 @@ impl Drop for Working {
 }
 
 /// Returns a release with 30 rows of the type `A`.
-fn release<A>(version: &'static str, works: bool, working: &Arc<AtomicUsize>) -> impl AsyncFn(Host) -> Result<Supervisor, BoxError> + use<A>
+fn release<A>(
+    version: &'static str,
+    works: bool,
+    working: &Arc<AtomicUsize>,
+) -> impl AsyncFn(Host) -> Result<Supervisor, BoxError> + use<A>
 where
     A: Default + serde::Serialize + serde::de::DeserializeOwned + Send + 'static,
 {

@@ -76,7 +76,10 @@ impl Admin {
             let request = AwaitStops { scope: self.access.scope, of: of.clone(), known: known.clone(), waits };
             // A node answers only a few requests at once, and a wait must not keep out the questions that it asks itself.
             let answer = match self.home {
-                Some(_) => Answers(&self.access.dispatcher).await_stops(request).await.map_err(|why| AdminError::Refused(why.into())),
+                Some(_) => Answers(&self.access.dispatcher)
+                    .await_stops(request)
+                    .await
+                    .map_err(|why| AdminError::Refused(why.into())),
                 None => self.ask_home(request).await,
             };
             match answer {

@@ -6,7 +6,9 @@ use haulout::{ChildStatus, Restart, StartError};
 use haulout_sim::{Cluster, Treatment, Watch};
 
 use super::support::{cluster, cold_start, exclusive, holds, of_a, treat_writes};
-use crate::support::{A, B, SOON, accepted, child, is_gone, needs, run_child, runs, runs_on, runs_once, scenario_needs, secs, spec};
+use crate::support::{
+    A, B, SOON, accepted, child, is_gone, needs, run_child, runs, runs_on, runs_once, scenario_needs, secs, spec,
+};
 
 /// Goal: a terminated child stays terminated. Method: the write of its start reaches the store after that of its terminate.
 #[test]
@@ -179,7 +181,9 @@ fn a_recorded_temporary_child_begins_although_its_node_leaves() {
     needs(Rule::LeavesAwaitRecords, |rules| {
         let mut cluster = cluster(rules, &["a"]);
         cluster.on_store_message(|message| match message.operation {
-            Operation::Write { changes, .. } if changes.iter().any(|change| change.runs_here) => Treatment::Delay(SOON / 4),
+            Operation::Write { changes, .. } if changes.iter().any(|change| change.runs_here) => {
+                Treatment::Delay(SOON / 4)
+            }
             _ => Treatment::Pass,
         });
         let _ = cluster.start(A, spec("x", "").restart(Restart::Temporary));

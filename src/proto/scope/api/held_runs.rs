@@ -23,7 +23,7 @@ pub(crate) struct HeldRun {
     pub(crate) id: ChildId,
     pub(crate) member: InstanceId,
     /// `None` if only its lock is known.
-    version: Option<Dot>,
+    pub(crate) version: Option<Dot>,
     pub(crate) is_exclusive: bool,
     /// Whether the member has claimed the run, or has named it in an answer.
     pub(crate) is_announced: bool,
