@@ -120,5 +120,5 @@ fn quoted(cell: &str) -> impl Iterator<Item = &str> {
 fn is_test(code: &str, function: &str) -> bool {
     let lines: Vec<&str> = code.lines().map(str::trim).filter(|line| !line.starts_with("#[ignore")).collect();
     let is_attribute = |line: &str| line.starts_with("#[test]") || line.starts_with("#[tokio::test");
-    lines.array_windows().any(|[last, next]| is_attribute(*last) && next.contains(&format!("fn {function}(")))
+    lines.array_windows().any(|[last, next]| is_attribute(last) && next.contains(&format!("fn {function}(")))
 }

@@ -148,7 +148,7 @@ fn an_old_handle_does_not_stop_a_run_after_a_stop_of_all_nodes() {
                     let mut inbox = ctx.inbox();
                     while let Some(received) = inbox.next().await {
                         if let Some((body, reply)) = received.into_raw() {
-                            reply.send(body);
+                            reply.send_raw(body);
                         }
                     }
                     Ok(())

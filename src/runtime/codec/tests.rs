@@ -13,7 +13,7 @@ use super::budget::{OUT_OF_STACK, TOO_MANY_LEVELS};
 use super::{bodies, dynamic, json, outline, values};
 use crate::base::message_pack::EXTENDED;
 use crate::proto::store::outside_messages::JSON_PREFIX;
-use crate::spec::Forms;
+use crate::spec::{ChildSpec, Spec};
 
 #[allow(clippy::disallowed_methods, reason = "the size of a test's own stack depends on the environment")]
 fn on_stack_of_tokio(test: fn()) {
@@ -81,7 +81,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Arguments for Args<T> {
 }
 
 fn read_raw<T: Serialize + DeserializeOwned + 'static>(plain: &[u8]) -> Result<T, String> {
-    let Args(value) = arguments::read(Forms { plain: Some(plain), named: None, order: None })?;
+    let Args(value) =
+        arguments::read(&Spec { args: plain.to_vec().into(), ..ChildSpec::raw("id", "kind", "").unwrap().spec })?;
     Ok(value)
 }
 
@@ -134,7 +135,7 @@ fn assert_whole_in_every_format<T: Serialize + DeserializeOwned + PartialEq + 's
 
     let child = Args(value);
     let spec = arguments::write("id", &child).unwrap();
-    assert!(arguments::read::<Args<T>>(spec.forms()).unwrap() == child);
+    assert!(arguments::read::<Args<T>>(spec.spec()).unwrap() == child);
 }
 
 #[test]
@@ -330,7 +331,7 @@ fn arguments_with_more_levels_than_the_named_form_has_are_written() {
     on_stack_of_tokio(|| {
         let child = Args((0..1_100).fold(Link { next: None }, |next, _| Link { next: Some(next.into()) }));
         let spec = arguments::write("id", &child).unwrap();
-        assert!(arguments::read::<Args<Link>>(spec.forms()).unwrap() == child);
+        assert!(arguments::read::<Args<Link>>(spec.spec()).unwrap() == child);
     });
 }
 

@@ -38,7 +38,7 @@ fn written(random: &mut Random) -> (String, String) {
 #[test]
 fn no_field_shows_a_key() {
     const TABLES: [&str; 3] = ["", "[security]\n", "[limits]\n"];
-    const FIELDS: [&str; 27] = [
+    const FIELDS: [&str; 28] = [
         "cluster",
         "name",
         "bind",

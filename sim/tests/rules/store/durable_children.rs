@@ -170,7 +170,7 @@ fn an_exclusive_child_is_gone_only_when_its_lock_is_free() {
             return Err("the child is reported as gone while it runs".into());
         }
         cluster.crash(A);
-        cluster.expect(secs(15), "the lock expires", is_gone);
+        cluster.expect(secs(15), "the lock expires", |cluster| is_gone(cluster));
         Ok(())
     });
 }

@@ -9,9 +9,8 @@ use crate::spec::argument_forms::both;
 
 /// Returns the same child as a process with this map order writes it.
 fn with_map(order: &[u8]) -> ChildSpec {
-    let args = both(order, b"in order");
-    let names = args[order.len()..].into();
-    ChildSpec { names, ..ChildSpec::raw("map", "kind", order.to_vec()).unwrap() }
+    let stored = ChildSpec::raw("map", "kind", both(order, b"in order")).unwrap();
+    ChildSpec::of_desired(stored.id().clone(), stored.spec())
 }
 
 /// Goal: lists with the same map count as equal. Method: a child that only a third node lists is terminated once that node is down.

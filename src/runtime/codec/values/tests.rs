@@ -130,10 +130,11 @@ fn generated_specs_are_equal_in_any_order_and_encoding() {
         let released = replicated(&one, true);
         assert!(one.is_equivalent_to(&released.to_desired()) && one == released, "seed {seed}");
         assert_eq!(identity(&one).0.plain, identity(&released).0.plain, "seed {seed}");
-        if forms.identifying().is_none() || !forms.is_extended() {
-            assert_eq!(identity(&one), identity(&released), "seed {seed}");
+        assert!(identity(&one).0.is_same(identity(&released).0), "seed {seed}");
+        if !forms.is_extended() || Some(forms.digested()) == forms.plain {
+            assert_eq!(identity(&one).1, identity(&released).1, "seed {seed}");
         }
-        if forms.identifying().is_some() {
+        if forms.named.is_some() {
             assert_eq!(identity(&one).0.hash(), identity(&other).0.hash(), "seed {seed}");
         }
         if let Some(named) = released.forms().named {

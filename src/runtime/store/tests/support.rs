@@ -332,7 +332,7 @@ pub(crate) fn cart_save(id: &str, token: u64) -> Operation {
     Operation::Save(vec![Save { key: key(id), token, number: 1, state: Some("milk".into()), kind: Some(kind("cart")) }])
 }
 
-pub(crate) fn one_of_each_operation() -> [Operation; 16] {
+pub(crate) fn one_of_each_operation() -> [Operation; 17] {
     [
         Operation::Open { session: session(1), floor: 0 },
         Operation::Renew(renewal(1, 1)),
