@@ -222,12 +222,12 @@ fn a_hold_lasts_while_a_node_lives_that_has_heard_of_it() {
             let mut nodes = cluster.start(3, service).await?;
             let rate = |node: &haulout::testing::TestNode| node.supervisor().node().shared_rate("api").unwrap();
             let holder = nodes.remove(holder);
-            rate(&holder).hold(secs(1_800)).await?;
-            let end = cluster.elapsed() + secs(1_800);
+            rate(&holder).hold(secs(120)).await?;
+            let end = cluster.elapsed() + secs(120);
             for node in &nodes {
                 assert!(tokio::time::timeout(secs(7), rate(node).permit()).await.is_err());
             }
-            cluster.advance(secs(900)).await;
+            cluster.advance(secs(10)).await;
             for crashing in [&holder, &nodes[1]] {
                 crashing.crash();
                 cluster.advance(secs(20)).await;

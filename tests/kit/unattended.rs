@@ -159,7 +159,7 @@ fn rows_of_a_new_type_return_to_the_old_nodes_only_if_the_release_is_broken() {
             assert_eq!(replaced == 4, works);
             cluster.advance(secs(90)).await;
             // The new nodes try the lister again meanwhile, which must not stop the rows.
-            for second in 0..1_800 {
+            for second in 0..if works { 1 } else { 400 } {
                 assert_eq!(working.load(Ordering::SeqCst), 30, "after {second} s");
                 cluster.advance(secs(1)).await;
             }

@@ -509,7 +509,8 @@ pub(super) const ROWS: &[Row] = &[
         "calls to children",
         "watches-tell-the-truth",
         watches::watches_tell_the_truth,
-        "a watcher receives only runs and outcomes that existed, and knows the current run once the cluster is idle",
+        "a watcher receives only runs and outcomes that existed, is not told of an end before it has happened, and knows the current \
+         run once the cluster is idle",
     ),
     row!(
         Safety,

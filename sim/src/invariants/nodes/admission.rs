@@ -1,6 +1,6 @@
 //! Admission: a node that is not admitted runs nothing, and does not form a second cluster beside the existing one.
 //!
-//! A node that finds no seed may form its own cluster, because it can't know whether it is the first. So the check fails only if it can
+//! A seed that finds no other may form its own cluster, because it can't know whether it is the first. So the check fails only if it can
 //! name a seed that was reachable. A *stranger* is a node that can never be admitted, for example because its key is wrong.
 
 use std::cell::LazyCell;
@@ -72,6 +72,12 @@ fn may_run_nothing<'a>(
         let began_alone = standing.clone().any(|report| report == (entered, &Standing::Alone));
         began_alone && !standing.any(|(_, standing)| *standing == Standing::Member)
     };
+    let options = cluster.options();
+    let may_be_first =
+        node.0 < options.seed_nodes || options.seed_nodes == 0 || options.config.begin_alone || cluster.has_store();
+    if !may_be_first && !is_stranger && is_alone() {
+        return Some("which formed its own cluster although it is no seed".into());
+    }
     if is_stranger || is_alone() {
         let seed = reachable_seed(view, facts, life, entered)?;
         return Some(format!("which formed its own cluster although it could reach {}", cluster.name(seed)));

@@ -21,6 +21,31 @@ use crate::checker::verdict::Violation;
 use crate::invariants::children::singletons::may_be_dropped;
 use crate::invariants::{Cases, Checked, Evidence};
 
+/// Checks that two nodes with the store have not both acknowledged the start of a new child. That is judged until anything else may have
+/// written or removed the child, and unless the store has lost commits.
+fn check_first_starts(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
+    let is_new = |call: &&Call| matches!((&call.command, &call.answer), (Command::Start { spec, .. }, Some((_, Reply::Started(Ok(true))))) if spec.id() == id);
+    let answers = view.history.calls.iter().filter(is_new).filter_map(|call| Some(call.answer.as_ref()?.0));
+    let Some(second) = Vec::from_iter(BTreeSet::from_iter(answers)).get(1).copied() else { return Ok(()) };
+    let may_have_ended =
+        view.history.calls.iter().filter(|call| call.called <= second).any(|call| match &call.command {
+            Command::Start { spec, .. } => {
+                spec.id() == id && (spec.spec().restart != Restart::Permanent || fate_of(call) == Fate::InDoubt)
+            }
+            Command::Terminate { id: other, .. } | Command::Delete { id: other, .. } => other == id,
+            Command::Update { spec, .. } => spec.id() == id,
+            Command::Apply { set, .. } => id.as_bytes().starts_with(set.mark().as_bytes()),
+            _ => false,
+        });
+    let was_removed =
+        rows_of(view, id).iter().any(|change| change.at <= second && stored_at(view, id, change.at).is_none());
+    if may_have_ended || was_removed || has_outsider(view) {
+        return Ok(());
+    }
+    Err(Violation::safety("commands-are-durable", second, format!("two starts of {id} were both acknowledged as new"))
+        .of(id))
+}
+
 /// What one command says about one child.
 #[derive(Clone, Copy)]
 struct Effect<'a> {
@@ -257,6 +282,7 @@ pub(in crate::invariants) fn commands_are_durable(evidence: &Evidence<'_>) -> Ch
             model.check("the store", id, stored_at(view, id, at).map(|(_, spec)| spec), at)?;
         }
         check_removals(view, id)?;
+        check_first_starts(view, id)?;
 
         let run = view.journal.of(id).find(|run| run.is_alive() && evidence.core.contains(&run.node));
         let is_listed = evidence.converged.map(|children| children.iter().any(|child| child.id == **id));

@@ -202,7 +202,9 @@ fn of_two_starts_of_one_id_only_one_is_acknowledged() {
     needs(Rule::FirstWritesWin, |rules| {
         let mut cluster = cluster(rules, &["a", "b", "c"]);
         let starts = [cluster.start(A, spec("x", "first")), cluster.start(B, spec("x", "second"))];
-        let args = match starts.map(|start| cluster.wait(start).clone()) {
+        let replies = starts.map(|start| cluster.wait(start).clone());
+        holds(&cluster, "commands-are-durable")?;
+        let args = match replies {
             [Reply::Started(Ok(true)), Reply::Started(Err(StartError::AlreadyStarted { .. }))] => "first",
             [Reply::Started(Err(StartError::AlreadyStarted { .. })), Reply::Started(Ok(true))] => "second",
             replies => return Err(format!("the replies were {replies:?}")),
