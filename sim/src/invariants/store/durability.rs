@@ -22,7 +22,7 @@ use crate::invariants::children::singletons::may_be_dropped;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Checks that two nodes with the store have not both acknowledged the start of a new child. That is judged until anything else may have
-/// written or removed the child, and unless the store has lost commits.
+/// written or removed the child.
 fn check_first_starts(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
     let is_new = |call: &&Call| matches!((&call.command, &call.answer), (Command::Start { spec, .. }, Some((_, Reply::Started(Ok(true))))) if spec.id() == id);
     let answers = view.history.calls.iter().filter(is_new).filter_map(|call| Some(call.answer.as_ref()?.0));
@@ -39,7 +39,7 @@ fn check_first_starts(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
         });
     let was_removed =
         rows_of(view, id).iter().any(|change| change.at <= second && stored_at(view, id, change.at).is_none());
-    if may_have_ended || was_removed || has_outsider(view) {
+    if may_have_ended || was_removed || has_outsider(view, Time::ZERO, second) {
         return Ok(());
     }
     Err(Violation::safety("commands-are-durable", second, format!("two starts of {id} were both acknowledged as new"))
