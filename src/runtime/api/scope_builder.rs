@@ -168,8 +168,9 @@ impl ScopeBuilder {
     /// Registers a kind that is implemented by a closure.
     ///
     /// The closure receives the child's arguments as bytes. These are the bytes that were given to
-    /// [`ChildSpec::raw`](crate::ChildSpec::raw), or [`Spec::args`](crate::Spec::args) if the spec was made from a type. The child has no
-    /// `init`, so it counts as running from its first poll.
+    /// [`ChildSpec::raw`](crate::ChildSpec::raw), or [`Spec::args`](crate::Spec::args) if the spec was made from a type. Typed
+    /// arguments of more than about 32 kB are stored only with their names, and arrive in an opaque form. The child has no `init`, so it
+    /// counts as running from its first poll.
     ///
     /// # Errors
     /// [`join`](Self::join) fails in the same cases as for [`kind`](Self::kind).

@@ -135,9 +135,7 @@ impl ScopeBuilder {
     /// into the arguments. The type of the arguments [may change](crate::Child#how-arguments-may-change) between releases.
     ///
     /// Keep collections inside the arguments in a stable order. Another order counts as a change, so the child would restart at every
-    /// listing. For that reason, do not use a `HashSet`, and do not use a `HashMap` in arguments of more than a few kilobytes. haulout
-    /// compares maps in sorted order only if two copies of the arguments, one with field names and one without, fit into
-    /// [`ARGS_BYTES_MAX`](crate::ARGS_BYTES_MAX) together.
+    /// listing. The order of a `HashSet` or a `HashMap` does not count.
     ///
     /// # Failed listings and invalid rows
     /// If `list` fails, panics or [times out](ChildOptions::list_timeout), no child changes. The lister tries again after 1 s, and doubles

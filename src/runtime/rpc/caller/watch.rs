@@ -36,7 +36,8 @@ impl ChildRef {
     /// Returns `None` if the child was terminated or never started, or if its outcome is lost. Only the node of the last run stores the
     /// outcome: for its last 16,384 completed children of the scope, and until the id is reused.
     ///
-    /// For a terminated child, this method returns at once, although the last run may still be stopping.
+    /// For a terminated child, this method waits while a member has a run of the child, or a node may hold its lock. It does not wait for
+    /// an ordinary child on a node that was declared down. [`stopped`](crate::TerminateChild::stopped) reports that case as an error.
     ///
     /// # Errors
     /// [`WatchError`] if the node or client of this handle can't determine the status.
