@@ -106,7 +106,8 @@ fn seeds_are_retried_while_dns_does_not_answer() {
     needs(Rule::KnownSeedsAreVisited, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         run_child(&mut cluster, A, spec("seal", ""));
-        let options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
+        let mut options = NodeOptions { children: vec![spec("seal", "")], ..cluster.node_options() };
+        options.config.begin_alone = true;
         let newcomer = cluster.add_node_with("c", options);
         for seed in [A, B] {
             cluster.reject(newcomer, seed);

@@ -100,6 +100,7 @@ fn a_paused_new_node_does_not_settle_alone() {
                 let add = |cluster: &mut Cluster, name: &str| {
                     let mut options = cluster.node_options();
                     options.children = vec![spec("child", "")];
+                    options.config.begin_alone = true;
                     cluster.add_node_with(name, options);
                 };
                 for name in ["a", "b"] {

@@ -232,7 +232,8 @@ fn a_member_that_returns_from_a_partition_is_not_skipped() {
     needs(Rule::UnknownMembersAreNotSkipped, |rules| {
         let mut cluster = steady_with(rules, 2, |_, _| {});
         let id = id_of_a();
-        let options = cluster.node_options_mut(B).clone();
+        let mut options = cluster.node_options_mut(B).clone();
+        options.config.begin_alone = true;
         cluster.add_node_with("c", options);
         cluster.split(&[C]);
         cluster.run_for(secs(5));

@@ -16,7 +16,9 @@ fn a_late_write_does_not_resurrect_a_child() {
     needs(Rule::StoreRemembersRemovals, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         treat_writes(&mut cluster, A, Treatment::Hold);
-        let _ = cluster.start(A, spec("x", ""));
+        // The start takes effect when its write has timed out.
+        let start = cluster.start(A, spec("x", ""));
+        cluster.wait(start);
         cluster.run_for(SOON / 10);
         let terminate = cluster.terminate(B, "x");
         accepted(&mut cluster, terminate);
@@ -29,7 +31,8 @@ fn a_late_write_does_not_resurrect_a_child() {
 #[test]
 fn an_update_that_is_refused_does_not_end_the_version_before_it() {
     needs(Rule::RefusedChangesRemoveNothing, |rules| {
-        let mut cluster = cluster(rules, &["a", "b"]);
+        // The start takes effect before its write, as an apply does.
+        let mut cluster = cluster(rules.and(Rule::FirstWritesWin), &["a", "b"]);
         treat_writes(&mut cluster, A, Treatment::Hold);
         let start = cluster.start(A, spec("x", "first"));
         cluster.run_for(SOON / 10);
@@ -52,7 +55,8 @@ fn an_update_that_is_refused_does_not_end_the_version_before_it() {
 #[test]
 fn a_version_that_ends_before_it_is_sent_does_not_come_back() {
     needs(Rule::WrittenVersionsAreJournaled, |rules| {
-        let mut cluster = cluster(rules, &["a", "b"]);
+        // The start takes effect before its write, as an apply does.
+        let mut cluster = cluster(rules.and(Rule::FirstWritesWin), &["a", "b"]);
         treat_writes(&mut cluster, A, Treatment::Drop);
         let _ = cluster.start(A, spec("blocks-the-journal", ""));
         cluster.run_for(SOON / 10);
@@ -155,6 +159,7 @@ fn an_exclusive_child_is_gone_only_when_its_lock_is_free() {
     needs(Rule::LostRunsAreRemembered, |rules| {
         let mut cluster = cluster(rules, &["a", "b"]);
         run_child(&mut cluster, B, exclusive(""));
+        cluster.run_for(SOON);
         cluster.on_store_message(|message| match message.operation {
             Operation::Snapshot { .. } if message.node == A => Treatment::Drop,
             _ => Treatment::Pass,
@@ -167,7 +172,7 @@ fn an_exclusive_child_is_gone_only_when_its_lock_is_free() {
         assert!(runs_on(&cluster, &of_a(), A));
         let is_gone = |cluster: &Cluster| cluster.watches().last().and_then(Watch::last) == Some(&ChildStatus::Gone);
         if is_gone(&cluster) {
-            return Err("the child is reported as gone while it runs".into());
+            return Err(format!("the child is reported as gone while it runs: {:?}", cluster.watches()[0].told));
         }
         cluster.crash(A);
         cluster.expect(secs(15), "the lock expires", |cluster| is_gone(cluster));
