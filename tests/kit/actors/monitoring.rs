@@ -132,7 +132,7 @@ fn a_hung_call_is_named_after_30_seconds_until_a_restart() {
         assert_eq!((client.status().await?.problems(), warnings("hangs")), (vec![], vec![]));
         assert_matches!(&client.describe("puppet/a").await?.handlers[..], [running] if !running.is_hung());
 
-        cluster.advance(secs(5)).await;
+        cluster.advance(secs(9) / 2).await;
         let [problem] = &client.status().await?.problems()[..] else { panic!("not one problem") };
         assert_eq!(problem.text, r#"puppet/a hangs: it has been handling "do" for 32s on node-1"#);
         assert_eq!(cluster.now().duration_since(problem.since.unwrap())?.as_secs(), 32);

@@ -86,7 +86,7 @@ fn a_job_moves_only_between_its_ticks() {
             let first = cluster.start(1, report.service(release.clone())).await?.remove(0);
             advance_to(&cluster, period + 1).await;
             let other = cluster.start(1, report.service(release)).await?.remove(0);
-            any(&cluster).move_child("report", other.name()).await?;
+            other.supervisor().move_child("report", other.name()).await?;
             advance_to(&cluster, period + 29).await;
             assert_eq!(cluster.node_of("s", "report").name(), first.name());
             advance_to(&cluster, period + 31).await;

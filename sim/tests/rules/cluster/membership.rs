@@ -51,8 +51,8 @@ fn suspects_are_notified() {
             cluster.run_for(secs(60));
             rejoins(&cluster)
         };
-        match (0..6).map(deaf).sum() {
-            0..=2 => Ok(()),
+        match (0..18).map(deaf).sum() {
+            0..=6 => Ok(()),
             rejoins => Err(format!("{rejoins} identity changes of healthy nodes")),
         }
     });

@@ -260,7 +260,8 @@ fn a_startup_child_with_another_spec_is_reported_and_changes_nothing() {
 fn clusters_that_started_apart_merge() {
     for seed in 0..4 {
         let mut cluster = startup_cluster(seed, 4);
-        cluster.split(&[A, B]);
+        // Each side has a seed, because no other node would begin a cluster.
+        cluster.split(&[A, NodeIdx(2)]);
         cluster.run_for(secs(20));
         start(&mut cluster, A, spec("left"));
         start(&mut cluster, NodeIdx(3), spec("right"));

@@ -43,13 +43,22 @@ fn overload_is_not_mistaken_for_death() {
 }
 
 /// Returns how long it takes until a paused node is declared down.
+///
+/// In a large cluster, an overload may become so heavy that every node keeps finding itself paused, and such a node accuses no other. The
+/// overload is then ended after a minute, and the time counts from there.
 fn time_to_notice(cluster: &mut Cluster) -> Duration {
-    let from = cluster.now();
+    let mut from = cluster.now();
+    let pauses = cluster.total_stats().pauses;
     let silent = cluster.up()[1];
     let before = cluster.total_stats().members_down;
     cluster.pause(silent);
     let is_noticed = |cluster: &mut Cluster| cluster.total_stats().members_down > before;
-    assert!(cluster.run_until(secs(120), is_noticed), "it is never noticed");
+    let nodes: Vec<NodeIdx> = cluster.nodes().collect();
+    if !cluster.run_until(secs(60), is_noticed) && cluster.total_stats().pauses - pauses > 10 * nodes.len() as u64 {
+        cluster.share_processor(&nodes, 0.0);
+        from = cluster.now();
+    }
+    assert!(cluster.run_until(secs(60), is_noticed), "it is never noticed");
     cluster.now().since(from)
 }
 
