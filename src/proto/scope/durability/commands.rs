@@ -28,7 +28,7 @@ use super::merge::{Merged, differences};
 use super::{Durability, DurabilityState};
 use crate::base::ordered::{OrdMap, OrdSet};
 use crate::base::store_gate::store_only;
-use crate::error::{DurabilityError, StoreError, TerminateError, Unavailable, Undelivered, UpdateError};
+use crate::error::{DurabilityError, StartError, StoreError, TerminateError, Unavailable, Undelivered, UpdateError};
 use crate::proto::context::Context;
 use crate::proto::crdt::ChildKey;
 use crate::proto::scope::store_client::{Channel, Journal, REQUEST_TIMEOUT};
@@ -210,7 +210,7 @@ fn read_of(answer: Answer) -> Result<Read, StoreError> {
 fn promises(reply: &Reply) -> bool {
     matches!(
         reply,
-        Reply::Started(Ok(_))
+        Reply::Started(Ok(_) | Err(StartError::AlreadyStarted { .. }))
             | Reply::Updated(Ok(_) | Err(UpdateError::NotFound))
             | Reply::Overridden(Ok(_))
             | Reply::Terminated(Ok(()) | Err(TerminateError::NotFound))

@@ -164,9 +164,7 @@ impl Durability<'_> {
             self.store.journal.mark(&key, [own]);
         }
 
-        // A version that has come by gossip may have won: that of a call, of a set, or of a node without this rule.
-        let has_lost = |held: &Record<Desired>| held.dot != own && held.over != Some(own);
-        if is_over || was_stored && !self.table.live(&key).is_some_and(has_lost) {
+        if was_stored {
             self.confirm_start(cx, first.start);
         } else {
             self.decide(cx, first.start.request, key, first.start.command);
