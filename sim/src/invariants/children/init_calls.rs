@@ -8,7 +8,7 @@ use std::time::Duration;
 use haulout::Restart;
 use haulout::proto::Time;
 
-use super::blame::killers::{HELD_MAX, has_related_crashes};
+use super::blame::killers::{HELD_MAX, RELATED_WITHIN, has_related_crashes};
 use crate::checker::history::Life;
 use crate::checker::journal::{Ending, Run};
 use crate::checker::verdict::Violation;
@@ -68,7 +68,15 @@ fn is_excused(facts: &Facts<'_>, call: &InitCall, due: Time) -> bool {
     let is_suspect = last_tried.is_none_or(|run| run.ending == Some(Ending::Killed))
         && has_related_crashes(facts.history, due, HELD_MAX);
 
-    if backs_off || is_suspect || awaits_node || awaits_lock {
+    // A suspect stays one if its last run is stopped, and even if it is terminated and started again. Deploys that kill their processes
+    // make suspects too, because no node can tell them from crashes.
+    let kills =
+        runs().filter(|run| run.ending == Some(Ending::Killed)).filter_map(|run| run.ended.filter(|at| *at <= due));
+    let was_in_two_crashes = Vec::from_iter(kills)
+        .array_windows()
+        .any(|[first, second]| second.since(*first) <= RELATED_WITHIN && due.since(*second) <= HELD_MAX);
+
+    if backs_off || is_suspect || was_in_two_crashes || awaits_node || awaits_lock {
         return true;
     }
 

@@ -29,7 +29,7 @@ const FATAL_RUN_MAX: Duration = Duration::from_secs(25);
 /// How long a suspect waits while a deploy may be the cause.
 pub(super) const PATIENCE: Duration = Duration::from_secs(12);
 /// The longest time between two crashes that makes suspects, with the time to notice the first.
-pub(super) const RELATED_WITHIN: Duration = Duration::from_secs(75);
+pub(in crate::invariants) const RELATED_WITHIN: Duration = Duration::from_secs(75);
 /// How long a suspect may wait for its trial, and how long that may take.
 pub(in crate::invariants) const HELD_MAX: Duration = Duration::from_mins(10);
 const TRIAL_MAX: Duration = Duration::from_mins(2);
