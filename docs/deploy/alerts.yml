@@ -5,6 +5,7 @@
 groups:
   - name: haulout
     rules:
+      # After you have retired a scope, this fires for a day. Silence it by the label `scope`.
       - alert: HauloutAbsent
         expr: >-
           (count by (job, scope) (max_over_time(haulout_scope_members[1d])) unless count by (job, scope) (haulout_scope_members))
@@ -12,7 +13,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "No node of the scope {{ $labels.scope }} reports metrics, so its children may run nowhere. See `haulout status`."
+          summary: "No node {{ with $labels.scope }}of the scope {{ . }} {{ end }}reports metrics, so children may run nowhere. See `haulout status`."
 
       - alert: HauloutChildrenUnplaced
         expr: max by (job, scope) (haulout_scope_children_unplaced) > 0

@@ -622,6 +622,7 @@ macro_rules! admin_methods {
             /// whether the rate was held.
             ///
             /// Permits are then granted at the normal rate again, without a burst. A hold that begins during this call may be ended too.
+            /// A node that is declared down does not learn of the end. If that node comes back, so does its hold, and you have to end it again.
             ///
             /// # Errors
             /// - [`AdminError::Refused`] if no member of this scope declares the rate. Nothing was changed.

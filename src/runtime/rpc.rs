@@ -36,3 +36,4 @@ pub(super) use node_server::NodeServer;
 pub use request::{DeclaredRequest, Request};
 pub(super) use shared_state::{PEEKED_MAX, SharedState};
 pub(crate) use timers::Sleep;
+pub(super) use timers::Timers;

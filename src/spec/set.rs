@@ -22,6 +22,13 @@ pub struct Revision {
     pub digest: u64,
 }
 
+impl Revision {
+    /// Whether the list is not empty. The digest is a sum over the children.
+    pub(crate) fn has_children(self) -> bool {
+        self.digest != 0
+    }
+}
+
 /// The validated children of a set.
 #[derive(Clone, Debug)]
 pub struct ChildSet {

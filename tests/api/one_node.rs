@@ -229,7 +229,12 @@ async fn a_dropped_command_leaves_nothing_behind() {
 #[tokio::test]
 async fn a_start_that_nobody_waits_for_is_carried_out_when_the_node_has_settled() {
     let seed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let config = Config { seeds: vec![seed.to_string()], settle_timeout: Some(Duration::from_secs(2)), ..config() };
+    let config = Config {
+        seeds: vec![seed.to_string()],
+        settle_timeout: Some(Duration::from_secs(2)),
+        begin_alone: true,
+        ..config()
+    };
     let node = start(config).await;
     let supervisor = join(&node).await;
     let hurried = supervisor.start_child(spec("hurried", Act::Live)).running(Duration::from_millis(50)).await;
@@ -379,7 +384,7 @@ async fn a_seed_that_is_not_haulout_or_does_not_resolve_does_no_harm() {
     });
     // A label of 64 letters is not a valid name, so no DNS query is sent.
     let seeds = vec![addr.to_string(), format!("{}.invalid:7946", "a".repeat(64))];
-    let node = start(Config { seeds, ..config() }).await;
+    let node = start(Config { seeds, begin_alone: true, ..config() }).await;
     let supervisor = join(&node).await;
     supervisor.start_child(spec("seal", Act::Live)).running(SOON).await.unwrap();
     calls.recv_timeout(SOON).expect("the seed is tried");

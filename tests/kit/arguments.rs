@@ -191,3 +191,14 @@ fn a_finished_set_is_accepted_after_its_type_has_gained_a_field() {
         Ok(())
     });
 }
+
+#[test]
+fn an_empty_set_is_not_taken_for_a_finished_one() {
+    seeds(1, async |cluster| {
+        let supervisor = cluster.start(1, |host| service::<u8>(host, Vec::new())).await?[0].supervisor();
+        supervisor.apply("jobs", 7, []).await?;
+        let again = supervisor.apply("jobs", 7, [spec("jobs/1", 1_u8)]).await;
+        assert!(matches!(again, Err(haulout::ApplyError::SameRevision { revision: 7 })), "{again:?}");
+        Ok(())
+    });
+}

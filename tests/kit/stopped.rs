@@ -42,7 +42,12 @@ impl World {
 
     async fn start(cluster: &Cluster, count: usize) -> Result<(World, Vec<TestNode>), BoxError> {
         let world = World::default();
-        let shared = world.clone();
+        let nodes = world.add_nodes(cluster, count).await?;
+        Ok((world, nodes))
+    }
+
+    async fn add_nodes(&self, cluster: &Cluster, count: usize) -> Result<Vec<TestNode>, BoxError> {
+        let shared = self.clone();
         let service = async move |host: Host| {
             let [for_kind, for_list, for_rows] = [(); 3].map(|()| shared.clone());
             let work = move |ctx, args: bytes::Bytes| for_kind.clone().work(ctx, String::from_utf8_lossy(&args).into());
@@ -56,7 +61,7 @@ impl World {
                 .join()
                 .await?)
         };
-        Ok((world, cluster.start(count, service).await?))
+        cluster.start(count, service).await
     }
 }
 
@@ -235,6 +240,54 @@ fn an_exclusive_child_on_a_silent_node_has_stopped_when_its_lock_is_free() {
             assert_eq!(world.runs("x"), 0, "way {way}");
             cluster.advance(secs(60)).await;
             assert_eq!(world.runs("x"), 0, "way {way}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_node_that_never_knew_the_holder_of_a_lock_waits_for_the_children_of_a_set() {
+    seeds(2, async |cluster| {
+        let (world, nodes) = World::start(&cluster, 3).await?;
+        let ids = Vec::from_iter((0..12).map(|number| format!("set/{number}")));
+        nodes[0].supervisor().apply("set", 1, ids.iter().map(|id| spec(id, "").exclusive().unwrap())).await?;
+        cluster.advance(secs(10)).await;
+        // The node still reaches the store, so it keeps its locks.
+        cluster.partition([&nodes[2]]);
+        cluster.advance(secs(30)).await;
+        let latecomer = world.add_nodes(&cluster, 1).await?.remove(0);
+        cluster.advance(secs(20)).await;
+
+        latecomer.supervisor().apply("set", 2, []).stopped(LIMIT).await?;
+        assert_eq!(ids.iter().map(|id| world.runs(id)).sum::<usize>(), 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn ended_returns_although_the_id_is_started_again_while_its_last_run_stops() {
+    for args in ["", ":new"] {
+        seeds(2, async |cluster| {
+            let (world, _nodes) = World::start(&cluster, 3).await?;
+            let (_host, other) = start_x(&cluster, spec("x", "")).await?;
+            let child = other.child("x");
+            let ended = async {
+                let ended = tokio::time::timeout(secs(5), child.ended()).await;
+                (ended, cluster.elapsed())
+            };
+            let start_again = async {
+                cluster.advance(secs(1)).await;
+                let terminated_at = cluster.elapsed();
+                other.terminate_child("x").await.unwrap();
+                cluster.advance(secs(1)).await;
+                other.start_child(spec("x", args)).await.unwrap();
+                terminated_at
+            };
+            let ((ended, ended_at), terminated_at) = tokio::join!(ended, start_again);
+            assert_matches!(ended, Ok(Ok(None)));
+            assert!(ended_at - terminated_at >= secs(2));
+            cluster.advance(secs(1)).await;
+            assert_eq!(world.runs(&format!("x{args}")), 1);
             Ok(())
         });
     }

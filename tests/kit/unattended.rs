@@ -53,6 +53,28 @@ fn a_scope_with_children_and_no_member_is_reported_by_the_other_scopes() {
     }
 }
 
+#[test]
+fn many_scopes_without_members_are_reported_from_a_slow_store() {
+    seeds(1, async |cluster| {
+        let web = async |host: Host| Ok(host.scope("web").await?.join().await?);
+        let web = cluster.start(1, web).await?.remove(0);
+        let tenants = async |host: Host| {
+            let node = haulout::Node::builder(host.config()).start().await?;
+            let mut scopes = Vec::new();
+            for number in 0..30 {
+                scopes.push(node.scope(format!("t{number}")).store(host.store()).singleton("one", idle).join().await?);
+            }
+            Ok(scopes.remove(0))
+        };
+        cluster.start(1, tenants).await?[0].crash();
+        cluster.advance(secs(20)).await;
+        cluster.store().slow(std::time::Duration::from_millis(20));
+        let found = problems(&web).await?;
+        assert!(found.iter().any(|text| text.starts_with("the scope t0 has 1 child and no member")), "{found:?}");
+        Ok(())
+    });
+}
+
 async fn worker(host: Host, ids: &[&str]) -> Result<Supervisor, BoxError> {
     let children = ids.iter().map(|id| ChildSpec::raw(*id, "mailbox", "").unwrap());
     Ok(host.scope("s").await?.kind_fn("mailbox", |ctx, _| idle(ctx)).children(children).join().await?)

@@ -157,7 +157,9 @@ impl Nodes {
         labels: Vec<(String, String)>,
         children: Vec<ChildSpec>,
     ) -> Node {
-        let config = Config { cluster: cluster.into(), seeds: vec![addr(0).to_string()], ..Config::default() };
+        // Tests may stop the only seed.
+        let seeds = vec![addr(0).to_string()];
+        let config = Config { cluster: cluster.into(), seeds, begin_alone: true, ..Config::default() };
         let birth = NodeParams {
             addr: addr(number),
             instance: InstanceId::new(number as u64 + 1),

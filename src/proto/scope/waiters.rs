@@ -28,8 +28,8 @@ pub(crate) struct Waiters {
     for_run: BucketMap<ChildKey, Vec<RequestId>>,
     /// The commands in `for_run` that look up where calls go, each with the run that has refused them.
     lookups: OrdMap<RequestId, Lookup>,
-    /// The commands that watch a child, each with the status that it knows.
-    watchers: OrdMap<ChildKey, OrdMap<RequestId, Option<ChildStatus>>>,
+    /// The commands that watch a child.
+    watchers: OrdMap<ChildKey, OrdMap<RequestId, Watcher>>,
     outcomes: Outcomes,
     demand: Demand,
     first_calls: FirstCalls,
@@ -45,6 +45,13 @@ pub(crate) struct Lookup {
     pub(crate) is_wake_call: bool,
     /// When the last of its callers gives up, if an overloaded node may refuse them.
     pub(crate) until: Option<Time>,
+}
+
+#[derive(Debug)]
+struct Watcher {
+    known: Option<ChildStatus>,
+    /// Whether the child was removed while this command waited, with a run that had not ended.
+    awaits_end: bool,
 }
 
 impl Waiters {
@@ -161,7 +168,7 @@ impl Waiters {
     /// Registers a command that waits for the status of a child to differ from `known`.
     pub(super) fn add_watcher(&mut self, request: RequestId, key: &ChildKey, known: Option<ChildStatus>) {
         self.add(request, key);
-        self.watchers.entry(key.clone()).or_default().insert(request, known);
+        self.watchers.entry(key.clone()).or_default().insert(request, Watcher { known, awaits_end: false });
     }
 
     pub(super) fn is_watched(&self, key: &ChildKey) -> bool {
@@ -170,8 +177,8 @@ impl Waiters {
 
     /// Whether a command watches this child, and has not seen it running.
     fn is_start_watched(&self, key: &ChildKey) -> bool {
-        let mut known = self.watchers.get(key).into_iter().flat_map(OrdMap::values);
-        known.any(|status| !matches!(status, Some(ChildStatus::Running(_))))
+        let mut watchers = self.watchers.get(key).into_iter().flat_map(OrdMap::values);
+        watchers.any(|watcher| !matches!(watcher.known, Some(ChildStatus::Running(_))))
     }
 
     /// The number of watched children.
@@ -181,8 +188,30 @@ impl Waiters {
 
     /// Answers the watchers of a child to which this status is new.
     pub(super) fn answer_watchers(&mut self, cx: &mut Context, key: &ChildKey, status: &ChildStatus) {
+        self.answer_some_watchers(cx, key, status, |watcher| status.is_change_from(watcher.known.as_ref()));
+    }
+
+    /// Notes that a child is removed and its last run is stopping, so that its watchers learn of that end even if the id is started again.
+    pub(super) fn await_end(&mut self, key: &ChildKey) {
+        for watcher in self.watchers.get_mut(key).into_iter().flat_map(OrdMap::values_mut) {
+            watcher.awaits_end = true;
+        }
+    }
+
+    /// Tells the watchers that await the end of a removed child that it is gone.
+    pub(super) fn answer_end(&mut self, cx: &mut Context, key: &ChildKey) {
+        self.answer_some_watchers(cx, key, &ChildStatus::Gone, |watcher| watcher.awaits_end);
+    }
+
+    fn answer_some_watchers(
+        &mut self,
+        cx: &mut Context,
+        key: &ChildKey,
+        status: &ChildStatus,
+        is_due: impl Fn(&Watcher) -> bool,
+    ) {
         let watchers = self.watchers.get(key).into_iter().flatten();
-        let due = watchers.filter(|(_, known)| status.is_change_from(known.as_ref())).map(|(request, _)| *request);
+        let due = watchers.filter(|(_, watcher)| is_due(watcher)).map(|(request, _)| *request);
         for request in due.collect::<Vec<_>>() {
             self.remove_watcher(key, request);
             self.answer(cx, request, Reply::Status(Box::new(status.clone())));

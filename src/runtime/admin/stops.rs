@@ -280,15 +280,19 @@ impl Wait<'_> {
             if let Some(run) = self.review_members().await? {
                 return Ok(Stops::Unconfirmed(run.id, self.name_of(run.member).await?));
             }
-            let failure = self.read_locks().await?;
+            let mut failure = self.read_locks().await?;
+            while failure.is_none() && !self.unread_locks.is_empty() {
+                failure = self.read_locks().await?;
+            }
             if self.pending.is_empty() && self.unread_locks.is_empty() {
                 return Ok(Stops::Over);
             }
             if dispatcher.clock.now() >= until {
                 self.pending.truncate(PART_MAX);
-                return Ok(match self.pending.first() {
+                // While locks are unread, the asking side has to keep the runs that it knows.
+                return Ok(match self.pending.first().filter(|_| self.unread_locks.is_empty()) {
                     Some(first) => Stops::Pending(self.pending.clone(), self.name_of(first.member).await?),
-                    None => Stops::StoreFails(failure.unwrap_or_else(|| "the store is slow".into())),
+                    None => Stops::StoreFails(failure.unwrap_or_default()),
                 });
             }
             dispatcher.timers.sleep(pause).await;
@@ -395,7 +399,7 @@ impl Wait<'_> {
         let holders = match self.answers.0.timers.timeout(BRIEF_TIMEOUT * 2, store.lock_holders(&ids)).await {
             Ok(Ok(holders)) => OrdMap::from_iter(ids.into_iter().zip(holders)),
             Ok(Err(error)) => return Ok(Some(format!("the store has failed: {error}").into())),
-            Err(_) => return Ok(None),
+            Err(_) => return Ok(Some("the store is slow".into())),
         };
 
         let is_unlocked = |run: &HeldRun| holders.get(&run.id).is_some_and(|holder| *holder != Some(run.member));

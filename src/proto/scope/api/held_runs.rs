@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Listing;
-use crate::proto::crdt::ChildKey;
+use crate::proto::crdt::{ChildKey, Claim, ClaimState, Desired, Record};
 use crate::proto::scope::table::{Entry, Local, Phase, RunEnd};
 use crate::proto::{Dot, InstanceId, Page};
 use crate::spec::ChildId;
@@ -45,7 +45,8 @@ pub(crate) enum Witness {
     Local,
     /// The claims of all members, and the lost runs of members that are down.
     Claims,
-    /// The owners that do not claim their children yet. The claim of a run that has just begun may never arrive.
+    /// The owners that do not claim their children yet. The claim of a run that has just begun may never arrive. The owner of an exclusive
+    /// child is named until the child runs, because a node that this node has never heard of may hold the lock until then.
     Owners,
 }
 
@@ -60,6 +61,11 @@ pub(crate) enum Reach {
     Lost,
     /// It has left, or its process has ended.
     Ended,
+}
+
+/// Whether a claim shows all that there is to know about the runs of a child.
+fn is_known_by(claim: &Claim, record: &Record<Desired>) -> bool {
+    claim.state == ClaimState::Running || !record.value.spec.is_exclusive()
 }
 
 impl Listing<'_> {
@@ -124,7 +130,7 @@ impl Listing<'_> {
             Witness::Owners => {
                 if let Some(record) = entry.live()
                     && let Some(owner) = table.owner(key)
-                    && entry.claims().all(|(member, _)| member != owner)
+                    && !entry.claims().any(|(member, claim)| member == owner && is_known_by(claim, record))
                     && !record.value.spec.is_suspended()
                     && !self.0.is_dormant(key)
                 {

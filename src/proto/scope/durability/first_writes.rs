@@ -109,7 +109,7 @@ impl Durability<'_> {
         {
             return Some(read);
         }
-        let spec = previous::readable_spec(self.roster, Arc::new(spec.to_desired()));
+        let spec = previous::readable_spec(self.roster.has_previous(), Arc::new(spec.to_desired()));
         let record = self.table.replicas().desired.reserve(Desired { spec, run: 0 });
         let writes = &mut self.state.first_writes;
         writes.keys.insert(read.key.clone());

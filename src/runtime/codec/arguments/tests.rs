@@ -380,5 +380,8 @@ fn the_order_of_a_set_does_not_count_without_names_either() {
 /// Goal: later versions of haulout compute the same check.
 #[test]
 fn the_check_of_names_is_what_it_was() {
-    assert_eq!(spec(ring()).unwrap().spec().node_selector[0].1.as_ref(), "names:");
+    assert_eq!(
+        spec(ring()).unwrap().spec().node_selector[0].1.as_ref(),
+        "names:1b59:f4a42c6d074ec2c6:40f71621bbc42f5f"
+    );
 }

@@ -62,7 +62,9 @@ fn agree_in_shared_fields(listed: &ChildSpec, held: &ChildSpec) -> Option<bool> 
     // The encoding does not tell the fields of a struct from the entries of a map, but the type does. When it reads and writes the held
     // arguments, it drops the fields that it lacks, adds its new ones with their defaults, and keeps all entries.
     let Some(converted) = listed.convert?(held) else {
-        return Some(tree_of(listed)?.agrees_in_shared_keys(&tree_of(held)?));
+        // The other version may have renamed a field, with an alias that this version lacks.
+        let has_same_values = listed.forms().plain.is_some() && listed.forms().plain == held.forms().plain;
+        return Some(has_same_values || tree_of(listed)?.agrees_in_shared_keys(&tree_of(held)?));
     };
     if listed.spec.has_same_arguments(&converted.spec) {
         return Some(true);
