@@ -104,6 +104,7 @@ async fn a_node_whose_seeds_are_all_wrong_settles_alone() {
     let http = stranger(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
     let silent = stranger(b"").await;
     cluster.config.seeds = vec![http.to_string(), silent.to_string()];
+    cluster.config.begin_alone = true;
     cluster.grow(1).await;
     cluster[0].start_running(cluster.journal.spec("seal", Act::Live)).await;
     cluster.quiet(&["seal"]).await;
