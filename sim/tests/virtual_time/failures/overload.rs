@@ -1,5 +1,6 @@
 //! Overload: nodes that share a processor and get only part of the CPU time that they need.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use haulout_sim::{Cluster, NodeIdx, Options, for_each_seed};
@@ -67,6 +68,7 @@ fn time_to_notice(cluster: &mut Cluster) -> Duration {
 #[test]
 fn a_silent_member_is_detected_despite_overload() {
     for_each_seed(0..=11, |seed| {
+        let has_collapsed = Cell::new(false);
         let notice = |is_starved: bool, is_over: bool| {
             let (mut cluster, nodes) = idle_cluster(seed);
             if is_starved {
@@ -74,6 +76,7 @@ fn a_silent_member_is_detected_despite_overload() {
                 cluster.run_for(secs(20));
             }
             if is_over {
+                has_collapsed.set(cluster.total_stats().pauses > 4 * nodes.len() as u64);
                 cluster.share_processor(&nodes, 0.0);
                 cluster.run_for(secs(15));
             }
@@ -86,6 +89,11 @@ fn a_silent_member_is_detected_despite_overload() {
             took
         };
         let [usual, during, after] = [notice(false, false), notice(true, false), notice(true, true)];
-        assert!(usual < secs(5) && after < secs(5) && during < secs(60), "seed {seed}: {usual:?} {during:?} {after:?}");
+        // Nodes that have kept finding themselves paused stretch their timeouts, and that stretch only fades.
+        let after_max = if has_collapsed.get() { secs(20) } else { secs(5) };
+        assert!(
+            usual < secs(5) && after < after_max && during < secs(60),
+            "seed {seed}: {usual:?} {during:?} {after:?}"
+        );
     });
 }

@@ -21,6 +21,7 @@ const MEMBERS_MAX: usize = 256;
 /// A run on a member that is down.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LostRun {
+    #[cfg_attr(not(feature = "runtime"), allow(dead_code, reason = "only the runtime waits for a version to end"))]
     pub(crate) version: Dot,
     pub(crate) is_exclusive: bool,
 }
@@ -47,6 +48,7 @@ pub(crate) struct LostRuns {
 }
 
 impl LostRuns {
+    #[cfg(feature = "runtime")]
     pub(crate) fn members(&self) -> &[LostMember] {
         &self.members
     }

@@ -120,8 +120,13 @@ impl Runner<'_> {
         self.permissions().plan_next_attempt(cx, key);
     }
 
-    /// Starts the child if the members have permitted that, and the start has nothing else to wait for. Returns whether it has.
+    /// Starts the child if the members have permitted that, and the start has nothing else to wait for. Returns whether the round is
+    /// over.
     pub(in super::super) fn try_to_start(&mut self, cx: &mut Context, key: &ChildKey, may_excuse: bool) -> bool {
+        // An earlier timer or message of the same input has removed the child. Reconciliation ends the round.
+        if self.table.round(key).is_some() && self.table.live(key).is_none() {
+            return true;
+        }
         let Some(permit) = self.permissions().check_answers(cx, key, may_excuse) else { return false };
         let wait = self.pass_waits(cx, key, StartWait::BEFORE_STARTING, None);
         if wait.is_some() {
