@@ -249,6 +249,21 @@ fn stored_at<'a>(view: &'a View<'_>, id: &ChildId, at: Time) -> Option<(u64, &'a
     (!record.is_ended()).then(|| (record.birth, &*record.value.spec))
 }
 
+/// Whether the store has the spec of a start that it has refused, and that has yet to be answered. A late copy of its write is stored if the
+/// child that has kept it out was removed meanwhile. The start is answered only when the store has removed that copy.
+fn is_late_first_write(view: &View<'_>, id: &ChildId, stored: Option<&Spec>, at: Time) -> bool {
+    view.history.calls.iter().any(|call| {
+        let Command::Start { spec, .. } = &call.command else { return false };
+        let Some((answered, Reply::Started(Err(StartError::AlreadyStarted { .. })))) = &call.answer else {
+            return false;
+        };
+        let has_rival_ended = || {
+            rows_of(view, id).iter().any(|change| change.record.is_none() && (call.called..=at).contains(&change.at))
+        };
+        spec.id() == id && Some(spec.spec()) == stored && at < *answered && has_rival_ended()
+    })
+}
+
 /// Checks that no version returns to the store after its removal. A start in doubt may take effect late, but not that late.
 fn check_removals(view: &View<'_>, id: &ChildId) -> Result<(), Violation> {
     let log = view.cluster.store_log();
@@ -279,7 +294,13 @@ pub(in crate::invariants) fn commands_are_durable(evidence: &Evidence<'_>) -> Ch
         cases += Cases::judged(acknowledged.clone().count());
         let times: BTreeSet<Time> = acknowledged.chain(rows_of(view, id).iter().map(|change| change.at)).collect();
         for at in times {
-            model.check("the store", id, stored_at(view, id, at).map(|(_, spec)| spec), at)?;
+            let stored = stored_at(view, id, at).map(|(_, spec)| spec);
+            let verdict = model.check("the store", id, stored, at);
+            if verdict.is_err() && is_late_first_write(view, id, stored, at) {
+                cases += Cases::excused(1);
+                continue;
+            }
+            verdict?;
         }
         check_removals(view, id)?;
         check_first_starts(view, id)?;
