@@ -363,7 +363,11 @@ fn no_run_of_a_terminated_version(facts: &Facts<'_>) -> Checked {
                     other.began < by && knowledge.reaches(other.instance, other.began, end.instance, by)
                 };
                 let starts = || entries.iter().filter(|entry| entry.may_have_made().is_some());
-                let is_only_version = || of_child.iter().all(|other| other.epoch.birth == run.epoch.birth);
+                // A suspend or a resume writes another version, even if the first one has never run.
+                let is_only_version = || {
+                    of_child.iter().all(|other| other.epoch.birth == run.epoch.birth)
+                        && toggles(facts.history, id).all(|toggle| toggle.called > run.began)
+                };
                 let knew_all = || {
                     is_only_version()
                         && starts().next().is_some()

@@ -19,6 +19,7 @@ use crate::checker::scope_view::View;
 use crate::checker::store_log::{NEVER, RowChange};
 use crate::checker::verdict::Violation;
 use crate::invariants::children::singletons::may_be_dropped;
+use crate::invariants::command_index::toggles;
 use crate::invariants::{Cases, Checked, Evidence};
 
 /// Checks that two nodes with the store have not both acknowledged the start of a new child. That is judged until anything else may have
@@ -188,12 +189,26 @@ impl<'a> Model<'a> {
         allowed
     }
 
+    /// Whether a suspend or a resume has written this spec again. Like an update, it outlasts a terminate that was under way at that time.
+    fn is_kept_by_toggle(&self, id: &ChildId, spec: &Spec, at: Time) -> bool {
+        let effects = self.effects.get(id).map_or(&[][..], Vec::as_slice);
+        toggles(&self.view.history, id).filter(|toggle| toggle.called <= at).any(|toggle| {
+            let answered = toggle.answer.as_ref().map_or(NEVER, |(answered, _)| *answered);
+            let mut since = effects.iter().filter(|effect| (toggle.called..=at).contains(&effect.acknowledged));
+            since.all(|effect| effect.spec.is_none() && effect.called <= answered)
+                && self.allowed(id, toggle.called, toggle.called).contains(&Some(spec))
+        })
+    }
+
     /// Checks what `holder` has of a child.
     fn check(&self, holder: &str, id: &ChildId, held: Option<&Spec>, at: Time) -> Result<(), Violation> {
         let allowed = self.allowed(id, at, at);
         // No command has a suspension in its spec. `suspended-stays-down` and `suspensions-end` judge that part.
         let unsuspended = held.map(without_suspension);
         if self.relisted.contains(id) || allowed.contains(&unsuspended.as_ref()) {
+            return Ok(());
+        }
+        if unsuspended.is_some_and(|spec| self.is_kept_by_toggle(id, &spec, at)) {
             return Ok(());
         }
 
