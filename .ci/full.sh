@@ -213,7 +213,7 @@ step_seeds() {
   batch balance "$first" 60 || status=$?
   batch singletons "$first" 200 || status=$?
   # Random runs seldom have commands about one durable child that race this closely.
-  timeout 600 target/simulation/haulout-sim batch --scenario sim/regressions/store-terminate-overtakes-an-update.toml \
+  timeout 600 target/simulation/haulout-sim batch --scenario sim/regressions/store-commands-race.toml \
     --from "$first" --seeds 500 --out target/failed-seeds/racing-commands || status=$?
   # They also seldom have a job in a long outage, an awaited job in a leave, a backlog of several fetches, an unused actor in a move,
   # or a lost commit that has to be reported.

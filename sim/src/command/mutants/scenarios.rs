@@ -131,7 +131,6 @@ pub(super) const SCENARIOS: &[(&str, &str)] = embed![
     "store-renewal-is-late-during-a-last-save.toml",
     "store-renewal-is-replayed.toml",
     "store-request-late-before-a-pause.toml",
-    "store-terminate-overtakes-an-update.toml",
     "store-updates-overtake-each-other.toml",
     "suspect-is-started-again-after-a-join.toml",
     "suspect-starts-on-both-sides-of-a-split.toml",

@@ -33,7 +33,6 @@ subject! {
     /// - Protects: safety
     /// - Code: `src/proto/scope/durability.rs` `note_changes`
     /// - Test: `sim/tests/rules/store/durable_children.rs` `a_version_that_ends_before_it_is_sent_does_not_come_back`
-    /// - Scenario: `sim/regressions/store-terminate-overtakes-an-update.toml`
     /// - Profile: `store`
     /// - Part of: D3
     WrittenVersionsAreJournaled,
