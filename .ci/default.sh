@@ -70,7 +70,7 @@ step_test() {
 }
 
 step_workspace() {
-  local tests=(--workspace --bins --test chat --test consumers --test metrics --test operator --test tutorial)
+  local tests=(--workspace --bins --test chat --test consumers --test cron --test metrics --test operator --test tutorial)
   cargo test "${tests[@]}" --test virtual_time --no-run
   timeout 1200 cargo test "${tests[@]}"
   timeout 600 cargo test --workspace --test virtual_time golden::

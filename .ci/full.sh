@@ -23,7 +23,7 @@ step_stored() {
 
 # The step `test` has run the library's other test programs, and they have no tests for further features.
 step_other_tests() {
-  local tests=(--workspace --test allocations --test docs --test doctor --test store_api --test store_processes --test usage)
+  local tests=(--workspace --example schedule --test allocations --test docs --test doctor --test store_api --test store_processes --test usage)
   cargo test "${tests[@]}" --no-run
   timeout 1200 cargo test "${tests[@]}"
   timeout 1200 cargo test --workspace --doc
@@ -55,7 +55,7 @@ need_operator_tools() {
 }
 
 step_slow_tests() {
-  timeout 1200 cargo test --workspace --test accounts --test idle_actors --test logging --test shutdown --test sockets -- --ignored
+  timeout 1200 cargo test --workspace --test accounts --test cron --test idle_actors --test logging --test shutdown --test sockets -- --ignored
   timeout 1200 cargo test --workspace --test store_api erased_bytes:: -- --ignored
   timeout 1200 cargo test --workspace --test deployment -- --skip story::
   broken_example

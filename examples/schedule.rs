@@ -43,7 +43,6 @@ async fn report(tick: SystemTime, ctx: ChildContext) -> Result<(), BoxError> {
 mod tests {
     use std::sync::{Arc, Mutex};
 
-    use haulout::singletons::ScheduleError;
     use haulout::testing::{Cluster, Host, seeds};
 
     use super::*;
@@ -95,18 +94,6 @@ mod tests {
                 assert_eq!(ticks_after(&cluster, expression, start).await?, expected, "{expression} after {start}");
                 Ok(())
             });
-        }
-    }
-
-    #[test]
-    fn a_schedule_that_cannot_work_is_an_error() {
-        let error = |expression, zone| Schedule::cron(expression, zone).unwrap_err();
-        assert!(matches!(error("0 25 * * *", "UTC"), ScheduleError::Expression { .. }));
-        assert!(matches!(error("", "UTC"), ScheduleError::Expression { .. }));
-        assert!(matches!(error("0 3 * * *", "Europe/Munich"), ScheduleError::Zone(_)));
-        assert!(matches!(error("0 3 30 2 *", "Europe/Berlin"), ScheduleError::Never(_)));
-        for expression in ["0 3 29 2 *", " 0 3 * * mon-fri\r\n", "@daily", "*/5 * * * * *", "0 0 3 1 1 * 2020"] {
-            assert!(Schedule::cron(expression, "europe/berlin\n").is_ok(), "{expression}");
         }
     }
 }

@@ -29,7 +29,7 @@ pub use explanation::{Candidate, Explanation, Preference, Verdict};
 pub(crate) use handlers::HUNG_AFTER;
 pub use handlers::{HandlerError, HandlerStats, Handlers, RunningHandler};
 pub use history::{HistoryEntry, HistoryEvent};
-pub use periodic::{AttemptOutcome, JobAttempt, JobInfo, Jobs, PeriodicStatus};
+pub use periodic::{AttemptOutcome, JobAttempt, JobInfo, Jobs, OwedTick, PeriodicStatus, UnlistedTicks};
 pub use plan::{DrainProgress, Plan, PlannedMove, StuckChild};
 pub use problems::{Problem, ProblemKind};
 pub use rates::RateStatus;

@@ -13,6 +13,7 @@ pub(crate) mod codec;
 #[cfg(feature = "doctor")]
 pub mod doctor;
 mod driver;
+mod job_copies;
 mod job_orders;
 pub(crate) mod net;
 pub(crate) mod observe;

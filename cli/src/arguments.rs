@@ -134,16 +134,32 @@ pub(crate) enum Command {
     /// It also ends the backoff of a failing child, and starts a dormant actor. If the child's last run waits for its save, the restart
     /// ends that wait, and the unsaved state may be lost.
     Restart { id: String },
-    /// Runs a periodic job now, or repeats one of its ticks that has failed
+    /// Runs a periodic job now, or repeats ticks that have failed
     Run {
         #[arg(value_name = "JOB")]
         id: String,
         /// Repeats the tick with this time in UTC, as `describe` shows it, such as 2030-01-01T03:00:00Z
         #[arg(long, value_name = "TIME", value_parser = tick)]
         tick: Option<SystemTime>,
-        /// Repeats the last tick that has failed
+        /// Repeats the ticks that the job owes, the oldest first, as far as they fit among its 20 manual runs
         #[arg(long, conflicts_with = "tick")]
         failed: bool,
+    },
+    /// Withdraws the manual runs of a periodic job, whether they wait or are running
+    Cancel {
+        #[arg(value_name = "JOB")]
+        id: String,
+        /// Only the run for this time in UTC, as `describe` shows it
+        #[arg(long, value_name = "TIME", value_parser = tick)]
+        tick: Option<SystemTime>,
+    },
+    /// Forgets the ticks that a periodic job has given up, without repeating them
+    Dismiss {
+        #[arg(value_name = "JOB")]
+        id: String,
+        /// Only the tick with this time in UTC, as `describe` shows it
+        #[arg(long, value_name = "TIME", value_parser = tick)]
+        tick: Option<SystemTime>,
     },
     /// Aborts the running attempt of a periodic job, which then counts as a failure
     Abort {

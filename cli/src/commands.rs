@@ -44,6 +44,8 @@ pub(crate) async fn run(command: Command, context: &Context) -> Result {
         Command::Undrain { node } => members::undrain(context, &node).await,
         Command::Jobs => jobs::jobs(context).await,
         Command::Run { id, tick, failed } => jobs::run(context, context.id(&id)?, tick, failed).await,
+        Command::Cancel { id, tick } => jobs::cancel(context, context.id(&id)?, tick).await,
+        Command::Dismiss { id, tick } => jobs::dismiss(context, context.id(&id)?, tick).await,
         Command::Abort { id } => jobs::abort(context, context.id(&id)?).await,
         Command::EndHold { rate } => rates::end_hold(context, &rate).await,
         Command::Events(options) => events::events(context, options).await,

@@ -1,5 +1,6 @@
 //! The changes that the page can ask for.
 
+use std::ops::RangeBounds;
 use std::time::SystemTime;
 
 use axum::http::StatusCode;
@@ -18,8 +19,10 @@ pub(crate) struct Change {
     pub(crate) target: String,
     /// The node to which a child is moved.
     to: Option<String>,
-    /// The tick that is repeated.
+    /// The tick that is repeated, dismissed or cancelled.
     tick: Option<String>,
+    /// The last tick that is dismissed, if `tick` is the first of several.
+    until: Option<String>,
     /// The start of the attempt that is aborted.
     started: Option<String>,
 }
@@ -37,6 +40,8 @@ enum Action {
     MoveBack,
     Run,
     Repeat,
+    Dismiss,
+    Cancel,
     Abort,
 }
 
@@ -54,6 +59,8 @@ impl Change {
             Action::MoveBack => "move back".into(),
             Action::Run => "run".into(),
             Action::Repeat => format!("repeat the tick of {}", self.tick.as_deref().unwrap_or_default()),
+            Action::Dismiss => format!("dismiss the tick of {}", self.tick.as_deref().unwrap_or_default()),
+            Action::Cancel => format!("cancel the run for {}", self.tick.as_deref().unwrap_or_default()),
             Action::Abort => "abort".into(),
         }
     }
@@ -73,7 +80,17 @@ impl Change {
             }
             Action::MoveBack => _ = handle.move_child_back(&id()?).await?,
             Action::Run => handle.run_job(&id()?).await?,
-            Action::Repeat => handle.repeat_tick(&id()?, self.repeated_tick()?).await?,
+            Action::Repeat => handle.repeat_tick(&id()?, parse_tick(self.tick.as_deref())?).await?,
+            Action::Dismiss => {
+                if handle.dismiss_ticks(&id()?, self.ticks()?).await? == 0 {
+                    return Err(conflict("nothing was dismissed, because the job does not owe that tick".into()));
+                }
+            }
+            Action::Cancel => {
+                if handle.cancel_runs(&id()?, self.ticks()?).await? == 0 {
+                    return Err(conflict("nothing was cancelled, because that run has ended".into()));
+                }
+            }
             Action::Abort => {
                 // The next attempt may have begun while the question was open.
                 let job = handle.describe(&id()?).await?.periodic;
@@ -86,15 +103,21 @@ impl Change {
         Ok(())
     }
 
-    fn repeated_tick(&self) -> Result<SystemTime, Failure> {
-        let tick = humantime::parse_rfc3339(self.tick.as_deref().unwrap_or_default());
-        tick.map_err(|_| bad_request("a repeat needs a time such as 2030-01-01T03:00:00Z in \"tick\""))
+    fn ticks(&self) -> Result<impl RangeBounds<SystemTime> + use<>, Failure> {
+        let first = parse_tick(self.tick.as_deref())?;
+        let last = parse_tick(self.until.as_deref().or(self.tick.as_deref()))?;
+        Ok(json::ticks_at(Some(first), Some(last)))
     }
 
     fn names_running_attempt(&self, job: Option<&PeriodicStatus>) -> bool {
         let running = job.and_then(PeriodicStatus::running);
         running.is_some_and(|attempt| Some(json::timestamp(attempt.started)) == self.started)
     }
+}
+
+fn parse_tick(text: Option<&str>) -> Result<SystemTime, Failure> {
+    let tick = humantime::parse_rfc3339(text.unwrap_or_default());
+    tick.map_err(|_| bad_request("this change needs a time such as 2030-01-01T03:00:00Z in \"tick\""))
 }
 
 fn bad_request(why: &str) -> Failure {

@@ -5,12 +5,13 @@ mod handlers;
 mod ids;
 
 use std::fmt;
+use std::ops::Bound;
 use std::time::{Duration, SystemTime};
 
 use haulout::admin::{
     Activity, BusyChildren, ChildDescription, ChildLoad, ChildSummary, Condition, Counts, Explanation, Failures,
-    FoundChildren, HistoryEntry, JobAttempt, JobInfo, LostMember, MemberStatus, Minute, PeriodicStatus, Problem,
-    RateStatus, Report, ScopeStatus,
+    FoundChildren, HistoryEntry, JobAttempt, JobInfo, LostMember, MemberStatus, Minute, OwedTick, PeriodicStatus,
+    Problem, RateStatus, Report, ScopeStatus,
 };
 use haulout::messages::PendingMessage;
 use haulout::proto::json_forms::{NUMBER, PlainNumber, RAW_VALUE};
@@ -37,6 +38,15 @@ pub fn timestamp(time: SystemTime) -> String {
 
 pub fn time(time: SystemTime) -> Value {
     timestamp(time).into()
+}
+
+/// Returns the range from one tick to another, both as an operator has read them: rounded down to a millisecond, or to a second.
+pub fn ticks_at(first: Option<SystemTime>, last: Option<SystemTime>) -> (Bound<SystemTime>, Bound<SystemTime>) {
+    let end = |time: SystemTime| {
+        let is_whole_second = time.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|since| since.subsec_nanos() == 0);
+        time + if is_whole_second { Duration::from_secs(1) } else { Duration::from_millis(1) }
+    };
+    (first.map_or(Bound::Unbounded, Bound::Included), last.map(end).map_or(Bound::Unbounded, Bound::Excluded))
 }
 
 fn counts(counts: &Counts) -> Value {
@@ -261,8 +271,18 @@ fn periodic(job: &PeriodicStatus) -> Value {
         "succeeded_at": job.succeeded_at.map(time),
         "skipped_ticks": job.skipped_ticks,
         "manual_runs": job.manual_runs,
+        "requested": Vec::from_iter(job.requested.iter().copied().map(time)),
+        "owed": Vec::from_iter(job.owed.iter().map(owed_tick)),
+        "unlisted": job.unlisted.map(|ticks| json!({"count": ticks.count, "first": time(ticks.first), "last": time(ticks.last)})),
+        "owed_count": job.owed_count,
+        "failing_since": job.failing_since.map(time),
+        "failures_in_a_row": job.failures_in_a_row,
         "attempts": Vec::from_iter(job.attempts.iter().map(attempt)),
     })
+}
+
+fn owed_tick(owed: &OwedTick) -> Value {
+    json!({"tick": time(owed.tick), "is_manual": owed.is_manual, "given_up_at": time(owed.given_up_at), "error": owed.error})
 }
 
 fn attempt(attempt: &JobAttempt) -> Value {

@@ -105,7 +105,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The ticks of a periodic job in {{ $labels.scope }} fail. See `haulout status`."
+          summary: "A periodic job in {{ $labels.scope }} is failing, or owes a tick. See `haulout status`."
 
       - alert: HauloutPeriodicJobOverdue
         expr: sum by (job, scope) (haulout_scope_periodic_jobs_overdue) > 0

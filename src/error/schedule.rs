@@ -16,9 +16,27 @@ pub enum ScheduleError {
         /// What is wrong with it.
         reason: Arc<str>,
     },
-    /// The system has no rules for this time zone. Small container images have none at all.
-    #[error("the time zone {0:?} is unknown: use a name such as Europe/Berlin or UTC, and install the package tzdata")]
+    /// Schedulers disagree about the days that the expression means.
+    #[error("the cron expression {expression:?} is ambiguous: {advice}")]
+    Ambiguous {
+        /// The expression.
+        expression: Arc<str>,
+        /// What is ambiguous, and what to write instead.
+        advice: Arc<str>,
+    },
+    /// The system has rules for time zones, but not for this one.
+    #[error("the time zone {0:?} is unknown: use a name such as Europe/Berlin, America/New_York or UTC")]
     Zone(Arc<str>),
+    /// The system has no rules for any time zone, as in a small container image.
+    #[error(
+        "the time zone {0:?} can't be found, because the system has no time zones: install the package tzdata, or use UTC"
+    )]
+    NoZones(Arc<str>),
+    /// This name stands for a setting of the system, so two nodes could disagree about the ticks.
+    #[error(
+        "the time zone {0:?} can differ between machines: use a name such as Europe/Berlin, America/New_York or UTC"
+    )]
+    LocalZone(Arc<str>),
     /// This expression matches no date, such as the 30th of February.
     #[error("the cron expression {0:?} matches no date: check its day and its month")]
     Never(Arc<str>),

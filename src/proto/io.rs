@@ -143,8 +143,10 @@ pub enum Progress {
         /// Whether an attempt that has failed is made again. Otherwise its work is lost.
         has_retries: bool,
     },
-    /// An attempt begins that a move should not interrupt. It ends with `Made` or `Failed`, or with the run.
+    /// An attempt begins that a move should not interrupt. It ends with `Made`, `Failed` or `Withdrawn`, or with the run.
     Began,
+    /// An attempt has ended without a result, so it shows nothing about the work.
+    Withdrawn,
     /// An attempt has succeeded.
     Made,
     /// The run has had neither a success nor a failure, and its being up must not be taken for a success.

@@ -560,7 +560,7 @@ metrics_table! {
     children_crash_looping,
     /// Listers of `child_per_row` on this node whose last listing has failed or had a bad row, or that keep restarting the same children.
     lists_failing,
-    /// Periodic jobs on this node whose last attempt at a tick has failed.
+    /// Periodic jobs on this node whose last attempt has failed, or that owe a tick.
     periodic_jobs_failing,
     /// Periodic jobs that are overdue, have no next tick or have progress in the future. Each node that declares a job counts it while it
     /// runs nowhere.

@@ -1,5 +1,6 @@
 //! The operators' methods, which supervisors and clients share.
 
+use std::ops::RangeBounds;
 use std::time::SystemTime;
 
 use serde::Serialize;
@@ -14,7 +15,7 @@ use crate::admin::{
 };
 use crate::error::{AdminError, SpecError};
 use crate::proto::Override;
-use crate::runtime::job_orders::JobChange;
+use crate::runtime::job_orders::{Amendment, JobChange};
 use crate::runtime::observe::jobs::moment;
 use crate::runtime::observe::operator_log::OperatorChange;
 use crate::runtime::rpc::actor_requests::TaskChange;
@@ -374,13 +375,15 @@ macro_rules! admin_methods {
             ///
             /// # Errors
             /// The same as for `run_job`. You also get [`AdminError::Refused`] if the tick is still being retried, if it has succeeded
-            /// since, or if it is not among the last 20 ticks that have failed.
+            /// since, if it is neither owed nor among the last 20 ticks that have failed, or if 20 manual runs have not finished.
             ///
             /// # Example
             /// ```no_run
             #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
-            /// if let Some(tick) = scope.describe("report").await?.periodic.and_then(|job| job.failed_tick) {
-            ///     scope.repeat_tick("report", tick).await?;
+            /// if let Some(job) = scope.describe("report").await?.periodic
+            ///     && let Some(oldest) = job.owed.first()
+            /// {
+            ///     scope.repeat_tick("report", oldest.tick).await?;
             /// }
             /// # Ok(()) }
             /// ```
@@ -395,10 +398,71 @@ macro_rules! admin_methods {
                 admin.access.record(action, id.clone(), admin.order_job(id, JobChange::Repeat(tick))).await
             }
 
+            /// Removes the ticks in a range from the [work that a job owes](crate::manual::schedules#work-that-is-owed), and returns their
+            /// number. Pass `..` for all of them.
+            ///
+            /// The ticks that the job only [counts](crate::admin::UnlistedTicks) go if the range covers all of them. A job that then owes
+            /// and retries nothing stops counting as failing. This method also works while the job is suspended or terminated. With a
+            /// store, `Ok` means that the change is saved. If the job is moving, this call waits up to 15 s for it.
+            ///
+            /// # Errors
+            /// - [`AdminError::NotFound`] if no member declares such a job.
+            /// - [`AdminError::Refused`] if the job has no node that can run it, or if its store is away. Nothing was changed.
+            /// - [`AdminError::Unanswered`] if a node or the store has not confirmed the change. It is safe to call this method again.
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// let a_week_ago = std::time::SystemTime::now() - std::time::Duration::from_hours(7 * 24);
+            /// scope.dismiss_ticks("report", ..a_week_ago).await?;
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "acknowledge", alias = "discard")]
+            pub async fn dismiss_ticks<I>(&self, id: I, ticks: impl RangeBounds<SystemTime>) -> Result<u64, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                let amendment = Amendment::Dismiss((ticks.start_bound().cloned(), ticks.end_bound().cloned()));
+                let admin = self.admin();
+                admin.access.record("dismiss ticks", id.clone(), admin.amend_job(id, amendment)).await
+            }
+
+            /// Withdraws the [manual runs](crate::manual::schedules#running-a-job-now) whose ticks are in a range, and returns their number.
+            /// Pass `..` for all of them.
+            ///
+            /// A run that waits does not begin, and the closure of a running one is dropped at its next `await`. A cancelled run is
+            /// neither retried nor owed. But if that run was the repeat of a tick that is owed, the tick stays owed. Ticks of the schedule
+            /// are not affected. This method also works while the job is suspended or terminated.
+            ///
+            /// # Errors
+            /// The same as for [`dismiss_ticks`](Self::dismiss_ticks).
+            ///
+            /// # Example
+            /// ```no_run
+            #[doc = concat!("# async fn example(scope: haulout::", $name, ") -> Result<(), haulout::AdminError> {")]
+            /// scope.run_job("report").await?;
+            /// let cancelled = scope.cancel_runs("report", ..).await?;
+            /// # Ok(()) }
+            /// ```
+            #[doc(alias = "withdraw")]
+            pub async fn cancel_runs<I>(&self, id: I, ticks: impl RangeBounds<SystemTime>) -> Result<u64, AdminError>
+            where
+                I: TryInto<ChildId>,
+                SpecError: From<I::Error>,
+            {
+                let id = id.try_into().map_err(SpecError::from)?;
+                let amendment = Amendment::Cancel((ticks.start_bound().cloned(), ticks.end_bound().cloned()));
+                let admin = self.admin();
+                admin.access.record("cancel manual runs", id.clone(), admin.amend_job(id, amendment)).await
+            }
+
             /// Aborts the running attempt of a [periodic job](crate::manual::schedules#timeouts-and-hung-ticks), and returns whether there was
             /// one. That also works while a restart, a terminate or a shutdown waits for the attempt.
             ///
             /// The closure is dropped at its next `await`. The attempt counts as a failure, so its tick is retried if it has retries left.
+            /// To end a manual run for good, use [`cancel_runs`](Self::cancel_runs).
             ///
             /// # Errors
             /// - [`AdminError::NotFound`] if no member declares such a job.
@@ -411,7 +475,7 @@ macro_rules! admin_methods {
             /// scope.abort_attempt("report").await?;
             /// # Ok(()) }
             /// ```
-            #[doc(alias = "cancel", alias = "kill")]
+            #[doc(alias = "kill")]
             pub async fn abort_attempt<I>(&self, id: I) -> Result<bool, AdminError>
             where
                 I: TryInto<ChildId>,

@@ -1,12 +1,18 @@
 //! The requests that the run of a periodic job gets from operators and from other runs of that job.
 
+use std::ops::Bound;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use crate::admin::OwedTick;
+use crate::spec::ChildId;
+
+pub(crate) type TickRange = (Bound<SystemTime>, Bound<SystemTime>);
+
 /// What a job is asked to do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum JobChange {
     /// Make a manual run.
     Run,
@@ -16,12 +22,26 @@ pub(crate) enum JobChange {
     Abort,
     /// Run this tick, unless it is in the job's own progress. A duplicate of the job has had to leave it unfinished.
     Adopt(SystemTime),
+    /// List these ticks as owed, unless they are in the job's own progress. A duplicate of the job has given them up.
+    AdoptOwed(Vec<OwedTick>),
+    Amend(Amendment),
+}
+
+/// A change that takes work away from a job. It needs no run, so it also works for a job that is suspended or terminated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Amendment {
+    /// Forget that these ticks are owed.
+    Dismiss(TickRange),
+    /// Withdraw the manual runs for these ticks.
+    Cancel(TickRange),
 }
 
 /// What has become of a [`JobChange`] on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Ordered {
     Done,
+    /// An amendment has removed this many ticks or runs.
+    Amended(u64),
     /// Nothing was changed, because the job has no run there that takes requests, or no attempt to abort.
     NotHere,
     /// The node does not declare such a job.
@@ -33,8 +53,9 @@ pub(crate) enum Ordered {
 /// Takes the result of a request. An error is the reason of a refusal.
 pub(crate) type Receipt = oneshot::Sender<Result<Ordered, String>>;
 
-/// A request on its way to the run on this node.
+/// A request on its way to the run on this node, or to the task that amends the jobs which have no run.
 pub(crate) struct Order {
+    pub(crate) id: ChildId,
     pub(crate) change: JobChange,
     pub(crate) receipt: Receipt,
 }

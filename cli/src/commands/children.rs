@@ -153,6 +153,7 @@ pub(super) async fn describe(context: &Context, id: ChildId) -> Result {
     out.table(2, &details(&description))?;
     print_messages(out, &description)?;
     if let Some(job) = &description.periodic {
+        jobs::print_owed(out, job)?;
         jobs::print_attempts(out, &job.attempts)?;
     }
 
@@ -236,7 +237,8 @@ fn details(description: &ChildDescription) -> Vec<Vec<String>> {
 
     let mut rows = failure_times(failures);
     if let Some(job) = &description.periodic {
-        rows.extend(jobs::tick_rows(job));
+        let is_suspended = info.is_some_and(|info| matches!(info.state, haulout::ChildState::Suspended(_)));
+        rows.extend(jobs::tick_rows(job, is_suspended));
     }
     for handler in &description.handlers {
         let name = if handler.is_hung() { "hangs in" } else { "handling" };

@@ -1,10 +1,10 @@
-//! Periodic jobs: `jobs`, `run`, `abort`, and their part of `describe`.
+//! Periodic jobs: `jobs`, `run`, `abort`, `cancel`, `dismiss`, and their part of `describe`.
 
 use std::io;
 use std::time::{Duration, SystemTime};
 
-use haulout::ChildId;
 use haulout::admin::{AttemptOutcome, JobAttempt, JobInfo, Jobs, PeriodicStatus};
+use haulout::{ChildId, Client};
 use haulout_console::json::{self, id_text};
 use serde_json::{Value, json};
 
@@ -53,6 +53,14 @@ fn print(out: &Output, scope: &str, Jobs { jobs, missing, .. }: &Jobs) -> io::Re
         out.text("Needs attention:")?;
         out.table(2, &problems)?;
     }
+    // The status leaves a suspended job alone, but its error is what an operator needs before resuming it.
+    for job in jobs.iter().filter(|job| job.is_suspended && job.problem.is_none()) {
+        if let Some(progress) = job.progress.as_ref().filter(|progress| progress.is_failing()) {
+            let error = progress.last_error.as_deref().unwrap_or_default();
+            out.text("")?;
+            out.text(format_args!("{} is suspended, and its last attempt has failed: {error}", id_text(&job.id)))?;
+        }
+    }
     if !missing.is_empty() {
         out.note(format_args!("These members have not answered: {}.", missing.join(", ")));
     }
@@ -79,20 +87,26 @@ fn job_row(job: &JobInfo) -> Vec<String> {
         (None, Some(tick)) => format!("succeeded {} ago", age(tick)),
         (None, None) => "none".into(),
     };
-    let next = match progress.next_tick {
+    let mut next = match progress.next_tick {
         _ if job.is_suspended => "suspended".into(),
         Some(tick) if progress.is_running => format!("{}, running", clock(tick)),
         Some(tick) if tick <= json::now() => format!("{}, due", clock(tick)),
         Some(tick) => format!("{}, {}", clock(tick), countdown(tick)),
         None => "none".into(),
     };
+    if progress.running().is_some_and(|attempt| attempt.is_manual) {
+        next.push_str("; a manual run is running");
+    } else if progress.manual_runs > 0 {
+        next.push_str("; a manual run waits");
+    }
     row![id_text(&job.id), job.schedule, node, result, next]
 }
 
 /// Returns the rows of a job in its description.
-pub(super) fn tick_rows(job: &PeriodicStatus) -> Vec<Vec<String>> {
+pub(super) fn tick_rows(job: &PeriodicStatus, is_suspended: bool) -> Vec<Vec<String>> {
     let next = match job.next_tick {
         Some(tick) if job.is_running => row!["running tick", moment(tick)],
+        _ if is_suspended => row!["next tick", "none until the job is resumed"],
         Some(tick) if job.failed_tick == Some(tick) => {
             row!["next tick", format!("{}, waits for a retry", moment(tick))]
         }
@@ -105,13 +119,44 @@ pub(super) fn tick_rows(job: &PeriodicStatus) -> Vec<Vec<String>> {
         let attempt = job.failed_attempts;
         rows.push(row!["last tick error", format!("{error} (attempt {attempt} of the tick of {})", moment(tick))]);
     }
+    if let Some(since) = job.failing_since {
+        rows.push(row!["failing since", format!("{}, failed attempts: {}", moment(since), job.failures_in_a_row)]);
+    }
     if job.skipped_ticks > 0 {
         rows.push(row!["skipped ticks", job.skipped_ticks]);
     }
     if job.manual_runs > 0 {
-        rows.push(row!["manual runs", format!("{} not finished", job.manual_runs)]);
+        let ticks = if job.requested.is_empty() { String::new() } else { format!(": {}", listed(&job.requested)) };
+        rows.push(row!["manual runs", format!("{} not finished{ticks}", job.manual_runs)]);
     }
     rows
+}
+
+/// Returns ticks in the form that `--tick` takes.
+fn listed(ticks: &[SystemTime]) -> String {
+    Vec::from_iter(ticks.iter().copied().map(json::timestamp)).join(", ")
+}
+
+pub(super) fn print_owed(out: &Output, job: &PeriodicStatus) -> io::Result<()> {
+    if job.owed_count == 0 {
+        return Ok(());
+    }
+    out.text("")?;
+    out.text("Owed, until it is repeated or dismissed:")?;
+    if let Some(unlisted) = job.unlisted {
+        let [first, last] = [unlisted.first, unlisted.last].map(json::timestamp);
+        out.text(format_args!("  {} earlier ticks from {first} to {last}, which are only counted", unlisted.count))?;
+    }
+    if job.owed.is_empty() {
+        return Ok(());
+    }
+    let mut rows = vec![row!["TICK", "GIVEN UP", "ERROR"]];
+    for owed in &job.owed {
+        let manual = if owed.is_manual { " (manual)" } else { "" };
+        let tick = format!("{}{manual}", json::timestamp(owed.tick));
+        rows.push(row![tick, format!("{} ago", age(owed.given_up_at)), owed.error]);
+    }
+    out.table(2, &rows)
 }
 
 pub(super) fn print_attempts(out: &Output, attempts: &[JobAttempt]) -> io::Result<()> {
@@ -137,11 +182,8 @@ pub(super) fn print_attempts(out: &Output, attempts: &[JobAttempt]) -> io::Resul
 
 pub(super) async fn run(context: &Context, id: ChildId, tick: Option<SystemTime>, is_for_failed: bool) -> Result {
     let client = context.client().await?;
-    let mut tick = tick;
     if is_for_failed {
-        let progress = client.describe(&id).await?.periodic;
-        let no_failure = || Failure::usage(format!("{} has no failed tick", id_text(&id)));
-        tick = Some(progress.and_then(|progress| progress.failed_tick).ok_or_else(no_failure)?);
+        return repeat_owed(context, &client, &id).await;
     }
     let what = match tick {
         Some(tick) => {
@@ -162,12 +204,102 @@ pub(super) async fn run(context: &Context, id: ChildId, tick: Option<SystemTime>
     Ok(Exit::Fine)
 }
 
+/// Repeats the ticks that a job owes, the oldest first, until the job takes no more requests.
+async fn repeat_owed(context: &Context, client: &Client, id: &ChildId) -> Result {
+    let name = id_text(id);
+    let job = client.describe(id).await?.periodic;
+    let Some(job) = job.filter(|job| !job.owed.is_empty()) else {
+        let text =
+            format!("{name} lists no tick as owed: to repeat another tick that has failed, give its time with --tick");
+        return Err(Failure::usage(text));
+    };
+
+    let mut ticks = Vec::new();
+    let mut obstacle = None;
+    for owed in &job.owed {
+        if !job.requested.contains(&owed.tick)
+            && let Err(error) = client.repeat_tick(id, owed.tick).await
+        {
+            obstacle = Some(error);
+            break;
+        }
+        ticks.push(owed.tick);
+    }
+    if let Some(error) = obstacle.take_if(|_| ticks.is_empty()) {
+        return Err(error.into());
+    }
+
+    let noun = if ticks.len() == 1 { "tick" } else { "ticks" };
+    let out = &context.out;
+    if out.is_json {
+        out.json(&json!({
+            "id": json::id_json(id),
+            "result": "requested",
+            "tick": ticks.first().copied().map(json::time),
+            "ticks": Vec::from_iter(ticks.iter().copied().map(json::time)),
+            "remaining": job.owed_count.saturating_sub(ticks.len() as u64),
+        }))?;
+        return Ok(Exit::Fine);
+    }
+    out.text(format_args!(
+        "{name} repeats its {noun} of {} as soon as no other attempt is running. See: haulout describe {name}",
+        listed(&ticks)
+    ))?;
+    if let (Some(error), Some(next)) = (obstacle, job.owed.get(ticks.len())) {
+        let count = job.owed.len() - ticks.len();
+        out.text(format_args!(
+            "Not requested: {count} more, beginning with {} ({error}).",
+            json::timestamp(next.tick)
+        ))?;
+    }
+    if let Some(unlisted) = job.unlisted {
+        let [first, last] = [unlisted.first, unlisted.last].map(json::timestamp);
+        let count = unlisted.count;
+        out.text(format_args!("Not requested: {count} earlier ticks from {first} to {last}, which need --tick."))?;
+    }
+    Ok(Exit::Fine)
+}
+
+pub(super) async fn dismiss(context: &Context, id: ChildId, tick: Option<SystemTime>) -> Result {
+    let count = context.client().await?.dismiss_ticks(&id, json::ticks_at(tick, tick)).await?;
+    let text: String = match count {
+        0 if tick.is_some() => "does not owe that tick".into(),
+        0 => "owes nothing".into(),
+        1 => "has dismissed 1 tick".into(),
+        count => format!("has dismissed {count} ticks"),
+    };
+    report_removed(context, &id, "dismissed", count, &text)
+}
+
+pub(super) async fn cancel(context: &Context, id: ChildId, tick: Option<SystemTime>) -> Result {
+    let count = context.client().await?.cancel_runs(&id, json::ticks_at(tick, tick)).await?;
+    let text: String = match count {
+        0 if tick.is_some() => "has no manual run for that tick".into(),
+        0 => "has no manual run that waits or is running".into(),
+        1 => "has cancelled 1 manual run".into(),
+        count => format!("has cancelled {count} manual runs"),
+    };
+    report_removed(context, &id, "cancelled", count, &text)
+}
+
+fn report_removed(context: &Context, id: &ChildId, result: &str, count: u64, text: &str) -> Result {
+    let result = if count == 0 { "unchanged" } else { result };
+    let value = json!({"id": json::id_json(id), "result": result, "count": count});
+    context.out.either(&value, format_args!("{} {text}.", id_text(id)))?;
+    Ok(Exit::Fine)
+}
+
 pub(super) async fn abort(context: &Context, id: ChildId) -> Result {
     let was_running = context.client().await?.abort_attempt(&id).await?;
     let in_json = json::id_json(&id);
     let id = id_text(&id);
     let (result, text) = if was_running {
-        ("aborted", format!("The attempt of {id} was aborted, and counts as a failure."))
+        (
+            "aborted",
+            format!(
+                "The attempt of {id} was aborted, and counts as a failure. To keep a manual run from being retried: haulout cancel {id}"
+            ),
+        )
     } else {
         ("unchanged", format!("{id} has no running attempt."))
     };

@@ -1,11 +1,11 @@
-//! A periodic job in `describe`, `status`, `jobs`, `run` and `abort`.
+//! A periodic job in `describe`, `status`, `jobs`, `run`, `abort`, `cancel` and `dismiss`.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use haulout::singletons::Schedule;
-use haulout::{BoxError, Config, Node, Security, Store};
+use haulout::{BoxError, ChildContext, Config, Node, Security, Store};
 
 use crate::cluster::{Cluster, KEY, has, until};
 
@@ -50,6 +50,51 @@ async fn an_operator_sees_the_ticks_and_the_last_error_of_a_job() -> Result<(), 
 
     cluster.run("haulout run report").await.expect(0, &["report runs as soon as"]);
     until("the manual run", async || has(&cluster.run("haulout describe report").await.text, "failed (manual)")).await;
+    Ok(node.leave().await?)
+}
+
+/// Method: 125 ticks fail at once, and then the closure hangs, so that the repeats stay among the requests.
+#[tokio::test]
+async fn an_operator_repeats_cancels_and_dismisses_what_a_job_owes() -> Result<(), BoxError> {
+    let cluster = Cluster::without_nodes();
+    let security = Security::Keyring { keys: vec![KEY.parse()?], file: None, env: None };
+    let node = Node::builder(Config { security, ..Config::default() }).start().await?;
+    let store = Store::connect(&format!("sqlite:{}", cluster.folder.join("store.db").display())).await?;
+    let start = OnceLock::new();
+    let next = move |after: SystemTime| {
+        let offsets = (1..=125).map(Duration::from_millis).chain([Duration::from_hours(24)]);
+        offsets.map(|offset| *start.get_or_init(|| after) + offset * 2).find(|tick| *tick > after)
+    };
+    let fees = async |_, ctx: ChildContext| {
+        if ctx.is_manual_run() { std::future::pending().await } else { Err("no such table".into()) }
+    };
+    let schedule = Schedule::from_fn(next).catch_up(true).retries(0);
+    node.scope("jobs").store(store).periodic("fees", schedule, fees).join().await?.ready().await?;
+    until("the failures", async || has(&cluster.run("haulout status").await.text, "125 attempts have failed")).await;
+    cluster.run("haulout jobs").await.expect(1, &["owes 100 ticks from", "25 earlier ticks from"]);
+    cluster
+        .run("haulout describe fees")
+        .await
+        .expect(0, &["failing since", "Owed", "25 earlier ticks", "no such table"]);
+
+    let phrases = ["repeats its ticks of", "Not requested: 80 more", "Not requested: 25 earlier ticks"];
+    cluster.run("haulout run fees --failed").await.expect(0, &phrases);
+    let repeated = cluster.json("haulout run fees --failed").await;
+    let job = cluster.json("haulout describe fees").await["periodic"].take();
+    assert_eq!((&repeated["ticks"], &repeated["tick"]), (&job["requested"], &job["owed"][0]["tick"]));
+    assert_eq!(repeated["remaining"], 105);
+    cluster.run("haulout jobs").await.expect(1, &["a manual run is running"]);
+
+    cluster.run("haulout cancel fees").await.expect(0, &["has cancelled 20 manual runs"]);
+    cluster.run("haulout suspend fees").await.expect(0, &[]);
+    until("the stop", async || has(&cluster.run("haulout describe fees").await.text, "none until the job is resumed"))
+        .await;
+    cluster.run("haulout jobs").await.expect(1, &["the last error: no such table"]);
+    cluster.run("haulout dismiss fees --tick 2020-01-01T00:00:00Z").await.expect(0, &["does not owe that tick"]);
+    assert_eq!(cluster.json("haulout dismiss fees").await["count"], 125);
+    cluster.run("haulout jobs").await.expect(0, &["suspended"]);
+    cluster.run("haulout run fees --failed").await.expect(2, &["lists no tick as owed"]);
+    cluster.run("haulout cancel nothing").await.expect(3, &["no child"]);
     Ok(node.leave().await?)
 }
 

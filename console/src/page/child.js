@@ -94,12 +94,13 @@ function childButtons({ id, explanation, spec, periodic }, members = []) {
 function childPage(description, overview, stored, busiest) {
   const { id, explanation, spec, history, inbox, saved_bytes, saved_version, load_error, messages_pending, missing: names, ...rest } = description;
   const child = explanation?.child;
+  const isSuspended = child?.condition === "suspended";
   const canMove = spec?.restart !== "temporary";
   const preference = explanation?.preference;
   const summary = explanation?.summary ?? (load_error ? "it is not running, and can't load its saved state" : "it does not exist, or is an idle actor or on-demand child");
   const since = explanation?.since && el("span.soft", ` Since ${moment(explanation.since)}.`);
   const hangs = rest.handlers?.some((it) => it.is_hung);
-  const isWell = !hangs && !rest.periodic?.is_failing && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "suspended", "moving", "starting", "stopping"].includes(child.condition));
+  const isWell = !hangs && !rest.periodic?.is_failing && !rest.periodic?.owed_count && !rest.tasks?.some((it) => it.error) && !load_error && (!child || ["running", "dormant", "suspended", "moving", "starting", "stopping"].includes(child.condition));
   const moveButton = (node, verdict) =>
     canMove && ["eligible", "group_share_taken"].includes(verdict) &&
     changeButton("Move here", { action: "move", target: id, to: node }, (place) => `Move ${idText(id)} ${place} to ${node}?`);
@@ -117,7 +118,7 @@ function childPage(description, overview, stored, busiest) {
     ...failureFacts(child ?? {}),
     ["Last error", child?.last_error],
     ...handlerFacts(rest),
-    ...tickFacts(rest.periodic),
+    ...tickFacts(rest.periodic, isSuspended),
     ["Epoch", child?.node && child.epoch],
     ["Inbox", inbox == null ? null : plural(inbox, "request", "requests")],
     ["Saved state", saved_bytes == null ? null : saved_bytes ? plural(saved_bytes, "byte", "bytes") : "none"],
@@ -139,6 +140,8 @@ function childPage(description, overview, stored, busiest) {
     el("div.row", el("h1", idText(id)), child && badge(child.condition), el("span.soft", `in ${app.view.scope}`),
       el("span.row.end", childButtons(description, overview?.members))),
     el(isWell ? "section.calm" : "section.attention", el("p", { id: "summary" }, `${summary[0].toUpperCase()}${summary.slice(1)}.`, since)),
+    owedTable(id, rest.periodic, Boolean(spec) && !isSuspended),
+    manualRunTable(id, rest.periodic),
     attemptTable(id, rest.periodic),
     el("div.split.even", el("div.stack", left), el("div.stack", right)),
   ];

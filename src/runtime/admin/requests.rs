@@ -19,6 +19,7 @@ use crate::proto::rpc::{self, Ended};
 use crate::proto::{Concerned, HeldRun};
 use crate::proto::{InstanceId, Override, ScopeId};
 use crate::runtime::codec::values;
+use crate::runtime::job_copies::JobCopy;
 use crate::runtime::job_orders::{JobChange, Ordered};
 use crate::runtime::observe::history::Legacy;
 use crate::runtime::rpc::Request;
@@ -84,6 +85,10 @@ requests! {
     /// The periodic jobs that a node declares, in pages.
     "jobs" GetJobs { scope: ScopeId, after: Option<ChildId> } -> Vec<JobInfo>, by jobs;
     "order-job" OrderJob { scope: ScopeId, id: ChildId, change: JobChange } -> Ordered, by order_job;
+    /// The periodic jobs that run on that node and are failing, each with its last error.
+    "failing-jobs" GetFailingJobs { scope: ScopeId } -> Vec<(ChildId, Arc<str>)>, by failing_jobs;
+    "hold-job-copies" HoldJobCopies { scope: ScopeId, copies: Vec<JobCopy> } -> (), by hold_job_copies;
+    "job-copies" GetJobCopies { scope: ScopeId, id: ChildId } -> Vec<JobCopy>, by job_copies;
     "tasks" GetTasks { scope: ScopeId, id: ChildId, reads_store: bool } -> Vec<TaskInfo>, by tasks;
     "change-tasks" ChangeActorTasks { scope: ScopeId, id: ChildId, changes: ChangeTasks, by: Option<Arc<str>> } -> usize, by change_tasks;
     "spec" GetSpec { scope: ScopeId, id: ChildId } -> Option<Spec>, by spec;

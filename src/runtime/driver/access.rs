@@ -233,6 +233,10 @@ impl<'a> LoopAccess<'a> {
         }
     }
 
+    pub(crate) fn emit(self, scope: ScopeId, event: Event) {
+        self.0.emit(self.0.clock.now(), scope, event);
+    }
+
     pub(crate) fn note_progress(self, run: RunId, progress: Progress) {
         let now = self.0.clock.now();
         self.0.on_report(now, run, ChildEvent::Progress(progress));

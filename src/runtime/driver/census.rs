@@ -95,12 +95,14 @@ async fn count(dispatcher: &Dispatcher, scope: ScopeId) -> Result<OrdMap<(Kind, 
     }
     let failures = dispatcher.in_loop(move |access| access.failures(scope, None)).await?;
     let crash_loops = failures.into_iter().filter(|(_, failures)| failures.is_crash_loop());
-    let crash_loops: OrdSet<_> = crash_loops.map(|(id, _)| id).collect();
+    let mut failing: OrdSet<_> = crash_loops.map(|(id, _)| id).collect();
+    let failing_jobs = dispatcher.in_loop(move |access| access.with_jobs(scope, |jobs, _| jobs.failing())).await?;
+    failing.extend(failing_jobs.into_iter().map(|(id, _)| id));
 
     let mut end = None;
     while let Some(page) = dispatcher.read(move |node| node.summaries(scope, end, PEEKED_MAX)).await? {
         for ChildSummary { info, mut condition, .. } in page.children.into_iter().filter(is_counted) {
-            if condition == Condition::Running && crash_loops.contains(&info.id) {
+            if condition == Condition::Running && failing.contains(&info.id) {
                 condition = Condition::Failing;
             }
             if kinds.len() < KINDS_MAX || kinds.contains(&info.kind) {

@@ -206,7 +206,7 @@ impl Driver {
         }
     }
 
-    fn emit(&mut self, now: Time, scope: ScopeId, event: Event) {
+    pub(super) fn emit(&mut self, now: Time, scope: ScopeId, event: Event) {
         // Rates need no store, so they must not wait for one that is down. A node without seeds has no other way to find the others.
         let relies_on_seeds = matches!(event, Event::Store(StoreStatus::Failing(_))) && !self.config.seeds.is_empty();
         if event == Event::Settled || relies_on_seeds {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tracing::Level;
 
+use super::jobs::moment;
 use crate::logging::{self, Escaped, line};
 use crate::proto::Time;
 use crate::spec::ChildId;
@@ -136,6 +137,10 @@ event_lines! { in scope:
         warn!(scope, child = %Escaped(id), %epoch, error = %Escaped(error), "child could not be started; see its error"),
     Event::ChildBlocks { id, lasted } =>
         warn!(scope, child = %Escaped(id), ?lasted, "child blocks its thread; let it await, or use spawn_blocking"),
+    Event::TickGivenUp { id, tick, error } => warn!(
+        scope, job = %Escaped(id), tick = moment(*tick), error = %Escaped(error),
+        "a tick of a periodic job was given up; fix the cause, and repeat or dismiss the tick"
+    ),
     Event::ChildBackoff { id, delay } =>
         warn!(scope, child = %Escaped(id), ?delay, "child restarts after a backoff delay; see why its last runs ended"),
     Event::PermanentReturned { id } => info!(

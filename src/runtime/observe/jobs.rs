@@ -3,42 +3,31 @@
 //! A job is judged by its outcome, whatever the cause: it is *overdue* if a tick has not finished when the next one falls due. The node
 //! that runs a job reports it. While a job runs nowhere, every node that declares it does.
 
+mod progress;
+
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::mpsc;
 
+pub(crate) use self::progress::JobProgress;
 use super::series::{self, Series};
 use crate::admin::{JobInfo, PeriodicStatus, SingletonProblem};
-use crate::base::ordered::OrdMap;
+use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Node, ScopeId, ScopeStats, Unknown};
-use crate::runtime::job_orders::Order;
+use crate::runtime::child::error_text::ERROR_BYTES_MAX;
+use crate::runtime::child::monitoring::handler_monitor::abridged_to;
+use crate::runtime::job_copies::{HeldCopies, JobCopy};
+use crate::runtime::job_orders::{JobChange, Order};
 use crate::spec::ChildId;
 use crate::status::NotRunning;
-use crate::status::reasons::StopReason;
 
-/// Progress may lie this far in the future without being reported, because the clocks of nodes differ a little.
-const AHEAD_MAX: Duration = Duration::from_secs(10);
-/// A stop that waits for an attempt is reported after this time, which is the default shutdown timeout.
-const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How many jobs one node names in the status.
 const NAMED_MAX: usize = 256;
 /// How many attempts of each job a listing has: one that may be running, and the one before.
 const LISTED_ATTEMPTS: usize = 2;
-
-/// The progress of a job, with what is needed to judge it. The user's schedule must not run on the protocol loop, so this has its answers.
-#[derive(Clone, Debug)]
-pub(crate) struct JobProgress {
-    pub(crate) status: PeriodicStatus,
-    /// No tick up to this time runs again.
-    pub(crate) done_until: SystemTime,
-    /// When the next tick is overdue, unless it has finished.
-    pub(crate) overdue_at: Option<SystemTime>,
-    /// The first tick that was overdue since a tick has last finished in time.
-    pub(crate) late_tick: Option<SystemTime>,
-    /// Why and when the run got its stop signal, if an attempt has been running since.
-    pub(crate) stop: Option<(StopReason, SystemTime)>,
-}
+/// How many of the ticks that each job owes a listing has.
+const LISTED_OWED: usize = 2;
 
 /// Where the progress of a job comes from.
 pub(crate) enum Source {
@@ -46,7 +35,10 @@ pub(crate) enum Source {
     Run(mpsc::Sender<Order>),
     /// A run on this node that has ended.
     Memory,
+    /// The store, or a copy that this node holds.
     Store,
+    /// The same, just after an operator has changed it.
+    Amendment,
     /// Nothing is known but that the job has run no tick since this node has missed it.
     Absence,
 }
@@ -58,6 +50,7 @@ struct DeclaredJob {
     was_absent: bool,
     /// Whether the store has been asked since the job last ran.
     is_read: bool,
+    copies: HeldCopies,
 }
 
 /// Where a job is, as far as this node knows.
@@ -66,6 +59,7 @@ enum Place {
     /// Another node reports the job, or this node has not settled.
     Elsewhere,
     Suspended,
+    Terminated,
     /// With the reason.
     Nowhere(String),
 }
@@ -77,6 +71,8 @@ pub(crate) struct AbsentJob {
     pub(crate) needs_read: bool,
     /// Whether its ticks fall due, and this node knows none of them.
     pub(crate) lacks_ticks: bool,
+    /// The copies of its progress that this node holds.
+    pub(crate) copies: Vec<JobCopy>,
 }
 
 /// What the jobs of a scope are judged by.
@@ -91,14 +87,72 @@ pub(crate) struct JobFacts<'a> {
 #[derive(Default)]
 pub(crate) struct JobTable {
     jobs: OrdMap<ChildId, DeclaredJob>,
+    /// The way to the task that amends the jobs which have no run.
+    amender: Option<mpsc::Sender<Order>>,
 }
 
 impl JobTable {
     /// Takes the ids of the jobs, each with the text of its schedule.
     pub(crate) fn new(jobs: Vec<(ChildId, Arc<str>)>) -> Self {
-        let declared =
-            |(id, schedule)| (id, DeclaredJob { schedule, progress: None, was_absent: false, is_read: false });
-        JobTable { jobs: jobs.into_iter().map(declared).collect() }
+        let declared = |(id, schedule)| {
+            (
+                id,
+                DeclaredJob {
+                    schedule,
+                    progress: None,
+                    was_absent: false,
+                    is_read: false,
+                    copies: HeldCopies::default(),
+                },
+            )
+        };
+        JobTable { jobs: jobs.into_iter().map(declared).collect(), amender: None }
+    }
+
+    pub(crate) fn set_amender(&mut self, amender: mpsc::Sender<Order>) {
+        self.amender = Some(amender);
+    }
+
+    /// Holds a copy of the progress of a job, if this node declares the job.
+    pub(crate) fn hold(&mut self, copy: JobCopy) {
+        if let Some(job) = self.jobs.get_mut(&copy.id) {
+            job.copies.hold(copy);
+        }
+    }
+
+    pub(crate) fn copies(&self, id: &ChildId) -> Vec<JobCopy> {
+        self.jobs.get(id).map(|job| job.copies.all()).unwrap_or_default()
+    }
+
+    /// Returns the latest copy of each job that is suspended or terminated.
+    pub(crate) fn copies_of_stopped(&self, facts: JobFacts<'_>) -> Vec<JobCopy> {
+        let mut copies = Vec::new();
+        for (id, job) in self.jobs.iter() {
+            if let Some(copy) = job.copies.latest()
+                && matches!(job.place(facts, id), Place::Suspended | Place::Terminated)
+            {
+                copies.push(copy.clone());
+            }
+        }
+        copies
+    }
+
+    /// Returns the jobs that run on this node and are failing, each with its last error.
+    pub(crate) fn failing(&self) -> Vec<(ChildId, Arc<str>)> {
+        let mut failing = Vec::new();
+        for (id, job) in self.jobs.iter() {
+            if let Some((JobProgress { status, .. }, Source::Run(_))) = &job.progress
+                && status.is_failing()
+            {
+                let error = status.last_error.as_deref().unwrap_or_default();
+                failing.push((id.clone(), abridged_to(error, ERROR_BYTES_MAX)));
+            }
+        }
+        failing
+    }
+
+    pub(crate) fn ids(&self) -> OrdSet<ChildId> {
+        self.jobs.keys().cloned().collect()
     }
 
     pub(crate) fn is_declared(&self, id: &ChildId) -> bool {
@@ -110,6 +164,7 @@ impl JobTable {
         let Some(job) = self.jobs.get_mut(id) else { return };
         let is_accepted = match (&source, &job.progress) {
             (Source::Run(_) | Source::Memory, _) | (_, None) | (Source::Store, Some((_, Source::Absence))) => true,
+            (Source::Amendment, Some((_, known))) => !matches!(known, Source::Run(_)),
             (Source::Store, Some((known, Source::Memory))) => progress.done_until > known.done_until,
             (Source::Store | Source::Absence, Some(_)) => false,
         };
@@ -125,10 +180,11 @@ impl JobTable {
         }
     }
 
-    /// Returns the way to the run of a job on this node.
-    pub(crate) fn orders(&self, id: &ChildId) -> Option<mpsc::Sender<Order>> {
-        match &self.jobs.get(id)?.progress {
-            Some((_, Source::Run(orders))) => Some(orders.clone()),
+    /// Returns the way to the task on this node that can make a change to a job.
+    pub(crate) fn orders(&self, id: &ChildId, change: &JobChange) -> Option<mpsc::Sender<Order>> {
+        match (&self.jobs.get(id)?.progress, change) {
+            (Some((_, Source::Run(orders))), _) => Some(orders.clone()),
+            (_, JobChange::Amend(_)) => self.amender.clone(),
             _ => None,
         }
     }
@@ -138,12 +194,17 @@ impl JobTable {
         let mut absent = Vec::new();
         for (id, job) in self.jobs.iter_mut() {
             let place = job.place(facts, id);
-            let is_absent = matches!(place, Place::Suspended | Place::Nowhere(_));
+            if !job.copies.is_empty()
+                && let Some(Some(run)) = facts.node.whereis(facts.scope, id)
+            {
+                job.copies.review(run.epoch);
+            }
+            let is_absent = !matches!(place, Place::Here | Place::Elsewhere);
             let has_lasted = std::mem::replace(&mut job.was_absent, is_absent);
             let is_outdated = match place {
                 Place::Elsewhere => true,
                 Place::Suspended => matches!(job.progress, Some((_, Source::Absence))),
-                Place::Here | Place::Nowhere(_) => false,
+                Place::Here | Place::Terminated | Place::Nowhere(_) => false,
             };
             if is_outdated {
                 job.progress = None;
@@ -152,7 +213,9 @@ impl JobTable {
             let needs_read = has_lasted && !job.is_read;
             let lacks_ticks = job.progress.is_none() && !matches!(place, Place::Suspended);
             if is_absent && (needs_read || lacks_ticks) {
-                absent.push(AbsentJob { id: id.clone(), needs_read, lacks_ticks });
+                let is_known = job.progress.as_ref().is_some_and(|(_, source)| !matches!(source, Source::Absence));
+                let copies = if is_known { Vec::new() } else { job.copies.all() };
+                absent.push(AbsentJob { id: id.clone(), needs_read, lacks_ticks, copies });
             }
         }
         absent
@@ -161,7 +224,7 @@ impl JobTable {
     /// Returns the progress of a job, unless another node has that.
     pub(crate) fn status(&self, facts: JobFacts<'_>, id: &ChildId) -> Option<PeriodicStatus> {
         let job = self.jobs.get(id)?;
-        job.known_status(&job.place(facts, id)).cloned()
+        job.shown_status(&job.place(facts, id))
     }
 
     /// Returns up to `max` jobs whose ids follow `after`.
@@ -169,8 +232,9 @@ impl JobTable {
         let mut page = Vec::new();
         for (id, job) in self.jobs.iter().filter(|(id, _)| Some(*id) > after).take(max) {
             let place = job.place(facts, id);
-            let mut progress = job.known_status(&place).cloned();
-            if let Some(PeriodicStatus { attempts, .. }) = &mut progress {
+            let mut progress = job.shown_status(&place);
+            if let Some(PeriodicStatus { attempts, owed, .. }) = &mut progress {
+                owed.truncate(LISTED_OWED);
                 attempts.drain(..attempts.len().saturating_sub(LISTED_ATTEMPTS));
             }
             page.push(JobInfo {
@@ -192,10 +256,11 @@ impl JobTable {
 
     pub(crate) fn measure(&self, facts: JobFacts<'_>, stats: &mut ScopeStats) {
         for (_, job, place) in self.watched(facts) {
-            let (Some((progress, _)), Place::Here | Place::Nowhere(_)) = (&job.progress, &place) else { continue };
+            let Some((progress, _)) = &job.progress else { continue };
             let is_failing = matches!(place, Place::Here) && progress.status.is_failing();
-            stats.periodic_jobs_failing += u64::from(is_failing);
-            stats.periodic_jobs_overdue += u64::from(progress.is_stalled(facts.now));
+            let is_stalled = !matches!(place, Place::Suspended) && progress.is_stalled(facts.now);
+            stats.periodic_jobs_failing += u64::from(is_failing || progress.status.owed_count > 0);
+            stats.periodic_jobs_overdue += u64::from(is_stalled);
         }
     }
 
@@ -212,6 +277,7 @@ impl JobTable {
                 all.push(series::JOB_LAST_SUCCESS.series(&labels, seconds(at)));
             }
             all.push(series::JOB_SKIPPED_TICKS.series(&labels, status.skipped_ticks as f64));
+            all.push(series::JOB_OWED_TICKS.series(&labels, status.owed_count as f64));
         }
     }
 
@@ -233,7 +299,7 @@ impl DeclaredJob {
             Ok(None | Some(NotRunning::Stopping { .. } | NotRunning::NotSettled(_))) => Place::Elsewhere,
             Ok(Some(NotRunning::Suspended { .. })) => Place::Suspended,
             Ok(Some(why)) => Place::Nowhere(why.to_string()),
-            Err(Unknown::Child) => Place::Nowhere("it was terminated".into()),
+            Err(Unknown::Child) => Place::Terminated,
             Err(_) => Place::Elsewhere,
         }
     }
@@ -245,105 +311,24 @@ impl DeclaredJob {
         }
     }
 
+    fn shown_status(&self, place: &Place) -> Option<PeriodicStatus> {
+        let mut status = self.known_status(place)?.clone();
+        if matches!(place, Place::Terminated) {
+            status.next_tick = None;
+        }
+        Some(status)
+    }
+
     fn problem(&self, now: SystemTime, id: &ChildId, place: &Place) -> Option<SingletonProblem> {
         let (progress, _) = self.progress.as_ref()?;
-        let absence = match place {
-            Place::Here => None,
-            Place::Nowhere(why) => Some(why.as_str()),
-            Place::Elsewhere | Place::Suspended => return None,
+        let (text, since) = match place {
+            Place::Here => progress.problem(now, id, None)?,
+            Place::Terminated => progress.problem(now, id, Some("it was terminated"))?,
+            Place::Nowhere(why) => progress.problem(now, id, Some(why))?,
+            Place::Suspended => progress.owed_problem(id)?,
+            Place::Elsewhere => return None,
         };
-        let (text, since) = progress.problem(now, id, absence)?;
         Some(SingletonProblem { id: id.clone(), text: text.into(), since, is_of_ticks: true })
-    }
-}
-
-impl JobProgress {
-    fn is_ahead(&self, now: SystemTime) -> bool {
-        self.done_until.duration_since(now).is_ok_and(|ahead| ahead > AHEAD_MAX)
-    }
-
-    /// Whether the tick that the job is at should have finished.
-    fn is_overdue(&self, now: SystemTime) -> bool {
-        self.overdue_at.is_some_and(|at| at <= now)
-    }
-
-    /// Whether the job does not keep to its schedule.
-    fn is_stalled(&self, now: SystemTime) -> bool {
-        self.is_ahead(now) || self.is_overdue(now) || self.late_tick.is_some() || self.status.next_tick.is_none()
-    }
-
-    /// Returns the rest of a sentence that begins with the id, and when the problem began. `absence` is why the job runs nowhere.
-    fn problem(&self, now: SystemTime, id: &ChildId, absence: Option<&str>) -> Option<(String, Option<SystemTime>)> {
-        let status = &self.status;
-        if self.is_ahead(now) {
-            let text = format!(
-                "runs no tick until {}, because its progress lies in the future: correct the clock that is or was wrong, and then use \
-                 haulout delete {id} and haulout restart {id}",
-                moment(self.done_until)
-            );
-            return Some((text, None));
-        }
-        if let Some((reason, since)) = &self.stop
-            && !matches!(reason, StopReason::Moved { .. } | StopReason::Leaving { .. })
-            && now.duration_since(*since).is_ok_and(|waited| waited > STOP_WAIT_MAX)
-        {
-            let text = format!(
-                "was told to stop ({reason}), and the stop waits: {}; to end the attempt now, use haulout abort {id}",
-                self.activity(now, absence)
-            );
-            return Some((text, Some(*since)));
-        }
-
-        // A tick that fails until the next one is due is late too, but its error says more.
-        if status.is_failing() && !self.is_overdue(now) {
-            let error = status.last_error.as_deref().unwrap_or_default();
-            let is_retried = status.failed_tick == status.next_tick || status.manual_runs > 0;
-            let outlook = if is_retried { "is retried" } else { "was given up" };
-            return Some((format!("has a tick that failed and {outlook}: {error}"), status.failed_tick));
-        }
-        let overdue_tick = status.next_tick.filter(|_| self.is_overdue(now));
-        if let Some(tick) = self.late_tick.or(overdue_tick) {
-            let text = format!(
-                "is overdue: no tick since that of {} has finished before the next one fell due; {}",
-                moment(tick),
-                self.activity(now, absence)
-            );
-            return Some((text, Some(tick)));
-        }
-        if status.next_tick.is_none() {
-            return Some(("has no next tick: correct its schedule, or remove the job".into(), status.finished_tick));
-        }
-        None
-    }
-
-    /// Says what the job is doing.
-    fn activity(&self, now: SystemTime, absence: Option<&str>) -> String {
-        let status = &self.status;
-        if let Some(why) = absence {
-            return format!("it runs nowhere: {why}");
-        }
-        if let Some(attempt) = status.running() {
-            let what = if attempt.is_manual { "a manual run for" } else { "the tick of" };
-            let lasted = Duration::from_secs(now.duration_since(attempt.started).unwrap_or_default().as_secs());
-            let lasted = humantime::format_duration(lasted);
-            let before = status.attempts.iter().rev().nth(1);
-            let before =
-                before.map(|before| format!(", and the attempt before it has the outcome \"{}\"", before.outcome));
-            let before = before.unwrap_or_default();
-            return format!(
-                "{what} {} has been running on {} for {lasted}{before}",
-                moment(attempt.tick),
-                attempt.node
-            );
-        }
-        match (status.next_tick, &status.last_error) {
-            (Some(tick), Some(error)) if status.failed_tick == Some(tick) => {
-                format!("the tick of {} waits for a retry: {error}", moment(tick))
-            }
-            (Some(tick), _) if tick <= now => format!("the tick of {} waits for a save", moment(tick)),
-            (Some(tick), _) => format!("it waits for the tick of {}", moment(tick)),
-            (None, _) => "it has no next tick".into(),
-        }
     }
 }
 

@@ -74,6 +74,11 @@ pub(crate) const JOB_NEXT_TICK: Family = Family::gauge(
     &["scope", "child"],
     "The first tick of a periodic job that has not finished, in seconds since 1970. A suspended job has none.",
 );
+pub(crate) const JOB_OWED_TICKS: Family = Family::gauge(
+    "haulout_job_owed_ticks",
+    &["scope", "child"],
+    "Ticks and manual runs that a periodic job has given up, and that have been neither repeated nor dismissed.",
+);
 pub(crate) const JOB_SKIPPED_TICKS: Family = Family::counter(
     "haulout_job_skipped_ticks",
     &["scope", "child"],
@@ -98,7 +103,7 @@ pub(crate) const RATE_BLOCKED: Family = Family::gauge(
     "For how long that hold has blocked waiters on this node.",
 );
 
-pub(crate) const FAMILIES: [Family; 15] = [
+pub(crate) const FAMILIES: [Family; 16] = [
     CHILD_QUARANTINED,
     CHILD_OVERLOADED,
     CHILD_LOAD,
@@ -107,6 +112,7 @@ pub(crate) const FAMILIES: [Family; 15] = [
     KIND_FAILURES,
     JOB_LAST_SUCCESS,
     JOB_NEXT_TICK,
+    JOB_OWED_TICKS,
     JOB_SKIPPED_TICKS,
     RATE_WAITING,
     RATE_WAIT_MAX,

@@ -23,7 +23,7 @@ pub(super) fn second(time: SystemTime) -> u64 {
 #[derive(Default)]
 pub(super) struct State {
     /// The tick of each attempt, in seconds from the start of the run.
-    begun: Vec<u64>,
+    pub(super) begun: Vec<u64>,
     finished: Vec<u64>,
     /// How many more attempts at a tick fail.
     pub(super) failures: BTreeMap<u64, u32>,
@@ -157,15 +157,15 @@ fn a_deploy_aborts_a_long_tick_unless_the_shutdown_timeout_covers_it() {
 }
 
 #[test]
-fn a_tick_that_a_crash_cuts_off_runs_again_only_with_a_store() {
-    for (has_store, finished) in [(true, vec![30, 60]), (false, vec![60])] {
+fn a_tick_that_a_crash_cuts_off_runs_again() {
+    for has_store in [true, false] {
         seeds(5, async |cluster| {
             let report = Report::default();
             cluster.start(2, report.service(Release { has_store, work: secs(2), ..every(30) })).await?;
             advance_to(&cluster, 31).await;
             cluster.node_of("s", "report").crash();
             advance_to(&cluster, 65).await;
-            assert_eq!(report.finished(), finished);
+            assert_eq!(report.finished(), [30, 60]);
             Ok(())
         });
     }
@@ -272,7 +272,11 @@ fn a_failed_tick_is_retried_and_operators_see_how_far_the_job_is() {
         cluster.start(1, report.service(Release { schedule, ..every(30) })).await?;
         report.state().failures = [(30, 2), (60, 9)].into();
         advance_to(&cluster, 33).await;
-        assert_eq!(problems(&cluster).await?, "report has a tick that failed and is retried: no such table");
+        assert_eq!(
+            problems(&cluster).await?,
+            "report has a tick that failed and is retried: no such table; 2 attempts have failed since 2030-01-01T00:00:30Z, and the \
+             job has never succeeded"
+        );
         advance_to(&cluster, 40).await;
         assert_eq!((report.finished(), problems(&cluster).await?), (vec![30], String::new()));
 
@@ -280,7 +284,12 @@ fn a_failed_tick_is_retried_and_operators_see_how_far_the_job_is() {
         cluster.deploy(report.service(Release { schedule: Schedule::every(secs(30)).retries(2), ..every(30) })).await?;
         cluster.advance(secs(1)).await;
         assert_eq!(report.state().begun, [30, 30, 30, 60, 60, 60]);
-        assert_eq!(problems(&cluster).await?, "report has a tick that failed and was given up: no such table");
+        assert_eq!(
+            problems(&cluster).await?,
+            "report has a tick that failed and was given up: no such table; 3 attempts have failed since 2030-01-01T00:01:00Z, and the \
+             last success was at 2030-01-01T00:00:35Z; it owes the tick of 2030-01-01T00:01:00Z: use haulout run report --failed, or \
+             haulout dismiss report"
+        );
         assert_eq!(any(&cluster).stats().await?.periodic_jobs_failing, 1);
         let job = cluster.client("s").await?.describe("report").await?.periodic.unwrap();
         let ticks = [job.finished_tick, job.failed_tick, job.next_tick].map(|tick| second(tick.unwrap()));
@@ -335,7 +344,7 @@ fn an_outage_of_the_store_repeats_no_tick_and_stops_only_an_exclusive_job() {
 }
 
 /// Goal: with a store, ticks never go back, and none is missed unless it was running in three crashes. The closure never fails here, so
-/// only such a tick can be repeated on request.
+/// only such a tick is owed.
 #[test]
 #[ignore = "slow"]
 fn a_job_that_catches_up_runs_every_tick_through_chaos() {
@@ -352,7 +361,9 @@ fn a_job_that_catches_up_runs_every_tick_through_chaos() {
         let last = finished[finished.len() - 1];
         assert!(last + 7 >= second(cluster.now()));
 
+        let owed = any(&cluster).describe("report").await?.periodic.unwrap().owed;
         for tick in (finished[0]..last).step_by(5).filter(|tick| !finished.contains(tick)) {
+            assert!(owed.iter().any(|owed| second(owed.tick) == tick), "the tick {tick} is not owed");
             any(&cluster).repeat_tick("report", UNIX_EPOCH + secs(START + tick)).await?;
             cluster.advance(secs(5)).await;
             assert!(report.finished().contains(&tick), "the tick {tick} has not finished");

@@ -155,7 +155,7 @@ fn a_job_that_is_not_exclusive_goes_on_after_a_move_in_an_outage() {
 }
 
 /// A schedule with a tick at the second 10, and the next one a day later.
-fn nightly() -> Release {
+pub(super) fn nightly() -> Release {
     let schedule =
         Schedule::from_fn(|after| Schedule::every(secs(86_400)).next_after(after - secs(10))?.checked_add(secs(10)));
     Release { schedule: schedule.retries(0), work: secs(60), ..every(1) }

@@ -59,7 +59,9 @@ fn a_job_that_runs_nowhere_is_named_with_its_tick() {
 
         let job = cluster.client("s").await?.jobs().await?.jobs.remove(0);
         assert_eq!((&*job.schedule, job.node, job.problem.is_some()), ("every 20s", None, true));
-        assert_eq!(job.progress.unwrap().finished_tick.map(second), Some(20));
+        let progress = job.progress.unwrap();
+        assert_eq!((progress.finished_tick.map(second), progress.next_tick), (Some(20), None));
+        assert_eq!(any(&cluster).describe("report").await?.periodic.unwrap().next_tick, None);
         let metrics = any(&cluster).metrics_of(any(&cluster).node().name()).await?;
         let next_tick = metrics.lines().find(|line| line.starts_with("haulout_job_next_tick_timestamp_seconds{"));
         assert!(next_tick.unwrap().ends_with(&format!(" {}", START + 40)), "{next_tick:?}");
@@ -191,7 +193,7 @@ fn an_attempt_that_exceeds_its_timeout_fails() {
         cluster.start(1, report.service(Release { schedule, work: secs(3), ..every(1) })).await?;
         advance_to(&cluster, 45).await;
         assert_eq!((outcomes(&cluster).await?, report.finished()), (vec![TimedOut; 2], vec![]));
-        assert!(problems(&cluster).await?.ends_with("was given up: it has exceeded its timeout of 2s"));
+        assert!(problems(&cluster).await?.contains("was given up: it has exceeded its timeout of 2s;"));
         Ok(())
     });
 }
@@ -232,7 +234,7 @@ fn a_long_error_keeps_its_cause() {
         };
         cluster.start(1, service).await?;
         advance_to(&cluster, 7).await;
-        assert!(problems(&cluster).await?.ends_with("u: expired"));
+        assert!(problems(&cluster).await?.contains("u: expired;"));
         let job = any(&cluster).describe("report").await?.periodic.unwrap();
         assert!(job.attempts[0].error.as_ref().unwrap().ends_with("u: expired"));
         Ok(())
@@ -316,7 +318,7 @@ fn a_job_is_failing_while_its_ticks_fail_and_running_after_they_recover() {
                 cluster.advance(secs(1)).await;
                 assert!(second(cluster.now()) <= until, "{:?}", child().await?);
             }
-            assert_eq!(problems(&cluster).await?.matches("report").count(), 1);
+            assert_eq!(problems(&cluster).await?.lines().filter(|line| line.contains("report")).count(), 1);
 
             for at in (until + 9..until + 130).step_by(4) {
                 advance_to(&cluster, at).await;

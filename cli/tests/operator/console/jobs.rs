@@ -17,7 +17,8 @@ async fn confirm(browser: &mut Browser, button: &str, question: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs chromium"]
-async fn a_job_is_run_repeated_and_aborted_and_a_singleton_is_started_again() -> Result<(), BoxError> {
+async fn a_job_is_run_repeated_aborted_dismissed_and_cancelled_and_a_singleton_is_started_again() -> Result<(), BoxError>
+{
     static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     let tick = SystemTime::UNIX_EPOCH + Duration::from_secs(4_000_000_000);
     let schedule = Schedule::from_fn(move |after| (after < tick).then_some(tick)).retries(0);
@@ -58,6 +59,12 @@ async fn a_job_is_run_repeated_and_aborted_and_a_singleton_is_started_again() ->
     browser.until("window.refusal === 409").await;
     confirm(&mut browser, "Abort", "Abort this attempt").await;
     browser.shows("aborted (manual)").await;
+    confirm(&mut browser, "Dismiss", "That work will not be done").await;
+    browser.lacks("Dismiss").await;
+    confirm(&mut browser, "Run now", "Run report").await;
+    confirm(&mut browser, "Cancel run", "It will not be retried").await;
+    browser.shows("cancelled (manual)").await;
+    browser.lacks("Cancel run").await;
 
     browser.go("child?id=cleaner").await;
     confirm(&mut browser, "Terminate", "Terminate cleaner in the scope app?").await;

@@ -70,7 +70,7 @@ impl StopsState {
                 self.work.attempting.insert(run);
                 false
             }
-            Progress::Made | Progress::Failed(_) => self.work.attempting.remove(&run),
+            Progress::Made | Progress::Failed(_) | Progress::Withdrawn => self.work.attempting.remove(&run),
             Progress::Scheduled { .. } | Progress::Unproven => false,
         }
     }

@@ -5,9 +5,13 @@
 //! | `schedule`, `cron` | when ticks are due |
 //! | `ticks` | the progress of a job, and what runs next |
 //! | `keeper` | saving and handing over that progress |
+//! | `copies` | the copies of that progress that other nodes hold if there is no store |
 //! | `run` | one run of a job |
 //! | `watcher` | the store's clock, and the jobs that run nowhere |
+//! | `amender` | changes to the progress of a job that is suspended or terminated |
 
+mod amender;
+mod copies;
 #[cfg(feature = "cron")]
 mod cron;
 mod keeper;
@@ -22,19 +26,21 @@ use std::time::SystemTime;
 
 use tokio::sync::watch;
 
+use self::copies::Outbox;
 pub use self::schedule::Schedule;
 use self::watcher::Watcher;
 use super::ChildOptions;
 use crate::base::ordered::OrdMap;
 use crate::error::BoxError;
 use crate::proto::ScopeId;
+use crate::runtime::admin::Admin;
 use crate::runtime::api::scope_builder::ScopeBuilder;
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::kinds;
-use crate::runtime::rpc::Dispatcher;
+use crate::runtime::rpc::{Access, Dispatcher};
 use crate::runtime::sync::{BoxCall, erased};
-use crate::spec::ChildId;
 use crate::spec::singleton_kinds::{JOBS_KIND, SINGLETON_PREFIX};
+use crate::spec::{ChildId, Kind};
 use crate::status::MemberInfo;
 
 /// The service's closure, which gets the time of a tick.
@@ -44,6 +50,19 @@ type Work = dyn Fn(SystemTime, ChildContext) -> BoxCall<Result<(), BoxError>> + 
 struct Job {
     schedule: Schedule,
     work: Box<Work>,
+}
+
+/// Whether a member has the kind of a job.
+fn declares(member: &MemberInfo, id: &ChildId) -> bool {
+    let is_own =
+        |kind: &Kind| kind.as_str() == JOBS_KIND || kind.singleton_name().map(str::as_bytes) == Some(id.as_bytes());
+    member.kinds.iter().any(is_own)
+}
+
+/// Returns the means to ask the other nodes of a scope, unless this node is gone.
+async fn admin_of(dispatcher: &Arc<Dispatcher>, scope: ScopeId) -> Option<Admin> {
+    let me = dispatcher.read(|node| node.identity().instance).await.ok()?;
+    Some(Admin { access: Access::of_node(dispatcher, scope), home: Some(me), by: None })
 }
 
 /// A periodic job, as the service has declared it.
@@ -80,12 +99,15 @@ pub(in crate::runtime::api) trait DeclaredJobs: Send + Sync {
 }
 
 #[derive(Default)]
-struct Declarations(Vec<Declaration>);
+struct Declarations {
+    jobs: Vec<Declaration>,
+    outbox: Arc<Outbox>,
+}
 
 impl Declarations {
     fn by_id(&self) -> OrdMap<ChildId, Arc<Job>> {
         // An invalid name fails the join.
-        self.0
+        self.jobs
             .iter()
             .filter_map(|declared| Some((declared.name.as_str().try_into().ok()?, declared.job.clone())))
             .collect()
@@ -94,26 +116,31 @@ impl Declarations {
 
 impl DeclaredJobs for Declarations {
     fn push(&mut self, job: Declaration) {
-        self.0.push(job);
+        self.jobs.push(job);
     }
 
     fn add_to(&self, mut scope: ScopeBuilder) -> ScopeBuilder {
-        let own_kinds = Vec::from_iter(self.0.iter().map(|declared| format!("{SINGLETON_PREFIX}{}", declared.name)));
+        let own_kinds = Vec::from_iter(self.jobs.iter().map(|declared| format!("{SINGLETON_PREFIX}{}", declared.name)));
         if scope.has_room_for_kinds(&own_kinds) {
-            for (Declaration { name, options, closure, job }, kind) in self.0.iter().zip(own_kinds) {
+            for (Declaration { name, options, closure, job }, kind) in self.jobs.iter().zip(own_kinds) {
                 let job = job.clone();
-                let runner = kinds::closure(move |ctx, _| run::run(ctx, job.clone()));
+                let outbox = self.outbox.clone();
+                let runner = kinds::closure(move |ctx, _| run::run(ctx, job.clone(), outbox.clone()));
                 scope = scope.declare(name, &kind, options).register_as(*closure, &kind, runner);
             }
             return scope;
         }
 
-        for Declaration { name, options, .. } in &self.0 {
+        for Declaration { name, options, .. } in &self.jobs {
             scope = scope.declare(name, JOBS_KIND, options);
         }
         let jobs = self.by_id();
-        let find = move |id: &ChildId| jobs.get(id).cloned().ok_or("this node does not declare that periodic job");
-        scope.register::<Job>(JOBS_KIND, kinds::by_id(find, run::run))
+        let outbox = self.outbox.clone();
+        let find = move |id: &ChildId| {
+            let job = jobs.get(id).ok_or("this node does not declare that periodic job")?;
+            Ok((job.clone(), outbox.clone()))
+        };
+        scope.register::<Job>(JOBS_KIND, kinds::by_id(find, |ctx, (job, outbox)| run::run(ctx, job, outbox)))
     }
 
     fn announce(&self, dispatcher: &Dispatcher, scope: ScopeId) {
@@ -129,7 +156,8 @@ impl DeclaredJobs for Declarations {
         has_messages: bool,
         members: watch::Receiver<Vec<MemberInfo>>,
     ) {
-        let watcher = Watcher { dispatcher: dispatcher.clone(), scope, jobs: self.by_id(), has_messages };
+        let outbox = self.outbox.clone();
+        let watcher = Watcher { dispatcher: dispatcher.clone(), scope, jobs: self.by_id(), outbox, has_messages };
         dispatcher.user.spawn(erased(watcher.run(members)));
     }
 }
@@ -142,7 +170,8 @@ impl ScopeBuilder {
     /// The job is a [`singleton`](Self::singleton) with the id `NAME`. The closure is first called at the first tick, not when the job
     /// starts, and ticks never overlap. If several ticks are due, only the latest tick runs, unless the schedule
     /// [catches up](Schedule::catch_up). A tick that fails or panics is [retried](Schedule::retries), and the status reports the error
-    /// until a tick succeeds. The status also names a job whose tick has not finished when the next one falls due.
+    /// until an attempt succeeds. A tick that is given up stays in the status as [owed](crate::manual::schedules#work-that-is-owed). The
+    /// status also names a job whose tick has not finished when the next one falls due.
     ///
     /// haulout keeps the job's progress as the child's state. So the closure can't [save](ChildContext::save) or hand over a state of its
     /// own.
@@ -152,8 +181,8 @@ impl ScopeBuilder {
     /// completion has been saved. A tick that was running in three crashes is given up. This costs two saves for each attempt, and each
     /// node reads the store's clock every 5 s, because the jobs follow that clock.
     ///
-    /// Without a store, a job that moves tells its new node which tick is next. A crash loses the tick that was running, and the ticks that
-    /// become due during the failover.
+    /// Without a store, two other nodes that declare the job hold a copy of its progress, and the next run goes on from there. That costs
+    /// two small requests to each of them for each attempt. The progress is lost if those three nodes crash together, or all nodes stop.
     ///
     /// # Stopping
     /// A job moves to a node that has joined only between its attempts. When the job gets its stop signal, for example because its node

@@ -83,6 +83,10 @@ impl Note {
         Some(match event {
             Event::ChildExited { id, outcome, .. } => Note::new(Failed, Some(id), Some(outcome.error()?.clone())),
             Event::ChildStartFailed { id, error, .. } => Note::new(Failed, Some(id), Some(error.clone())),
+            // The note leaves the tick out, so that the notes of a job that keeps failing are folded and crowd out no others.
+            Event::TickGivenUp { id, error, .. } => {
+                Note::new(Failed, Some(id), Some(format!("a tick was given up: {error}").into()))
+            }
             Event::ChildDeclined { id, error } => Note::new(Declined, Some(id), Some(error.clone())),
             Event::ChildCompleted { id, outcome } => {
                 Note::new(Completed, Some(id), outcome.error().cloned()).routine(true)

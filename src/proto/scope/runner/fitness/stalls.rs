@@ -29,7 +29,7 @@ impl Fitness<'_> {
         let run = self.table.run_mut(key)?;
         self.state.of(&run.spec().kind).reports_progress = true;
         match progress {
-            Progress::Began => {}
+            Progress::Began | Progress::Withdrawn => {}
             Progress::Scheduled { has_retries } => self.state.of(&run.spec().kind).lacks_retries = !has_retries,
             Progress::Made => {
                 run.end_failures();

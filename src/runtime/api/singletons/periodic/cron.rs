@@ -1,5 +1,7 @@
 //! Schedules from cron expressions, in a time zone.
 
+mod fields;
+
 use std::time::SystemTime;
 
 use croner::Cron;
@@ -7,6 +9,7 @@ use croner::parser::{CronParser, FixedTimeRule};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use self::fields::Fields;
 use super::schedule::Schedule;
 use crate::error::ScheduleError;
 
@@ -14,16 +17,44 @@ impl Schedule {
     /// Returns a schedule from a cron expression, such as `0 3 * * *`, in a time zone such as `Europe/Berlin` or `UTC`. It needs the
     /// feature `cron`.
     ///
-    /// The fields are the minute, the hour, the day of the month, the month and the day of the week. A sixth field in front is the second.
-    /// Names such as `MON` and `@daily` work too. If both fields for the day are restricted, either may match, as in a crontab.
+    /// # Fields
+    /// An expression has five fields. With six, the first is the second. With seven, the last is the year.
     ///
-    /// If the minute and the hour have no `*`, each time of day has exactly one tick on a day when daylight saving time begins or ends. A
-    /// time that the change skips ticks right after the change. Other expressions, such as `0 * * * *`, keep their pace.
+    /// | field | values | further signs |
+    /// |---|---|---|
+    /// | second, minute | 0 to 59 | |
+    /// | hour | 0 to 23 | |
+    /// | day of the month | 1 to 31 | `L` is the last day, and `15W` the working day nearest to the 15th. `?` means `*`. |
+    /// | month | 1 to 12, or `JAN` to `DEC` | |
+    /// | day of the week | 0 to 7, or `SUN` to `SAT` | `FRIL` is the last Friday of the month, and `SUN#1` the first Sunday. `?` means `*`. |
+    /// | year | 1 to 5000 | |
     ///
-    /// The rules of the zone are read from the system once, in this call. Windows has none, so they are compiled in there.
+    /// Each field takes `*`, lists such as `1,15`, ranges such as `9-17`, and steps such as `*/5` or `2-23/8`. A range must not run
+    /// backwards, so write `22-23,0-2` for the hours around midnight. `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` stand for
+    /// whole expressions.
+    ///
+    /// # Days
+    /// Both 0 and 7 are Sunday, and 1 is Monday, as in a crontab. If both fields for the day are restricted, either may match. To require
+    /// both, put `+` before the day of the week, as in `0 9 1-7 * +MON`.
+    ///
+    /// Two forms are refused, because schedulers disagree about them:
+    ///
+    /// - Seven fields with a number for the day of the week. Quartz counts from Sunday as 1, so use names.
+    /// - A day field that begins with `*/` while the other day field is restricted too, as in `30 4 1-7 * */7`. Write `SUN#1`, or use `+`.
+    ///
+    /// # Daylight saving time
+    /// If the minute and the hour have no `*`, each time of day has exactly one tick on a day when daylight saving time begins or ends. That
+    /// includes steps: `15 2-23/8 * * *` ticks like `15 2,10,18 * * *`. The times that the change skips share one tick right after the
+    /// change, and a time that occurs twice ticks the first time.
+    ///
+    /// With a `*` in the minute or the hour, as in `0 * * * *` or `0 */2 * * *`, the schedule ticks whenever the clock shows a matching time.
+    /// So it has no tick in the hour that is skipped, and ticks in both passes of the hour that is repeated.
+    ///
+    /// The rules of the zone are read from the system once, in this call. `UTC` needs none. Windows has none, so they are compiled in there.
     ///
     /// # Errors
-    /// [`ScheduleError`] if the expression is invalid, if it names a date that does not exist, or if the system does not know the zone.
+    /// [`ScheduleError`] if the expression is invalid or ambiguous, if it names a date that does not exist, or if the system does not know
+    /// the zone. The zone `localtime` is refused, because it can differ between nodes.
     ///
     /// # Example
     /// ```
@@ -37,19 +68,61 @@ impl Schedule {
     pub fn cron(expression: &str, zone: &str) -> Result<Self, ScheduleError> {
         let expression = expression.trim();
         let zone_name = zone.trim();
-        // By croner's default, `0 2,14 * * *` would miss 02:00 when daylight saving time begins, and run it twice when it ends.
-        let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
-        let cron = parser.parse(expression).map_err(|error| ScheduleError::Expression {
-            expression: expression.into(),
-            reason: error.to_string().into(),
-        })?;
-        let zone = TimeZone::get(zone_name).map_err(|_| ScheduleError::Zone(zone_name.into()))?;
+        let cron = parse(expression)?;
+        let zone = find_zone(zone_name)?;
         // The search begins in 1970. An expression with a year must not keep the service from starting once that year is over.
         if first_after(&cron, &zone, SystemTime::UNIX_EPOCH).is_none() {
             return Err(ScheduleError::Never(expression.into()));
         }
         let schedule = Schedule::from_fn(move |after| first_after(&cron, &zone, after));
         Ok(schedule.described_as(format!("{expression} in {zone_name}")))
+    }
+}
+
+fn parse(expression: &str) -> Result<Cron, ScheduleError> {
+    let invalid = |reason: String| ScheduleError::Expression { expression: expression.into(), reason: reason.into() };
+    let ambiguous = |advice: String| ScheduleError::Ambiguous { expression: expression.into(), advice: advice.into() };
+    if let Some(reason) = explain_zone_prefix(expression) {
+        return Err(invalid(reason));
+    }
+    let fields = Fields::of(expression);
+    if let Some(advice) = fields.explain_numbered_weekdays() {
+        return Err(ambiguous(advice));
+    }
+
+    // croner's `NoWildcard` takes any step for an interval, so `15 2-23/8 * * *` would miss 02:15 when daylight saving time begins.
+    let rule = if fields.has_fixed_times() { FixedTimeRule::All } else { FixedTimeRule::NoWildcard };
+    let parsed = CronParser::builder().fixed_time_rule(rule).build().parse(expression);
+    let cron = parsed.map_err(|error| invalid(fields.explain_error(&error)))?;
+    match fields.explain_stepped_days(&cron) {
+        Some(advice) => Err(ambiguous(advice)),
+        None => Ok(cron),
+    }
+}
+
+/// Some schedulers take the zone from a prefix of the expression.
+fn explain_zone_prefix(expression: &str) -> Option<String> {
+    let (name, rest) = expression.split_once('=')?;
+    if !name.eq_ignore_ascii_case("CRON_TZ") && !name.eq_ignore_ascii_case("TZ") {
+        return None;
+    }
+    let (zone, fields) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+    Some(format!("the time zone is given separately, so write {:?}, and choose the zone {zone:?}", fields.trim()))
+}
+
+fn find_zone(name: &str) -> Result<TimeZone, ScheduleError> {
+    let is_any_of = |names: [&str; 2]| names.iter().any(|known| name.eq_ignore_ascii_case(known));
+    if is_any_of(["UTC", "Etc/UTC"]) {
+        return Ok(TimeZone::UTC);
+    }
+    // These files among the zones are links that each system sets for itself.
+    if is_any_of(["localtime", "posixrules"]) {
+        return Err(ScheduleError::LocalZone(name.into()));
+    }
+    match TimeZone::get(name) {
+        Ok(zone) => Ok(zone),
+        Err(_) if jiff::tz::db().is_definitively_empty() => Err(ScheduleError::NoZones(name.into())),
+        Err(_) => Err(ScheduleError::Zone(name.into())),
     }
 }
 

@@ -1,15 +1,23 @@
-//! Keeps the progress of a periodic job safe: in the store if there is one, and otherwise by handing it to the next run.
+//! Keeps the progress of a periodic job safe: in the store if there is one, and otherwise on other nodes. A run also hands its progress
+//! to the next run.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::oneshot;
+
+use super::copies::{self, Outbox};
 use super::ticks::Ticks;
 use crate::error::{BoxError, LoadError, SaveError};
 use crate::proto::Time;
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::state::reserved::ReservedState;
+use crate::status::reasons::StartReason;
 
 /// How long a job that could go on without the store waits for a load or a save, before an attempt.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(1);
+/// How long a job without a store waits for the holders of its copies, before an attempt.
+const COPY_WAIT: Duration = Duration::from_millis(250);
 /// A run that has yet to load gives the store at least this long at that interval, even if a tick is due.
 const LATE_LOAD_WAIT: Duration = Duration::from_millis(250);
 const LATE_LOAD_INTERVAL: Duration = Duration::from_secs(5);
@@ -18,9 +26,10 @@ const LATE_LOAD_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct Keeper {
     ctx: ChildContext,
     state: ReservedState,
+    outbox: Arc<Outbox>,
     /// Whether the run has loaded, without which it can't save.
     is_loaded: bool,
-    /// The revision of the progress that the store has.
+    /// The revision of the progress that the store has, or the outbox if there is no store.
     saved: Option<u64>,
     /// Whether the last load or save has failed or was too slow. Only a job that is not exclusive goes on then.
     is_store_away: bool,
@@ -30,7 +39,7 @@ pub(super) struct Keeper {
 
 impl Keeper {
     /// Returns the progress of the earlier runs too, if there is any.
-    pub(super) async fn open(ctx: ChildContext) -> Result<(Keeper, Option<Ticks>), BoxError> {
+    pub(super) async fn open(ctx: ChildContext, outbox: Arc<Outbox>) -> Result<(Keeper, Option<Ticks>), BoxError> {
         let state = ctx.reserve_state();
         let mut ticks: Option<Ticks> = state.inherited();
         // A run that fails to load must pass on what it was given.
@@ -38,12 +47,23 @@ impl Keeper {
         let mut keeper = Keeper {
             ctx: ctx.clone(),
             state,
+            outbox,
             is_loaded: false,
             saved: None,
             is_store_away: false,
             next_late_load: Time::ZERO,
         };
         if !keeper.has_store() {
+            let may_have_later_copy = match ctx.start_reason() {
+                // The job is new, or was deleted so that it begins anew.
+                StartReason::FirstKnown | StartReason::Updated => false,
+                // An operator may have amended the copies during the suspension.
+                StartReason::Resumed => true,
+                _ => ticks.is_none(),
+            };
+            if may_have_later_copy {
+                ticks = Ticks::later(copies::collect(&ctx).await, ticks);
+            }
             return Ok((keeper, ticks));
         }
 
@@ -77,14 +97,9 @@ impl Keeper {
         self.is_store_away
     }
 
-    /// Whether the store has this progress.
+    /// Whether this progress is saved. Without a store, that means that its copies are on their way.
     pub(super) fn has(&self, ticks: &Ticks) -> bool {
         self.saved == Some(ticks.revision())
-    }
-
-    /// Whether there is a store, which lacks this progress.
-    pub(super) fn lacks(&self, ticks: &Ticks) -> bool {
-        self.has_store() && !self.has(ticks)
     }
 
     async fn load(&mut self) -> Result<Option<Ticks>, BoxError> {
@@ -130,6 +145,10 @@ impl Keeper {
     /// Saves the progress, unless the store has it or can't take it. A failure of the store is no error: a job that is not exclusive goes
     /// on, and an exclusive one is stopped by its lease.
     pub(super) async fn save(&mut self, ticks: &Ticks) -> Result<(), SaveError> {
+        if !self.has_store() {
+            self.send_copy(ticks);
+            return Ok(());
+        }
         if !self.is_loaded || self.has(ticks) {
             return Ok(());
         }
@@ -146,11 +165,35 @@ impl Keeper {
     /// Like [`save`](Self::save), but gives up after a time. The save itself goes on.
     pub(super) async fn save_within(&mut self, ticks: &Ticks, within: Duration) -> Result<(), SaveError> {
         let ctx = self.ctx.clone();
+        if !self.has_store() {
+            if let Some(sent) = self.send_copy(ticks) {
+                _ = ctx.dispatcher().timers.timeout(within.min(COPY_WAIT), sent).await;
+            }
+            return Ok(());
+        }
         let Ok(result) = ctx.dispatcher().timers.timeout(within, self.save(ticks)).await else {
             self.is_store_away |= !self.is_exclusive();
             return Ok(());
         };
         result
+    }
+
+    /// Returns a signal for when the copy has been sent, or `None` if this progress has been sent before.
+    fn send_copy(&mut self, ticks: &Ticks) -> Option<oneshot::Receiver<()>> {
+        if self.has(ticks) {
+            return None;
+        }
+        self.saved = Some(ticks.revision());
+        let copy = copies::encode(self.ctx.id(), self.ctx.epoch(), ticks)?;
+        Some(self.outbox.put(copy))
+    }
+
+    /// Leaves the last progress of a run without a store on its node, where it can be amended if the job is suspended.
+    pub(super) fn leave_copy(&self, ticks: &Ticks) {
+        self.outbox.remove(self.ctx.id(), self.ctx.epoch());
+        let Some(copy) = copies::encode(self.ctx.id(), self.ctx.epoch(), ticks) else { return };
+        let scope = self.ctx.scope_id();
+        self.ctx.dispatcher().tell_loop(move |access| access.with_jobs(scope, |jobs, _| jobs.hold(copy)));
     }
 
     /// Sets what the next run inherits.

@@ -9,26 +9,23 @@ use tokio::task::coop::consume_budget;
 use tracing::warn;
 
 use super::super::panics::caught;
-use super::Job;
+use super::copies::Outbox;
 use super::keeper::{BRIEF_WAIT, Keeper};
 use super::ticks::{Due, Ending, Step, Ticks};
-use crate::admin::AttemptOutcome;
+use super::{Job, admin_of, declares};
+use crate::admin::{AttemptOutcome, OwedTick};
 use crate::error::BoxError;
 use crate::logging::{Escaped, target};
 use crate::proto::{ChildEvent, Progress};
-use crate::runtime::admin::Admin;
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::error_text::ERROR_BYTES_MAX;
 use crate::runtime::child::monitoring::handler_monitor::{abridged, abridged_to, with_sources};
 use crate::runtime::child::stop_signal::StopLevel;
 use crate::runtime::job_orders::{JobChange, Order, Ordered, Receipt};
 use crate::runtime::observe::jobs::{Source, moment};
-use crate::runtime::rpc::Access;
 use crate::runtime::sync::erased;
-use crate::spec::Kind;
-use crate::spec::singleton_kinds::JOBS_KIND;
-use crate::status::MemberInfo;
 use crate::status::reasons::{StartReason, StopReason};
+use crate::status::{Event, MemberInfo};
 
 /// The longest sleep, so that the job notices when the clock is set, and repeats a save that has failed.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
@@ -45,14 +42,16 @@ struct JobRun {
     orders: mpsc::Receiver<Order>,
     /// The other end, which the node's table of jobs gets.
     order_sender: mpsc::Sender<Order>,
-    /// The requests that are acknowledged when the store has the progress.
-    unconfirmed: Vec<Receipt>,
+    /// The requests that are acknowledged when the progress is saved, each with its result.
+    unconfirmed: Vec<(Receipt, Ordered)>,
+    /// Whether the claim of this run says that its last attempt has failed.
+    has_claimed_failure: bool,
     /// Why and when the stop signal came, if an attempt has been running since.
     stop: Option<(StopReason, SystemTime)>,
 }
 
-pub(super) async fn run(ctx: ChildContext, job: Arc<Job>) -> Result<(), BoxError> {
-    let Some(mut run) = JobRun::new(ctx, job).await? else { return Ok(()) };
+pub(super) async fn run(ctx: ChildContext, job: Arc<Job>, outbox: Arc<Outbox>) -> Result<(), BoxError> {
+    let Some(mut run) = JobRun::new(ctx, job, outbox).await? else { return Ok(()) };
     while let Some(due) = run.next_due().await? {
         run.attempt(due).await?;
     }
@@ -96,9 +95,9 @@ async fn call(job: Arc<Job>, ctx: ChildContext, tick: SystemTime) -> Ending {
 
 impl JobRun {
     /// Returns `None` after the stop signal.
-    async fn new(ctx: ChildContext, job: Arc<Job>) -> Result<Option<Self>, BoxError> {
+    async fn new(ctx: ChildContext, job: Arc<Job>, outbox: Arc<Outbox>) -> Result<Option<Self>, BoxError> {
         ctx.send_event(ChildEvent::Progress(Progress::Scheduled { has_retries: job.schedule.retries > 0 }));
-        let (keeper, ticks) = Keeper::open(ctx.clone()).await?;
+        let (keeper, ticks) = Keeper::open(ctx.clone(), outbox).await?;
         if keeper.is_loaded() && !await_store_clock(&ctx).await {
             return Ok(None);
         }
@@ -108,7 +107,17 @@ impl JobRun {
         };
 
         let (order_sender, orders) = mpsc::channel(ORDERS_MAX);
-        let mut run = JobRun { ctx, job, keeper, ticks, orders, order_sender, unconfirmed: Vec::new(), stop: None };
+        let mut run = JobRun {
+            ctx,
+            job,
+            keeper,
+            ticks,
+            orders,
+            order_sender,
+            unconfirmed: Vec::new(),
+            has_claimed_failure: false,
+            stop: None,
+        };
         run.take_over()?;
         if *run.ctx.start_reason() == StartReason::Resumed {
             run.skip_suspended_ticks().await?;
@@ -123,13 +132,7 @@ impl JobRun {
 
     /// Makes the progress of another run that of this one.
     fn take_over(&mut self) -> Result<(), BoxError> {
-        let now = self.ctx.now();
-        if let Some(tick) = self.ticks.end_cut_off_attempt(&self.job.schedule, now)? {
-            let job = Escaped(self.ctx.id());
-            let tick = moment(tick);
-            warn!(target: target::SCOPE, %job, tick, "a tick of a periodic job was running in three crashes, so it is given up");
-        }
-        Ok(self.ticks.adopt(&self.job.schedule, now)?)
+        Ok(self.ticks.take_over(&self.job.schedule, self.ctx.now())?)
     }
 
     /// Passes over the ticks of a suspension, for which the job must not be reported as overdue.
@@ -150,8 +153,11 @@ impl JobRun {
                 return Ok(None);
             }
             // An abort that has waited was meant for the last attempt, and must not hit the next.
-            while let Ok(order) = self.orders.try_recv() {
-                self.take_order(order);
+            if !self.orders.is_empty() {
+                while let Ok(order) = self.orders.try_recv() {
+                    self.take_order(order);
+                }
+                self.keep().await?;
             }
             let now = self.ctx.now();
             let left = match self.ticks.step(&self.job.schedule, now)? {
@@ -175,7 +181,7 @@ impl JobRun {
             if let Some(order) = order {
                 self.take_order(order);
             }
-            if self.keeper.lacks(&self.ticks) || !self.unconfirmed.is_empty() {
+            if !self.keeper.has(&self.ticks) || !self.unconfirmed.is_empty() {
                 self.keep().await?;
             }
         }
@@ -196,7 +202,7 @@ impl JobRun {
     async fn attempt(&mut self, due: Due) -> Result<(), BoxError> {
         self.ticks.begin(due, self.ctx.node(), self.ctx.now());
         self.publish();
-        // The next run finds this attempt in the store if the process dies, and counts a crash. That count is not worth a tick, so the
+        // The next run finds this attempt if the process dies, and counts a crash. That count is not worth a tick, so the
         // attempt also begins if the store is slow or away.
         let wait = if self.keeper.is_store_away() { Duration::ZERO } else { BRIEF_WAIT };
         self.keeper.save_within(&self.ticks, wait).await?;
@@ -210,6 +216,7 @@ impl JobRun {
         let progress = match ending {
             Ending::Success => Some(Progress::Made),
             Ending::Interruption => None,
+            Ending::Cancellation => Some(Progress::Withdrawn),
             Ending::Failure(_, error) => {
                 self.log_failure(&error);
                 Some(Progress::Failed(abridged_to(&error, ERROR_BYTES_MAX)))
@@ -219,11 +226,18 @@ impl JobRun {
         // The end of the tick is saved even if the schedule has failed, or every restart would run that tick again.
         self.keep().await?;
         if let Some(progress) = progress {
-            // It takes the same way as `Progress::Began`, so that the next attempt can't overtake it.
-            let run = self.ctx.run();
-            self.ctx.dispatcher().tell_loop(move |access| access.note_progress(run, progress));
+            self.report(progress);
         }
         Ok(ended?)
+    }
+
+    /// Tells the node about an attempt. That takes the same way as `Progress::Began`, so that the next attempt can't overtake it.
+    fn report(&mut self, progress: Progress) {
+        if progress != Progress::Withdrawn {
+            self.has_claimed_failure = matches!(progress, Progress::Failed(_));
+        }
+        let run = self.ctx.run();
+        self.ctx.dispatcher().tell_loop(move |access| access.note_progress(run, progress));
     }
 
     /// Runs the closure, and meanwhile takes requests and notes the stop signal.
@@ -249,6 +263,9 @@ impl JobRun {
                         return Ending::Failure(AttemptOutcome::Aborted, "it was aborted on request".into());
                     }
                     self.take_order(order);
+                    if self.ticks.running().is_none() {
+                        return Ending::Cancellation;
+                    }
                     wants_save = true;
                 }
                 // An error must not end the attempt. The save at its end meets the same error.
@@ -266,32 +283,45 @@ impl JobRun {
         warn!(target: target::SCOPE, %job, attempt, %error, "a tick of a periodic job has failed; see the error");
     }
 
-    /// Adds a requested run to the progress, or answers the request.
-    fn take_order(&mut self, Order { change, receipt }: Order) {
+    /// Changes the progress as requested, or answers the request.
+    fn take_order(&mut self, Order { change, receipt, .. }: Order) {
         // The caller has given up, and may already have been told that nothing is known of the result.
-        self.unconfirmed.retain(|receipt| !receipt.is_closed());
+        self.unconfirmed.retain(|(receipt, _)| !receipt.is_closed());
+        let schedule = &self.job.schedule;
+        let now = self.ctx.now();
         let result = match change {
             JobChange::Abort => Ok(Ordered::NotHere),
-            _ if is_stopping(&self.ctx) => Ok(Ordered::NotHere),
+            // An attempt that holds up a stop can still be cancelled.
+            _ if is_stopping(&self.ctx) && !matches!(change, JobChange::Amend(_)) => Ok(Ordered::NotHere),
             _ if self.keeper.is_store_away() => {
                 Err("the job can't save the request, because its store is away: try again later".into())
             }
-            JobChange::Run => self.ticks.request_run(self.ctx.now()).map(|()| Ordered::Done),
-            JobChange::Repeat(tick) => self.ticks.request_repeat(tick).map(|()| Ordered::Done),
+            JobChange::Run => self.ticks.request_run(now).map(|()| Ordered::Done),
+            JobChange::Repeat(tick) => self.ticks.request_repeat(schedule, tick).map(|()| Ordered::Done),
             JobChange::Adopt(tick) => self.ticks.adopt_tick(tick).map(|()| Ordered::Done),
+            JobChange::AdoptOwed(owed) => {
+                self.ticks.adopt_owed(schedule, owed);
+                Ok(Ordered::Done)
+            }
+            JobChange::Amend(amendment) => Ok(Ordered::Amended(self.ticks.amend(amendment, now))),
         };
         match result {
-            Ok(Ordered::Done) => self.unconfirmed.push(receipt),
+            Ok(ordered @ (Ordered::Done | Ordered::Amended(_))) => self.unconfirmed.push((receipt, ordered)),
             result => _ = receipt.send(result),
+        }
+
+        // Listings must not call the job failing once its failures are dismissed. But that is no proof that the job works here.
+        if self.has_claimed_failure && !self.ticks.is_failing() {
+            self.report(Progress::Unproven);
         }
     }
 
     fn confirm_orders(&mut self) {
-        if self.keeper.lacks(&self.ticks) {
+        if !self.keeper.has(&self.ticks) {
             return;
         }
-        for receipt in self.unconfirmed.drain(..) {
-            _ = receipt.send(Ok(Ordered::Done));
+        for (receipt, ordered) in self.unconfirmed.drain(..) {
+            _ = receipt.send(Ok(ordered));
         }
     }
 
@@ -316,13 +346,17 @@ impl JobRun {
         Ok(())
     }
 
-    fn publish(&self) {
+    fn publish(&mut self) {
         self.publish_as(Source::Run(self.order_sender.clone()));
     }
 
-    fn publish_as(&self, source: Source) {
+    fn publish_as(&mut self, source: Source) {
         let scope = self.ctx.scope_id();
         let id = self.ctx.id().clone();
+        for OwedTick { tick, error, .. } in self.ticks.take_given_up() {
+            let event = Event::TickGivenUp { id: id.clone(), tick, error };
+            self.ctx.dispatcher().tell_loop(move |access| access.emit(scope, event));
+        }
         let mut progress = self.ticks.progress(&self.job.schedule);
         progress.stop.clone_from(&self.stop);
         self.ctx
@@ -332,31 +366,33 @@ impl JobRun {
 
     /// Whether another member that stays could run the job.
     fn is_declared_elsewhere(&self) -> bool {
-        let id = self.ctx.id().as_bytes();
-        let is_own = |kind: &Kind| kind.as_str() == JOBS_KIND || kind.singleton_name().map(str::as_bytes) == Some(id);
-        let can_run = |member: &MemberInfo| !member.draining && member.kinds.iter().any(is_own);
+        let can_run = |member: &MemberInfo| !member.draining && declares(member, self.ctx.id());
         let members = self.ctx.supervisor().members();
         members.borrow().iter().any(|member| *member.name != *self.ctx.node() && can_run(member))
     }
 
-    /// Passes a tick that is due to the duplicate that replaces this run. Without a store, that run knows nothing of this one's progress.
-    fn pass_on_due_ticks(&self) {
-        let ticks = self.ticks.unfinished(self.ctx.now());
+    /// Passes the ticks that are due or owed to the duplicate that replaces this run. Without a store, that run may have begun without
+    /// a copy of this one's progress.
+    fn pass_on_ticks(&self) {
+        let due = self.ticks.unfinished(self.ctx.now());
+        let mut changes = Vec::from_iter(due.into_iter().map(|tick| (tick, JobChange::Adopt(tick))));
+        if let owed @ [oldest, ..] = self.ticks.owed() {
+            changes.push((oldest.tick, JobChange::AdoptOwed(owed.to_vec())));
+        }
         let dispatcher = self.ctx.dispatcher().clone();
-        let access = Access::of_node(&dispatcher, self.ctx.scope_id());
+        let scope = self.ctx.scope_id();
         let id = self.ctx.id().clone();
         let pass_on = async move {
-            let Ok(me) = access.dispatcher.read(|node| node.identity().instance).await else { return };
-            let admin = Admin { access, home: Some(me), by: None };
-            for tick in ticks {
-                if let Err(error) = admin.order_job(id.clone(), JobChange::Adopt(tick)).await {
+            let Some(admin) = admin_of(&dispatcher, scope).await else { return };
+            for (tick, change) in changes {
+                if let Err(error) = admin.order_job(id.clone(), change).await {
                     let job = Escaped(&id);
                     let tick = moment(tick);
                     warn!(target: target::SCOPE, %job, tick, %error, "a tick of a periodic job may be lost; see the error");
                 }
             }
         };
-        dispatcher.user.spawn(erased(pass_on));
+        self.ctx.dispatcher().user.spawn(erased(pass_on));
     }
 }
 
@@ -370,7 +406,7 @@ impl Drop for JobRun {
 
         let reason = self.ctx.signal().notice().map(|notice| notice.reason);
         // The store has all that matters if it knows that the attempt is ending by a stop, and not by a crash.
-        let is_in_store = self.keeper.has(&self.ticks) && !self.ticks.looks_crashed();
+        let is_in_store = self.keeper.has_store() && self.keeper.has(&self.ticks) && !self.ticks.looks_crashed();
         let was_running = self.ticks.interrupt(self.ctx.now());
         // A job that is not exclusive can go on from this state in an outage. But a state that no run takes is reported as lost, which
         // would be false for one that is in the store.
@@ -379,8 +415,11 @@ impl Drop for JobRun {
         let is_useful = has_successor && (was_running || !self.keeper.is_exclusive());
         self.keeper.hand_over((is_useful || !is_in_store).then_some(&self.ticks));
 
-        if matches!(reason, Some(StopReason::Superseded { .. })) && !self.keeper.has_store() {
-            self.pass_on_due_ticks();
+        if !self.keeper.has_store() {
+            self.keeper.leave_copy(&self.ticks);
+            if matches!(reason, Some(StopReason::Superseded { .. })) {
+                self.pass_on_ticks();
+            }
         }
         self.stop = None;
         self.publish_as(Source::Memory);

@@ -1,29 +1,28 @@
 //! The progress of a periodic job: which tick or requested run comes next, and when. This file reads no clock and runs nothing.
 
+mod owed;
+mod requests;
 #[cfg(test)]
 mod tests;
+mod tries;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use self::owed::Owed;
+use self::requests::Request;
+use self::tries::{CRASHES_MAX, Tries};
 use super::schedule::Schedule;
-use crate::admin::{AttemptOutcome, JobAttempt, PeriodicStatus};
+use crate::admin::{AttemptOutcome, JobAttempt, OwedTick, PeriodicStatus};
 use crate::runtime::child::error_text::ERROR_BYTES_MAX;
 use crate::runtime::child::kinds::guarded;
 use crate::runtime::child::monitoring::handler_monitor::abridged_to;
-use crate::runtime::observe::jobs::{JobProgress, moment};
+use crate::runtime::observe::jobs::JobProgress;
 
-/// The wait before the first retry of a tick, the factor by which it grows, and its limit.
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_FACTOR: u32 = 4;
-const RETRY_MAX: Duration = Duration::from_mins(5);
-/// A tick that was running in this many crashes is given up, because it probably causes them.
-const CRASHES_MAX: u32 = 3;
-/// How many attempts and failed ticks are remembered, and how many requested runs may wait. All are in every save.
+/// How many attempts and failed ticks are remembered. All are in every save.
 const ATTEMPTS_MAX: usize = 20;
-const REQUESTS_MAX: usize = 20;
 
 /// The reason why a schedule can't be followed.
 type Invalid = &'static str;
@@ -48,9 +47,9 @@ pub(super) struct Ticks {
     /// When the job began without any earlier progress. It knows nothing of the ticks up to that time.
     #[serde(default)]
     began: Option<SystemTime>,
-    /// In how many crashes `next_tick` was running.
-    #[serde(default)]
-    crashes: u32,
+    /// The count for `next_tick`.
+    #[serde(flatten)]
+    tries: Tries,
     /// The first tick that was overdue since a tick has last finished in time.
     #[serde(default)]
     late_tick: Option<SystemTime>,
@@ -72,13 +71,23 @@ pub(super) struct Ticks {
     /// Whether the running attempt has had the stop signal.
     #[serde(default)]
     is_stopping: bool,
-    /// The latest ticks that have failed and have not succeeded since, which an operator may repeat.
+    /// The latest ticks that have failed and have not succeeded since. An operator may repeat them even if they are not owed.
     #[serde(default)]
     failed_ticks: Vec<SystemTime>,
     /// The last `twin` whose work a tick of the old schedule has done. `done_until` has then advanced to it, even if it is in the future.
     #[serde(default)]
     covered_tick: Option<SystemTime>,
+    #[serde(default)]
+    owed: Owed,
+    /// When the first attempt since the last success has failed, and how many have.
+    #[serde(default)]
+    failing_since: Option<SystemTime>,
+    #[serde(default)]
+    failures_in_a_row: u64,
 
+    /// The ticks that this run has given up, and has yet to report.
+    #[serde(skip)]
+    given_up: Vec<OwedTick>,
     /// If `next_tick` is from an old schedule, the tick of the present schedule that stands for the same work. Only one of the two runs.
     #[serde(skip)]
     twin: Option<SystemTime>,
@@ -92,20 +101,6 @@ struct TickFailure {
     attempts: u32,
     at: SystemTime,
     error: Arc<str>,
-}
-
-/// A run outside of the schedule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Request {
-    tick: SystemTime,
-    /// `false` for a tick that a duplicate of the job has left unfinished.
-    is_manual: bool,
-    /// Whether `tick` is a tick of the schedule, and not the time of the request.
-    is_scheduled: bool,
-    has_begun: bool,
-    failed_attempts: u32,
-    crashes: u32,
-    retry_at: Option<SystemTime>,
 }
 
 /// What an attempt is for.
@@ -133,13 +128,8 @@ pub(super) enum Ending {
     Failure(AttemptOutcome, Arc<str>),
     /// The job is stopping, and leaves the tick to its next run.
     Interruption,
-}
-
-/// Returns when to try again after the attempt with this number has failed.
-fn retry_time(failed_at: SystemTime, attempts: u32) -> SystemTime {
-    let factor = RETRY_FACTOR.saturating_pow(attempts.saturating_sub(1));
-    let delay = RETRY_MIN.saturating_mul(factor).min(RETRY_MAX);
-    failed_at.checked_add(delay).unwrap_or(failed_at)
+    /// An operator has withdrawn the manual run.
+    Cancellation,
 }
 
 fn distance(one: SystemTime, other: SystemTime) -> Duration {
@@ -153,16 +143,6 @@ fn twin_of(schedule: &Schedule, time: SystemTime) -> Result<Option<SystemTime>, 
     Ok(is_close.then_some(next))
 }
 
-impl Request {
-    fn new(tick: SystemTime, is_manual: bool, is_scheduled: bool) -> Self {
-        Request { tick, is_manual, is_scheduled, has_begun: false, failed_attempts: 0, crashes: 0, retry_at: None }
-    }
-
-    fn due(&self) -> Due {
-        Due { tick: self.tick, is_manual: self.is_manual }
-    }
-}
-
 // Taking over from another run.
 impl Ticks {
     /// Returns the state of a new job, which waits for its first tick.
@@ -174,7 +154,7 @@ impl Ticks {
             failure: None,
             revision: 0,
             began: Some(now),
-            crashes: 0,
+            tries: Tries::default(),
             late_tick: None,
             skipped_ticks: 0,
             succeeded_at: None,
@@ -185,6 +165,10 @@ impl Ticks {
             is_stopping: false,
             failed_ticks: Vec::new(),
             covered_tick: None,
+            owed: Owed::default(),
+            failing_since: None,
+            failures_in_a_row: 0,
+            given_up: Vec::new(),
             twin: None,
         })
     }
@@ -210,37 +194,48 @@ impl Ticks {
         self.running().is_some() && !self.is_stopping
     }
 
-    /// Records the end of an attempt that an earlier run has left running. Returns its tick if that is given up.
-    pub(super) fn end_cut_off_attempt(
-        &mut self,
-        schedule: &Schedule,
-        now: SystemTime,
-    ) -> Result<Option<SystemTime>, Invalid> {
+    /// Makes the progress of an earlier run that of a new one.
+    pub(super) fn take_over(&mut self, schedule: &Schedule, now: SystemTime) -> Result<(), Invalid> {
+        self.complete_counts();
+        self.end_cut_off_attempt(schedule, now)?;
+        self.adopt(schedule, now)
+    }
+
+    /// Derives the counts that 0.2.0 does not store from the failures that it does store.
+    fn complete_counts(&mut self) {
+        if let Some(&TickFailure { attempts, at, .. }) = self.pending_failure() {
+            self.tries.set_failures(attempts, at);
+        }
+        if self.is_failing()
+            && self.failing_since.is_none()
+            && let Some(&TickFailure { attempts, at, .. }) = self.last_failure()
+        {
+            self.failing_since = Some(at);
+            self.failures_in_a_row = attempts.into();
+        }
+    }
+
+    /// Records the end of an attempt that an earlier run has left running.
+    fn end_cut_off_attempt(&mut self, schedule: &Schedule, now: SystemTime) -> Result<(), Invalid> {
         if !self.looks_crashed() {
             self.close_attempt(AttemptOutcome::Interrupted, None, None);
-            return Ok(None);
+            return Ok(());
         }
-        let Some(due) = self.close_attempt(AttemptOutcome::Crashed, None, None) else { return Ok(None) };
-        let crashes = match self.request_index(due) {
-            Some(index) => &mut self.requests[index].crashes,
-            None => &mut self.crashes,
-        };
-        *crashes += 1;
-        if *crashes < CRASHES_MAX {
-            return Ok(None);
+        let Some(due) = self.close_attempt(AttemptOutcome::Crashed, None, None) else { return Ok(()) };
+        if !self.tries_of(due).count_crash() {
+            return Ok(());
         }
         let error = format!(
             "it was running in {CRASHES_MAX} crashes, so it may end its process, for example by using up the memory"
         );
-        self.fail(schedule, due, now, error.into(), 0)?;
-        Ok(Some(due.tick))
+        self.fail(schedule, due, now, error.into(), 0)
     }
 
     /// Changes to the schedule of this release, if an earlier run had another.
     ///
     /// The change must not cost the work of a tick. So the next tick of the old schedule stays if it is due, and also if the new schedule
     /// has moved that tick to a time that has passed.
-    pub(super) fn adopt(&mut self, schedule: &Schedule, now: SystemTime) -> Result<(), Invalid> {
+    fn adopt(&mut self, schedule: &Schedule, now: SystemTime) -> Result<(), Invalid> {
         let first = schedule.after(self.done_until)?;
         if first == self.next_tick {
             return Ok(());
@@ -270,14 +265,15 @@ impl Ticks {
     /// Decides what to do now, and passes over a tick that must not run any more. Requested runs and due ticks take turns.
     pub(super) fn step(&mut self, schedule: &Schedule, now: SystemTime) -> Result<Step, Invalid> {
         let step = self.step_in_schedule(schedule, now)?;
-        let ready = self.requests.iter().find(|request| request.retry_at.is_none_or(|at| at <= now));
+        let ready = self.requests.iter().find(|request| request.tries.waits_until(now).is_none());
         let was_manual = self.attempts.last().is_some_and(|attempt| attempt.is_manual);
         Ok(match (step, ready) {
             (Step::Skipped, _) => Step::Skipped,
             (Step::Run(due), _) if was_manual => Step::Run(due),
             (_, Some(request)) => Step::Run(request.due()),
             (Step::WaitUntil(until), None) => {
-                Step::WaitUntil(self.requests.iter().filter_map(|request| request.retry_at).chain(until).min())
+                let retries = self.requests.iter().filter_map(|request| request.tries.waits_until(now));
+                Step::WaitUntil(retries.chain(until).min())
             }
             (run, None) => run,
         })
@@ -292,6 +288,9 @@ impl Ticks {
             return Ok(Step::Skipped);
         }
         if is_overtaken && !schedule.catches_up {
+            if let Some(error) = self.pending_failure().map(|failure| failure.error.clone()) {
+                self.give_up(schedule, Due { tick, is_manual: false }, now, &error);
+            }
             let (last, count) = schedule.skip_from(tick, now);
             self.late_tick.get_or_insert(tick);
             self.skipped_ticks = self.skipped_ticks.saturating_add(count);
@@ -299,8 +298,7 @@ impl Ticks {
             return Ok(Step::Skipped);
         }
 
-        let retry_at = self.pending_failure().map(|failure| retry_time(failure.at, failure.attempts));
-        match retry_at.filter(|at| *at > now) {
+        match self.tries.waits_until(now) {
             Some(retry_at) => {
                 let skipped_at = following.filter(|_| !is_overtaken);
                 Ok(Step::WaitUntil(Some(skipped_at.unwrap_or(retry_at).min(retry_at))))
@@ -334,7 +332,7 @@ impl Ticks {
     /// Makes the first tick after a time the next one. The state stays usable for a release with a correct schedule if this one fails.
     fn pass(&mut self, schedule: &Schedule, time: SystemTime) -> Result<(), Invalid> {
         self.revision += 1;
-        self.crashes = 0;
+        self.tries = Tries::default();
         self.twin = None;
         self.done_until = time;
         self.next_tick = None;
@@ -370,8 +368,17 @@ impl Ticks {
 
     /// Records that the run has ended without the result of its attempt. Returns whether an attempt was running.
     pub(super) fn interrupt(&mut self, now: SystemTime) -> bool {
+        self.end_without_result(AttemptOutcome::Interrupted, now)
+    }
+
+    fn end_without_result(&mut self, outcome: AttemptOutcome, now: SystemTime) -> bool {
         let duration = self.running().and_then(|attempt| now.duration_since(attempt.started).ok());
-        self.close_attempt(AttemptOutcome::Interrupted, duration, None).is_some()
+        self.close_attempt(outcome, duration, None).is_some()
+    }
+
+    /// Records the end of an attempt that the last run of a suspended or terminated job has left running.
+    pub(super) fn end_abandoned_attempt(&mut self) {
+        self.close_attempt(AttemptOutcome::Interrupted, None, None);
     }
 
     /// Records the end of the running attempt. A tick is given up after its last retry.
@@ -386,16 +393,17 @@ impl Ticks {
             Ending::Success => (AttemptOutcome::Succeeded, None),
             Ending::Failure(outcome, error) => (*outcome, Some(abridged_to(error, ERROR_BYTES_MAX))),
             Ending::Interruption => (AttemptOutcome::Interrupted, None),
+            Ending::Cancellation => (AttemptOutcome::Cancelled, None),
         };
         let Some(due) = self.close_attempt(outcome, Some(duration), error) else { return Ok(()) };
         match ending {
             Ending::Success => self.finish(schedule, due, now),
             Ending::Failure(_, error) => self.fail(schedule, due, now, error.clone(), schedule.retries),
-            Ending::Interruption => Ok(()),
+            Ending::Interruption | Ending::Cancellation => Ok(()),
         }
     }
 
-    fn running(&self) -> Option<&JobAttempt> {
+    pub(super) fn running(&self) -> Option<&JobAttempt> {
         self.attempts.last().filter(|attempt| attempt.outcome == AttemptOutcome::Running)
     }
 
@@ -418,17 +426,20 @@ impl Ticks {
     fn finish(&mut self, schedule: &Schedule, due: Due, now: SystemTime) -> Result<(), Invalid> {
         let tick = due.tick;
         self.succeeded_at = Some(now);
-        self.has_failed_last = Some(false);
+        self.end_failures();
         self.failed_ticks.retain(|failed| *failed != tick);
+        self.owed.remove(tick);
         if let Some(index) = self.request_index(due) {
             let request = self.requests.remove(index);
             if request.is_scheduled {
                 self.finished_tick = self.finished_tick.max(Some(tick));
+                self.settle_earlier_ticks(schedule);
             }
             return Ok(());
         }
 
         self.finished_tick = Some(tick);
+        self.settle_earlier_ticks(schedule);
         self.covered_tick = self.twin;
         self.pass(schedule, self.twin.unwrap_or(tick))?;
         let is_late = self.next_tick.is_some_and(|next| next <= now);
@@ -447,25 +458,44 @@ impl Ticks {
     ) -> Result<(), Invalid> {
         let tick = due.tick;
         self.has_failed_last = Some(true);
+        self.failing_since.get_or_insert(now);
+        self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
         if !self.failed_ticks.contains(&tick) {
             self.failed_ticks.drain(..(self.failed_ticks.len() + 1).saturating_sub(ATTEMPTS_MAX));
             self.failed_ticks.push(tick);
         }
-        if let Some(index) = self.request_index(due) {
-            let request = &mut self.requests[index];
-            let attempts = request.failed_attempts.saturating_add(1);
-            request.failed_attempts = attempts;
-            request.retry_at = Some(retry_time(now, attempts));
-            self.request_failure = Some(TickFailure { tick, attempts, at: now, error });
-            if attempts > retries {
-                self.requests.remove(index);
-            }
+
+        let attempts = self.tries_of(due).count_failure(now);
+        let request = self.request_index(due);
+        let last_failure = if request.is_some() { &mut self.request_failure } else { &mut self.failure };
+        *last_failure = Some(TickFailure { tick, attempts, at: now, error: error.clone() });
+        if attempts <= retries {
             return Ok(());
         }
 
-        let attempts = self.pending_failure().map_or(0, |failure| failure.attempts).saturating_add(1);
-        self.failure = Some(TickFailure { tick, attempts, at: now, error });
-        if attempts > retries { self.pass(schedule, tick) } else { Ok(()) }
+        self.give_up(schedule, due, now, &error);
+        match request {
+            Some(index) => _ = self.requests.remove(index),
+            None => self.pass(schedule, tick)?,
+        }
+        Ok(())
+    }
+
+    fn tries_of(&mut self, due: Due) -> &mut Tries {
+        match self.request_index(due) {
+            Some(index) => &mut self.requests[index].tries,
+            None => &mut self.tries,
+        }
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.has_failed_last.unwrap_or(self.last_failure().map(|failure| failure.tick) > self.finished_tick)
+    }
+
+    fn end_failures(&mut self) {
+        self.has_failed_last = Some(false);
+        self.failing_since = None;
+        self.failures_in_a_row = 0;
     }
 
     fn last_failure(&self) -> Option<&TickFailure> {
@@ -478,76 +508,36 @@ impl Ticks {
     }
 }
 
-// Runs outside of the schedule. An error is the reason of a refusal.
+// The work that is owed.
 impl Ticks {
-    fn request_index(&self, due: Due) -> Option<usize> {
-        self.requests.iter().position(|request| request.due() == due)
+    fn give_up(&mut self, schedule: &Schedule, due: Due, now: SystemTime, error: &str) {
+        // A tick of the schedule stays one if its repeat fails too, so that a later tick can still settle it.
+        let is_manual = self.owed.find(due.tick).map_or(due.is_manual, |owed| owed.is_manual);
+        let error = abridged_to(error, ERROR_BYTES_MAX);
+        let entry = OwedTick { tick: due.tick, is_manual, given_up_at: now, error };
+        self.given_up.push(entry.clone());
+        self.owe(schedule, entry);
     }
 
-    fn add_request(&mut self, request: Request) -> Result<(), String> {
-        if self.request_index(request.due()).is_some() {
-            return Ok(());
+    fn owe(&mut self, schedule: &Schedule, entry: OwedTick) {
+        self.owed.add(entry);
+        self.settle_earlier_ticks(schedule);
+    }
+
+    /// Unless the job catches up, each of its ticks stands for the earlier ones.
+    fn settle_earlier_ticks(&mut self, schedule: &Schedule) {
+        if !schedule.catches_up {
+            self.owed.keep_latest(self.finished_tick);
         }
-        if self.requests.len() >= REQUESTS_MAX {
-            return Err(format!("{REQUESTS_MAX} manual runs of the job have not finished: try again later"));
-        }
-        self.requests.push(request);
-        self.revision += 1;
-        Ok(())
     }
 
-    /// Makes sure that a manual run begins after this time. One that has not begun yet will do.
-    pub(super) fn request_run(&mut self, now: SystemTime) -> Result<(), String> {
-        if self.requests.iter().any(|request| !request.is_scheduled && !request.has_begun) {
-            return Ok(());
-        }
-        // A run is known by its time, so this one must differ from one that has begun at the same instant.
-        let earlier = self.requests.iter().filter(|request| !request.is_scheduled).map(|request| request.tick);
-        let tick = earlier.max().map_or(now, |earlier| now.max(earlier + Duration::from_micros(1)));
-        self.add_request(Request::new(tick, true, false))
+    pub(super) fn owed(&self) -> &[OwedTick] {
+        self.owed.listed()
     }
 
-    /// Requests a manual run for a tick that has failed. Operators see whole seconds, so the time need only be in the second of the tick.
-    pub(super) fn request_repeat(&mut self, time: SystemTime) -> Result<(), String> {
-        let second = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let failed = self.repeatable_ticks();
-        let exact = failed.iter().find(|tick| **tick == time);
-        let Some(&tick) = exact.or_else(|| failed.iter().rfind(|tick| second(**tick) == second(time))) else {
-            let known = Vec::from_iter(failed.into_iter().map(moment)).join(", ");
-            let known = if known.is_empty() { "it has none".into() } else { format!("those are {known}") };
-            return Err(format!("{} is not among the latest failed ticks of the job: {known}", moment(time)));
-        };
-        if Some(tick) == self.next_tick {
-            return Err(format!(
-                "the tick of {} has not been given up, so the job tries it again by itself",
-                moment(tick)
-            ));
-        }
-        let is_manual_run = self.attempts.iter().any(|attempt| attempt.tick == tick && attempt.is_manual)
-            && !self.attempts.iter().any(|attempt| attempt.tick == tick && !attempt.is_manual);
-        self.add_request(Request::new(tick, true, !is_manual_run))
-    }
-
-    /// Returns the latest ticks that were attempted and have not succeeded, the oldest first.
-    fn repeatable_ticks(&self) -> Vec<SystemTime> {
-        let ended = self.attempts.iter().filter(|attempt| attempt.outcome != AttemptOutcome::Running);
-        let mut ticks = Vec::from_iter(ended.map(|attempt| attempt.tick));
-        ticks.extend(&self.failed_ticks);
-        // A state without a history has only its last failure.
-        ticks.extend(self.failure.as_ref().map(|failure| failure.tick).filter(|tick| Some(*tick) > self.finished_tick));
-        let has_succeeded = |tick: &SystemTime| {
-            self.attempts.iter().any(|attempt| attempt.tick == *tick && attempt.outcome == AttemptOutcome::Succeeded)
-        };
-        ticks.retain(|tick| !has_succeeded(tick));
-        ticks.sort_unstable();
-        ticks.dedup();
-        ticks
-    }
-
-    /// Takes a tick that a duplicate of the job has left unfinished, unless this progress has covered that tick.
-    pub(super) fn adopt_tick(&mut self, tick: SystemTime) -> Result<(), String> {
-        let is_unknown = self.began.is_some_and(|began| tick <= began) && self.finished_tick != Some(tick);
-        if is_unknown { self.add_request(Request::new(tick, false, true)) } else { Ok(()) }
+    /// Returns the ticks that were given up since the last call.
+    pub(super) fn take_given_up(&mut self) -> Vec<OwedTick> {
+        std::mem::take(&mut self.given_up)
     }
 }
 
@@ -555,6 +545,8 @@ impl Ticks {
 impl Ticks {
     pub(super) fn progress(&self, schedule: &Schedule) -> JobProgress {
         let failure = self.last_failure();
+        let manual_runs = self.requests.iter().filter(|request| request.is_manual);
+        let requested = Vec::from_iter(manual_runs.map(|request| request.tick));
         let status = PeriodicStatus {
             next_tick: self.next_tick,
             is_running: self
@@ -566,7 +558,13 @@ impl Ticks {
             last_error: failure.map(|failure| failure.error.clone()),
             succeeded_at: self.succeeded_at,
             skipped_ticks: self.skipped_ticks,
-            manual_runs: self.requests.iter().filter(|request| request.is_manual).count(),
+            manual_runs: requested.len(),
+            requested,
+            owed: self.owed.listed().to_vec(),
+            unlisted: self.owed.unlisted(),
+            owed_count: self.owed.count(),
+            failing_since: self.failing_since,
+            failures_in_a_row: self.failures_in_a_row,
             attempts: self.attempts.clone(),
             has_failed_last: self.has_failed_last,
         };

@@ -1,4 +1,11 @@
+use std::ops::Bound::{Included, Unbounded};
+use std::time::UNIX_EPOCH;
+
+use super::requests::REQUESTS_MAX;
 use super::*;
+use crate::runtime::child::state::state_codec;
+use crate::runtime::job_copies::COPY_BYTES_MAX;
+use crate::runtime::job_orders::Amendment;
 
 fn at(second: u64) -> SystemTime {
     UNIX_EPOCH + Duration::from_secs(second)
@@ -168,7 +175,8 @@ fn a_tick_is_given_up_in_its_third_crash_and_neither_crashes_nor_stops_use_up_re
         if is_stopped {
             ticks.note_stop();
         }
-        given_up.push(ticks.end_cut_off_attempt(&schedule, at(1_000)).unwrap().is_some());
+        ticks.take_over(&schedule, at(1_000)).unwrap();
+        given_up.push(!ticks.take_given_up().is_empty());
     }
     assert_eq!(given_up, [false, false, false, false, false, true]);
     assert!(ticks.progress(&schedule).status.is_failing());
@@ -194,10 +202,10 @@ fn manual_runs_take_turns_with_ticks_and_shift_none() {
 fn only_a_tick_that_was_given_up_can_be_repeated() {
     let schedule = every(100).retries(1);
     let mut ticks = Ticks::new(&schedule, at(0)).unwrap();
-    assert!(ticks.request_repeat(at(100)).unwrap_err().ends_with("it has none"));
+    assert!(ticks.request_repeat(&schedule, at(100)).unwrap_err().ends_with("it has none"));
     begin(&mut ticks, &schedule, 100);
     end(&mut ticks, &schedule, 100, failure());
-    assert!(ticks.request_repeat(at(100)).unwrap_err().contains("has not been given up"));
+    assert!(ticks.request_repeat(&schedule, at(100)).unwrap_err().contains("has not been given up"));
     begin(&mut ticks, &schedule, 101);
     end(&mut ticks, &schedule, 101, failure());
     assert_eq!(run_due(&mut ticks, &schedule, 200), [200]);
@@ -207,11 +215,11 @@ fn only_a_tick_that_was_given_up_can_be_repeated() {
         run_due(&mut ticks, &schedule, now);
     }
 
-    assert!(ticks.request_repeat(at(200)).unwrap_err().ends_with("those are 1970-01-01T00:01:40Z"));
-    ticks.request_repeat(at(100) + Duration::from_millis(300)).unwrap();
-    ticks.request_repeat(at(100)).unwrap();
+    assert!(ticks.request_repeat(&schedule, at(200)).unwrap_err().ends_with("those are 1970-01-01T00:01:40Z"));
+    ticks.request_repeat(&schedule, at(100) + Duration::from_millis(300)).unwrap();
+    ticks.request_repeat(&schedule, at(100)).unwrap();
     assert_eq!(run_due(&mut ticks, &schedule, 240), [100]);
-    assert!(ticks.request_repeat(at(100)).is_err());
+    assert!(ticks.request_repeat(&schedule, at(100)).is_err());
     assert_eq!((ticks.finished_tick, ticks.next_tick), (Some(at(200)), Some(at(300))));
 }
 
@@ -248,7 +256,9 @@ fn the_stored_forms_are_readable() {
     let failure_json = serde_json::json!({"tick": time(120), "attempts": 1, "at": time(121), "error": "no"});
     let first = serde_json::json!({"done_until": time(60), "next_tick": time(120), "finished_tick": time(60), "failure": failure_json});
     let mut read: Ticks = serde_json::from_value(first.clone()).unwrap();
-    assert!(read.progress(&every(60)).status.is_failing());
+    read.take_over(&every(60), at(121)).unwrap();
+    let status = read.progress(&every(60)).status;
+    assert_eq!((status.is_failing(), status.failing_since, status.owed_count), (true, Some(at(121)), 0));
     assert_eq!(run_due(&mut read, &every(60), 121), [0; 0]);
     assert_eq!(run_due(&mut read, &every(60), 122), [120]);
 
@@ -271,8 +281,113 @@ fn the_stored_forms_are_readable() {
     });
     let mut second = first;
     second.as_object_mut().unwrap().extend(added.as_object().unwrap().clone());
-    assert_eq!(serde_json::to_value(&ticks).unwrap(), second);
-    assert_eq!(serde_json::from_value::<Ticks>(second).unwrap(), ticks);
+    let mut read: Ticks = serde_json::from_value(second.clone()).unwrap();
+    assert_eq!((&read.requests, &read.attempts), (&ticks.requests, &ticks.attempts));
+
+    // The retry of the manual run fails too, and is its last.
+    let schedule = every(60).retries(1);
+    read.take_over(&schedule, at(121)).unwrap();
+    read.fail(&schedule, Due { tick: at(121), is_manual: true }, at(123), "slow".into(), 1).unwrap();
+    read.take_given_up();
+    let added = serde_json::json!({
+        "failed_attempts": 1, "retry_at": time(122), "failing_since": time(121), "failures_in_a_row": 2, "requests": [],
+        "request_failure": {"tick": time(121), "attempts": 2, "at": time(123), "error": "slow"},
+        "owed": {"listed": [{"tick": time(121), "is_manual": true, "given_up_at": time(123), "error": "slow"}], "unlisted": null},
+    });
+    let mut third = second;
+    third.as_object_mut().unwrap().extend(added.as_object().unwrap().clone());
+    assert_eq!(serde_json::to_value(&read).unwrap(), third);
+    assert_eq!(serde_json::from_value::<Ticks>(third).unwrap(), read);
+}
+
+/// Fails all that is due at a second.
+fn fail_due(ticks: &mut Ticks, schedule: &Schedule, now: u64) {
+    while begin(ticks, schedule, now).is_some() {
+        end(ticks, schedule, now, failure());
+    }
+}
+
+fn owed(ticks: &Ticks) -> Vec<u64> {
+    ticks.owed().iter().map(|owed| second(owed.tick)).collect()
+}
+
+const DISMISS_ALL: Amendment = Amendment::Dismiss((Unbounded, Unbounded));
+
+#[test]
+fn a_later_tick_settles_the_earlier_ticks_unless_the_job_catches_up_and_never_a_manual_run() {
+    for (catches_up, after_failures, after_success) in
+        [(true, vec![100, 150, 200], vec![100, 150, 200]), (false, vec![150, 200], vec![150])]
+    {
+        let schedule = every(100).retries(0).catch_up(catches_up);
+        let mut ticks = Ticks::new(&schedule, at(0)).unwrap();
+        fail_due(&mut ticks, &schedule, 100);
+        ticks.request_run(at(150)).unwrap();
+        fail_due(&mut ticks, &schedule, 150);
+        fail_due(&mut ticks, &schedule, 200);
+        // Neither a repeat that fails nor a new manual run that succeeds changes the list.
+        ticks.request_repeat(&schedule, at(200)).unwrap();
+        fail_due(&mut ticks, &schedule, 210);
+        ticks.request_run(at(220)).unwrap();
+        run_due(&mut ticks, &schedule, 220);
+        assert_eq!(owed(&ticks), after_failures);
+
+        run_due(&mut ticks, &schedule, 300);
+        assert_eq!(owed(&ticks), after_success);
+        ticks.request_repeat(&schedule, at(150)).unwrap();
+        assert_eq!(run_due(&mut ticks, &schedule, 310), [150]);
+        assert!(!owed(&ticks).contains(&150));
+    }
+}
+
+#[test]
+fn a_tick_that_fails_until_the_next_is_due_is_given_up() {
+    let schedule = every(10);
+    let mut ticks = Ticks::new(&schedule, at(0)).unwrap();
+    for now in 10..=31 {
+        fail_due(&mut ticks, &schedule, now);
+    }
+    assert_eq!((ticks.take_given_up().len(), owed(&ticks)), (2, vec![20]));
+    assert_eq!((ticks.failing_since, ticks.failures_in_a_row), (Some(at(10)), 8));
+}
+
+#[test]
+fn the_ticks_beyond_the_list_are_counted_and_the_progress_still_fits_into_a_copy() {
+    let schedule = every(10).retries(0).catch_up(true);
+    let mut ticks = Ticks::new(&schedule, at(0)).unwrap();
+    while begin(&mut ticks, &schedule, 2_500).is_some() {
+        end(&mut ticks, &schedule, 2_500, Ending::Failure(AttemptOutcome::Failed, "x".repeat(2_048).into()));
+    }
+    let unlisted = ticks.owed.unlisted().unwrap();
+    assert_eq!((unlisted.count, unlisted.first, unlisted.last), (150, at(10), at(1_500)));
+    assert_eq!((ticks.owed.count(), owed(&ticks)[0]), (250, 1_510));
+    assert!(state_codec::write(&ticks, None, COPY_BYTES_MAX / 2).is_ok());
+
+    assert!(ticks.request_repeat(&schedule, at(15)).is_err() && ticks.request_repeat(&schedule, at(0)).is_err());
+    ticks.request_repeat(&schedule, at(10)).unwrap();
+    ticks.request_repeat(&schedule, at(1_510)).unwrap();
+    assert_eq!(run_due(&mut ticks, &schedule, 2_500), [10, 1_510]);
+    assert_eq!(ticks.amend(Amendment::Dismiss((Included(at(20)), Included(at(1_520)))), at(2_500)), 1);
+    assert_eq!(ticks.amend(DISMISS_ALL, at(2_500)), 248);
+}
+
+#[test]
+fn a_job_stops_failing_when_all_that_has_failed_is_dismissed() {
+    let schedule = every(100).retries(1).catch_up(true);
+    let mut ticks = Ticks::new(&schedule, at(0)).unwrap();
+    for now in [100, 101, 200] {
+        fail_due(&mut ticks, &schedule, now);
+    }
+    assert_eq!((ticks.amend(DISMISS_ALL, at(200)), ticks.is_failing()), (1, true));
+    fail_due(&mut ticks, &schedule, 201);
+    assert_eq!((ticks.amend(DISMISS_ALL, at(202)), ticks.is_failing()), (1, false));
+    assert_eq!(ticks.amend(DISMISS_ALL, at(202)), 0);
+
+    // A state of 0.2.0 has the failure, and owes nothing.
+    for now in [300, 301] {
+        fail_due(&mut ticks, &schedule, now);
+    }
+    ticks.owed = Owed::default();
+    assert_eq!((ticks.amend(DISMISS_ALL, at(302)), ticks.is_failing()), (1, false));
 }
 
 #[test]
