@@ -261,6 +261,20 @@ pub(super) fn suspended_states_are_kept(evidence: &Evidence<'_>) -> Checked {
     Ok(cases)
 }
 
+/// Whether a member ran a later version at a time, and so may have had the place of a member that it replaced. A child is moved to a
+/// place, and stays with that place when the version is rolled back.
+fn may_have_had_another_place(view: &View<'_>, name: &str, at: Time) -> bool {
+    for call in &view.history.calls {
+        let (Command::JoinScope(setup) | Command::JoinScopeWithStore(setup, _)) = &call.command else { continue };
+        let Some(life) = view.history.lives.iter().find(|life| Some(life.instance) == call.instance) else { continue };
+        let was_up = life.from <= at && life.to.is_none_or(|to| to >= at);
+        if was_up && setup.version != "1" && view.cluster.name(life.node) == name {
+            return true;
+        }
+    }
+    false
+}
+
 /// Checks `moves-are-followed`: at the end, a child runs on the member to which it was last moved, if that one can run it.
 pub(super) fn moves_are_followed(evidence: &Evidence<'_>) -> Checked {
     let mut cases = Cases::default();
@@ -278,6 +292,7 @@ pub(super) fn moves_are_followed(evidence: &Evidence<'_>) -> Checked {
         let target = members.iter().find(|member| &*member.name == to && is_able(&run.spec, member));
         let now = view.cluster.now();
         let is_excused = has_versions
+            || may_have_had_another_place(view, to, called)
             || target.is_none_or(|target| failing.contains(&(target.instance, &run.spec.kind)))
             || !orders.has_survivors(called, now)
             || orders.faults.affect(called, now)

@@ -179,6 +179,17 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Whether a terminate that is ordered already may remove the present version too. A terminate removes each version that it meets
+    /// until it is answered, so other commands can see the child gone, back again, and gone.
+    fn removes_again(&self, terminate: usize, done: u128, state: State<'a>) -> bool {
+        let op = &self.ops[terminate];
+        let Some(writer) = state.by.filter(|_| state.spec.is_some()) else { return false };
+        let is_followed =
+            (0..self.ops.len()).any(|place| done & 1 << place != 0 && self.before[place] & 1 << terminate != 0);
+        let is_terminate = op.did == Did::Removed && op.sees_all;
+        is_terminate && done & 1 << terminate != 0 && self.ops[writer].called < op.answered && !is_followed
+    }
+
     /// Whether the remaining operations can be ordered after `done`.
     fn goes_on(&mut self, mut done: u128, state: State<'a>) -> Result<bool, GaveUp> {
         let is_free = |search: &Self, done: u128, place: usize| {
@@ -199,6 +210,14 @@ impl<'a> Search<'a> {
         }
         if !self.tried.insert((done, state.by)) {
             return Ok(false);
+        }
+
+        for terminate in 0..self.ops.len() {
+            if self.removes_again(terminate, done, state)
+                && self.goes_on(done, State { spec: None, by: Some(terminate) })?
+            {
+                return Ok(true);
+            }
         }
 
         let free: Vec<usize> = (0..self.ops.len()).filter(|&place| is_free(self, done, place)).collect();
