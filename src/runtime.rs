@@ -1,8 +1,8 @@
 //! The tokio side: handles, sockets, timers, the runs of children, the codec and the databases.
 //! All protocol decisions are made in `proto`.
 //!
-//! Each module uses only those before it: `sync`, `system`, `net`, `codec`, `store`, `actor_tasks`, `job_orders`, `observe`, `rpc`, `child`,
-//! `rates`, `driver`, `admin`, `api`, `client`, `admin_methods`, `doctor`, `testing`.
+//! Each module uses only those before it: `sync`, `system`, `net`, `codec`, `store`, `actor_tasks`, `job_copies`, `job_orders`, `observe`,
+//! `rpc`, `child`, `rates`, `driver`, `admin`, `api`, `client`, `admin_methods`, `doctor`, `testing`.
 
 mod actor_tasks;
 pub(crate) mod admin;

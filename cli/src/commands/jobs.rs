@@ -145,7 +145,8 @@ pub(super) fn print_owed(out: &Output, job: &PeriodicStatus) -> io::Result<()> {
     out.text("Owed, until it is repeated or dismissed:")?;
     if let Some(unlisted) = job.unlisted {
         let [first, last] = [unlisted.first, unlisted.last].map(json::timestamp);
-        out.text(format_args!("  {} earlier ticks from {first} to {last}, which are only counted", unlisted.count))?;
+        let text = format!("{} earlier ticks from {first} to {last}, which are only counted", unlisted.count);
+        out.table(2, &[row![text]])?;
     }
     if job.owed.is_empty() {
         return Ok(());

@@ -58,12 +58,12 @@ async fn an_operator_sees_the_ticks_and_the_last_error_of_a_job() -> Result<(), 
 async fn an_operator_repeats_cancels_and_dismisses_what_a_job_owes() -> Result<(), BoxError> {
     let cluster = Cluster::without_nodes();
     let security = Security::Keyring { keys: vec![KEY.parse()?], file: None, env: None };
-    let node = Node::builder(Config { security, ..Config::default() }).start().await?;
+    let node = Node::builder(Config { name: Some("a".into()), security, ..Config::default() }).start().await?;
     let store = Store::connect(&format!("sqlite:{}", cluster.folder.join("store.db").display())).await?;
     let start = OnceLock::new();
     let next = move |after: SystemTime| {
-        let offsets = (1..=125).map(Duration::from_millis).chain([Duration::from_hours(24)]);
-        offsets.map(|offset| *start.get_or_init(|| after) + offset * 2).find(|tick| *tick > after)
+        let offsets = (1..=125).map(|number| Duration::from_millis(2_000 + number)).chain([Duration::from_hours(24)]);
+        offsets.map(|offset| *start.get_or_init(|| after) + offset).find(|tick| *tick > after)
     };
     let fees = async |_, ctx: ChildContext| {
         if ctx.is_manual_run() { std::future::pending().await } else { Err("no such table".into()) }

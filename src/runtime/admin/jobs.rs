@@ -12,6 +12,8 @@ use crate::admin::{Condition, JobInfo, Jobs, PeriodicStatus};
 use crate::base::ordered::OrdMap;
 use crate::error::AdminError;
 use crate::proto::InstanceId;
+use crate::runtime::child::error_text::ERROR_BYTES_MAX;
+use crate::runtime::child::monitoring::handler_monitor::abridged_to;
 use crate::runtime::driver::LoopAccess;
 use crate::runtime::job_copies::{COPY_BYTES_MAX, JobCopy};
 use crate::runtime::job_orders::{Amendment, JobChange, Order, Ordered};
@@ -58,7 +60,8 @@ impl Answers<'_> {
         &self,
         GetFailingJobs { scope }: GetFailingJobs,
     ) -> Answer<Vec<(ChildId, Arc<str>)>> {
-        self.in_loop(move |access| access.with_jobs(scope, |jobs, _| jobs.failing())).await
+        let failing = self.in_loop(move |access| access.with_jobs(scope, |jobs, _| jobs.failing())).await?;
+        Ok(failing.into_iter().map(|(id, error)| (id, abridged_to(&error, ERROR_BYTES_MAX))).collect())
     }
 
     pub(super) async fn hold_job_copies(&self, HoldJobCopies { scope, copies }: HoldJobCopies) -> Answer<()> {

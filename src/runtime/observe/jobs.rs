@@ -15,8 +15,6 @@ use super::series::{self, Series};
 use crate::admin::{JobInfo, PeriodicStatus, SingletonProblem};
 use crate::base::ordered::{OrdMap, OrdSet};
 use crate::proto::{Node, ScopeId, ScopeStats, Unknown};
-use crate::runtime::child::error_text::ERROR_BYTES_MAX;
-use crate::runtime::child::monitoring::handler_monitor::abridged_to;
 use crate::runtime::job_copies::{HeldCopies, JobCopy};
 use crate::runtime::job_orders::{JobChange, Order};
 use crate::spec::ChildId;
@@ -144,8 +142,7 @@ impl JobTable {
             if let Some((JobProgress { status, .. }, Source::Run(_))) = &job.progress
                 && status.is_failing()
             {
-                let error = status.last_error.as_deref().unwrap_or_default();
-                failing.push((id.clone(), abridged_to(error, ERROR_BYTES_MAX)));
+                failing.push((id.clone(), status.last_error.clone().unwrap_or_default()));
             }
         }
         failing

@@ -194,6 +194,7 @@ fn a_suspended_job_takes_cancellations_and_dismissals() {
             cluster.start(3, report.service(release.clone())).await?;
             advance_to(&cluster, 81).await;
             any(&cluster).run_job("report").await?;
+            cluster.advance(secs(1)).await;
             any(&cluster).suspend_child("report").await?;
             cluster.advance(secs(3)).await;
 
