@@ -1,7 +1,7 @@
 //! The changes that the page can ask for.
 
-use std::ops::RangeBounds;
-use std::time::SystemTime;
+use std::ops::Range;
+use std::time::{Duration, SystemTime};
 
 use axum::http::StatusCode;
 use haulout::admin::PeriodicStatus;
@@ -103,10 +103,11 @@ impl Change {
         Ok(())
     }
 
-    fn ticks(&self) -> Result<impl RangeBounds<SystemTime> + use<>, Failure> {
+    fn ticks(&self) -> Result<Range<SystemTime>, Failure> {
         let first = parse_tick(self.tick.as_deref())?;
         let last = parse_tick(self.until.as_deref().or(self.tick.as_deref()))?;
-        Ok(json::ticks_at(Some(first), Some(last)))
+        // The page has the times rounded down to a millisecond.
+        Ok(first..last + Duration::from_millis(1))
     }
 
     fn names_running_attempt(&self, job: Option<&PeriodicStatus>) -> bool {

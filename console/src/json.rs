@@ -5,7 +5,6 @@ mod handlers;
 mod ids;
 
 use std::fmt;
-use std::ops::Bound;
 use std::time::{Duration, SystemTime};
 
 use haulout::admin::{
@@ -38,15 +37,6 @@ pub fn timestamp(time: SystemTime) -> String {
 
 pub fn time(time: SystemTime) -> Value {
     timestamp(time).into()
-}
-
-/// Returns the range from one tick to another, both as an operator has read them: rounded down to a millisecond, or to a second.
-pub fn ticks_at(first: Option<SystemTime>, last: Option<SystemTime>) -> (Bound<SystemTime>, Bound<SystemTime>) {
-    let end = |time: SystemTime| {
-        let is_whole_second = time.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|since| since.subsec_nanos() == 0);
-        time + if is_whole_second { Duration::from_secs(1) } else { Duration::from_millis(1) }
-    };
-    (first.map_or(Bound::Unbounded, Bound::Included), last.map(end).map_or(Bound::Unbounded, Bound::Excluded))
 }
 
 fn counts(counts: &Counts) -> Value {

@@ -131,6 +131,14 @@ pub struct UnlistedTicks {
     pub last: SystemTime,
 }
 
+impl UnlistedTicks {
+    /// Whether a tick may be one of these.
+    #[cfg(feature = "runtime")]
+    pub(crate) fn spans(&self, tick: SystemTime) -> bool {
+        (self.first..=self.last).contains(&tick)
+    }
+}
+
 /// One call of the closure of a periodic job.
 // The names of the fields and of the outcomes are a stored format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -38,6 +38,6 @@ pub enum ScheduleError {
     )]
     LocalZone(Arc<str>),
     /// This expression matches no date, such as the 30th of February.
-    #[error("the cron expression {0:?} matches no date: check its day and its month")]
+    #[error("the cron expression {0:?} matches no date: check its day, its month and its year")]
     Never(Arc<str>),
 }

@@ -375,7 +375,8 @@ macro_rules! admin_methods {
             ///
             /// # Errors
             /// The same as for `run_job`. You also get [`AdminError::Refused`] if the tick is still being retried, if it has succeeded
-            /// since, if it is neither owed nor among the last 20 ticks that have failed, or if 20 manual runs have not finished.
+            /// since, if it is neither owed nor among the last 20 ticks that have failed, or if 20 manual runs have not finished. Among
+            /// the ticks that the job [only counts](crate::admin::UnlistedTicks), it can't tell which have succeeded, so it takes any.
             ///
             /// # Example
             /// ```no_run
@@ -429,8 +430,8 @@ macro_rules! admin_methods {
                 admin.access.record("dismiss ticks", id.clone(), admin.amend_job(id, amendment)).await
             }
 
-            /// Withdraws the [manual runs](crate::manual::schedules#running-a-job-now) whose ticks are in a range, and returns their number.
-            /// Pass `..` for all of them.
+            /// Withdraws the [manual runs](crate::manual::schedules#running-a-job-now) whose ticks are in a range, and returns their
+            /// number. Pass `..` for all of them.
             ///
             /// A run that waits does not begin, and the closure of a running one is dropped at its next `await`. A cancelled run is
             /// neither retried nor owed. But if that run was the repeat of a tick that is owed, the tick stays owed. Ticks of the schedule

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use crate::admin::OwedTick;
+use crate::admin::{OwedTick, UnlistedTicks};
 use crate::spec::ChildId;
 
 pub(crate) type TickRange = (Bound<SystemTime>, Bound<SystemTime>);
@@ -22,9 +22,21 @@ pub(crate) enum JobChange {
     Abort,
     /// Run this tick, unless it is in the job's own progress. A duplicate of the job has had to leave it unfinished.
     Adopt(SystemTime),
-    /// List these ticks as owed, unless they are in the job's own progress. A duplicate of the job has given them up.
-    AdoptOwed(Vec<OwedTick>),
+    /// Combine what the job owes with what a duplicate of the job owed when it was stopped.
+    MergeOwed(OwedAccount),
     Amend(Amendment),
+}
+
+/// What one run of a job owes, and which work it knows of.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OwedAccount {
+    pub(crate) listed: Vec<OwedTick>,
+    pub(crate) unlisted: Option<UnlistedTicks>,
+    /// Its progress knows nothing up to this time.
+    pub(crate) began: Option<SystemTime>,
+    /// Its progress has dealt with the ticks up to this time.
+    pub(crate) done_until: SystemTime,
+    pub(crate) run_started: SystemTime,
 }
 
 /// A change that takes work away from a job. It needs no run, so it also works for a job that is suspended or terminated.

@@ -1,10 +1,11 @@
 //! Periodic jobs: `jobs`, `run`, `abort`, `cancel`, `dismiss`, and their part of `describe`.
 
 use std::io;
+use std::ops::Bound;
 use std::time::{Duration, SystemTime};
 
 use haulout::admin::{AttemptOutcome, JobAttempt, JobInfo, Jobs, PeriodicStatus};
-use haulout::{ChildId, Client};
+use haulout::{AdminError, ChildId, Client};
 use haulout_console::json::{self, id_text};
 use serde_json::{Value, json};
 
@@ -230,6 +231,8 @@ async fn repeat_owed(context: &Context, client: &Client, id: &ChildId) -> Result
         return Err(error.into());
     }
 
+    // A refusal means that the job has no room for more. Any other error leaves open what became of the last request.
+    let exit = Exit::attention_if(!matches!(obstacle, None | Some(AdminError::Refused(_))));
     let noun = if ticks.len() == 1 { "tick" } else { "ticks" };
     let out = &context.out;
     if out.is_json {
@@ -240,7 +243,7 @@ async fn repeat_owed(context: &Context, client: &Client, id: &ChildId) -> Result
             "ticks": Vec::from_iter(ticks.iter().copied().map(json::time)),
             "remaining": job.owed_count.saturating_sub(ticks.len() as u64),
         }))?;
-        return Ok(Exit::Fine);
+        return Ok(exit);
     }
     out.text(format_args!(
         "{name} repeats its {noun} of {} as soon as no other attempt is running. See: haulout describe {name}",
@@ -248,21 +251,19 @@ async fn repeat_owed(context: &Context, client: &Client, id: &ChildId) -> Result
     ))?;
     if let (Some(error), Some(next)) = (obstacle, job.owed.get(ticks.len())) {
         let count = job.owed.len() - ticks.len();
-        out.text(format_args!(
-            "Not requested: {count} more, beginning with {} ({error}).",
-            json::timestamp(next.tick)
-        ))?;
+        out.text(format_args!("Remaining: {count} more, beginning with {} ({error}).", json::timestamp(next.tick)))?;
     }
     if let Some(unlisted) = job.unlisted {
         let [first, last] = [unlisted.first, unlisted.last].map(json::timestamp);
         let count = unlisted.count;
-        out.text(format_args!("Not requested: {count} earlier ticks from {first} to {last}, which need --tick."))?;
+        out.text(format_args!("Remaining: {count} earlier ticks from {first} to {last}, which need --tick."))?;
     }
-    Ok(Exit::Fine)
+    Ok(exit)
 }
 
 pub(super) async fn dismiss(context: &Context, id: ChildId, tick: Option<SystemTime>) -> Result {
-    let count = context.client().await?.dismiss_ticks(&id, json::ticks_at(tick, tick)).await?;
+    let client = context.client().await?;
+    let count = remove_ticks(tick, async |ticks| client.dismiss_ticks(&id, ticks).await).await?;
     let text: String = match count {
         0 if tick.is_some() => "does not owe that tick".into(),
         0 => "owes nothing".into(),
@@ -273,7 +274,8 @@ pub(super) async fn dismiss(context: &Context, id: ChildId, tick: Option<SystemT
 }
 
 pub(super) async fn cancel(context: &Context, id: ChildId, tick: Option<SystemTime>) -> Result {
-    let count = context.client().await?.cancel_runs(&id, json::ticks_at(tick, tick)).await?;
+    let client = context.client().await?;
+    let count = remove_ticks(tick, async |ticks| client.cancel_runs(&id, ticks).await).await?;
     let text: String = match count {
         0 if tick.is_some() => "has no manual run for that tick".into(),
         0 => "has no manual run that waits or is running".into(),
@@ -281,6 +283,18 @@ pub(super) async fn cancel(context: &Context, id: ChildId, tick: Option<SystemTi
         count => format!("has cancelled {count} manual runs"),
     };
     report_removed(context, &id, "cancelled", count, &text)
+}
+
+/// Removes all ticks, or the one at a time. Operators see times in milliseconds or in seconds, and the more exact reading goes first.
+async fn remove_ticks(
+    tick: Option<SystemTime>,
+    remove: impl AsyncFn((Bound<SystemTime>, Bound<SystemTime>)) -> std::result::Result<u64, AdminError>,
+) -> std::result::Result<u64, AdminError> {
+    let Some(tick) = tick else { return remove((Bound::Unbounded, Bound::Unbounded)).await };
+    let within = |precision: Duration| (Bound::Included(tick), Bound::Excluded(tick + precision));
+    let count = remove(within(Duration::from_millis(1))).await?;
+    let is_whole_second = tick.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|since| since.subsec_nanos() == 0);
+    if count == 0 && is_whole_second { remove(within(Duration::from_secs(1))).await } else { Ok(count) }
 }
 
 fn report_removed(context: &Context, id: &ChildId, result: &str, count: u64, text: &str) -> Result {

@@ -77,7 +77,7 @@ async fn an_operator_repeats_cancels_and_dismisses_what_a_job_owes() -> Result<(
         .await
         .expect(0, &["failing since", "Owed", "25 earlier ticks", "no such table"]);
 
-    let phrases = ["repeats its ticks of", "Not requested: 80 more", "Not requested: 25 earlier ticks"];
+    let phrases = ["repeats its ticks of", "Remaining: 80 more", "Remaining: 25 earlier ticks"];
     cluster.run("haulout run fees --failed").await.expect(0, &phrases);
     let repeated = cluster.json("haulout run fees --failed").await;
     let job = cluster.json("haulout describe fees").await["periodic"].take();

@@ -153,7 +153,7 @@ impl Admin {
     /// Dismisses ticks or cancels manual runs, and returns their number. It waits for a job that is moving or failing over.
     pub(in crate::runtime) async fn amend_job(&self, id: ChildId, amendment: Amendment) -> Result<u64, AdminError> {
         let request = OrderJob { scope: self.access.scope, id: id.clone(), change: JobChange::Amend(amendment) };
-        let mut summary = String::new();
+        let mut summary = String::from("its last run is stopping, or its store is not ready");
         for _ in 0..TRIES_MAX {
             let explanation = match self.explain(id.clone()).await {
                 Err(AdminError::NotFound) => None,
@@ -199,7 +199,8 @@ impl Admin {
                 Err(AdminError::NotFound) => {}
                 answer => result = answer,
             }
-            if result.is_ok() {
+            // The other members can't change the state while the last run of a terminated job has its lock. That run can.
+            if matches!(result, Ok(Some(_))) {
                 break;
             }
         }

@@ -171,9 +171,19 @@ impl JobTable {
     }
 
     /// Notes that the store has answered for a job, whether or not it has a state.
-    pub(crate) fn note_read(&mut self, id: &ChildId) {
+    pub(crate) fn note_read(&mut self, id: &ChildId, is_deleted: bool) {
         if let Some(job) = self.jobs.get_mut(id) {
             job.is_read = true;
+        }
+        if is_deleted {
+            self.forget_progress(id);
+        }
+    }
+
+    /// Forgets what earlier runs of a job have left.
+    pub(crate) fn forget_progress(&mut self, id: &ChildId) {
+        if let Some(job) = self.jobs.get_mut(id) {
+            job.progress.take_if(|(_, source)| !matches!(source, Source::Run(_) | Source::Absence));
         }
     }
 

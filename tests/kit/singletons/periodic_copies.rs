@@ -10,7 +10,7 @@ use haulout::testing::{Host, Test, TestNode};
 use super::app::{any, problems};
 use super::periodic::{Release, Report, advance_to, every, outcomes, second};
 use super::periodic_losses::nightly;
-use super::periodic_owed::{fees, owed};
+use super::periodic_owed::{at, fees, owed};
 use crate::{millis, secs, seeds};
 
 fn without_store(release: Release) -> Release {
@@ -21,11 +21,11 @@ fn without_store(release: Release) -> Release {
 #[test]
 fn a_tick_finishes_once_whenever_its_node_fails() {
     let faults: [fn(&TestNode); 2] = [TestNode::crash, TestNode::power_off];
-    for (fault, at) in faults.into_iter().flat_map(|fault| [79, 82, 86].map(|at| (fault, at))) {
+    for (fault, time) in faults.into_iter().flat_map(|fault| [79, 82, 86].map(|time| (fault, time))) {
         seeds(1, async |cluster| {
             let report = Report::default();
             cluster.start(4, report.service(without_store(Release { work: secs(5), ..every(40) }))).await?;
-            advance_to(&cluster, at).await;
+            advance_to(&cluster, time).await;
             fault(&cluster.node_of("s", "report"));
             advance_to(&cluster, 126).await;
             assert_eq!(report.finished(), [40, 80, 120]);
@@ -102,6 +102,73 @@ fn the_ticks_that_are_owed_survive_partitions() {
             cluster.advance(secs(40)).await;
             assert_eq!(owed(&cluster).await?, [20]);
         }
+        Ok(())
+    });
+}
+
+/// Method: one node after another is paused until it is declared down. Later, each is cut off and runs a duplicate.
+#[test]
+fn a_holder_that_was_away_repeats_no_ticks_from_an_old_copy() {
+    for index in 0..3 {
+        seeds(1, async |cluster| {
+            let report = Report::default();
+            let mut nodes = cluster.start(4, report.service(fees(false))).await?;
+            advance_to(&cluster, 22).await;
+            let runner = cluster.node_of("s", "report");
+            nodes.retain(|node| node.name() != runner.name());
+            nodes[index].pause();
+            advance_to(&cluster, 42).await;
+            nodes[index].resume();
+            advance_to(&cluster, 82).await;
+            cluster.partition([&nodes[index]]);
+            advance_to(&cluster, 99).await;
+            assert_eq!(report.finished(), [20, 40, 60, 80]);
+            Ok(())
+        });
+    }
+}
+
+/// Method: each node in turn is the one that is cut off, while an operator settles all three entries on the other side.
+#[test]
+fn what_was_settled_in_a_partition_is_not_owed_again() {
+    for index in 0..3 {
+        seeds(1, async |cluster| {
+            let report = Report::default();
+            report.state().failures = [(20, 1), (40, 1), (41, 1)].into();
+            let nodes = cluster.start(3, report.service(fees(false))).await?;
+            advance_to(&cluster, 41).await;
+            any(&cluster).run_job("report").await?;
+            advance_to(&cluster, 42).await;
+            assert_eq!(owed(&cluster).await?, [20, 40, 41]);
+            cluster.partition([&nodes[index]]);
+            advance_to(&cluster, 65).await;
+            let operator = nodes[(index + 1) % 3].supervisor();
+            operator.repeat_tick("report", at(20)).await?;
+            assert_eq!(operator.dismiss_ticks("report", at(40)..).await?, 2);
+            cluster.advance(secs(1)).await;
+            cluster.heal();
+            advance_to(&cluster, 110).await;
+            assert_eq!(owed(&cluster).await?, [0; 0]);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_cancellation_holds_although_a_holder_is_paused_and_the_node_crashes() {
+    seeds(2, async |cluster| {
+        let report = Report::default();
+        let nodes = cluster.start(3, report.service(without_store(Release { work: secs(10), ..every(3_600) }))).await?;
+        advance_to(&cluster, 10).await;
+        let runner = cluster.node_of("s", "report");
+        let paused = nodes.iter().find(|node| node.name() != runner.name()).unwrap();
+        paused.pause();
+        runner.supervisor().run_job("report").await?;
+        runner.supervisor().run_job("report").await?;
+        assert_eq!(runner.supervisor().cancel_runs("report", ..).await?, 2);
+        runner.crash();
+        advance_to(&cluster, 45).await;
+        assert_eq!((report.finished(), cluster.node_of("s", "report").is_running()), (vec![], true));
         Ok(())
     });
 }

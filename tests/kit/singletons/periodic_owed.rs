@@ -241,3 +241,38 @@ fn a_terminated_job_owes_its_ticks_until_they_are_dismissed_and_an_outage_is_no_
         Ok(())
     });
 }
+
+#[test]
+fn a_run_that_holds_up_a_terminate_can_be_cancelled_on_any_node() {
+    for (has_store, index) in [(true, 0), (true, 1), (false, 0), (false, 1)] {
+        seeds(1, async |cluster| {
+            let report = Report::default();
+            let options = ChildOptions::default().shutdown(Shutdown::Timeout(secs(600)));
+            let nodes = cluster
+                .start(2, report.service(Release { options, has_store, work: secs(10), ..every(3_600) }))
+                .await?;
+            advance_to(&cluster, 5).await;
+            any(&cluster).move_child("report", nodes[index].name()).await?;
+            advance_to(&cluster, 7).await;
+            any(&cluster).run_job("report").await?;
+            advance_to(&cluster, 8).await;
+            any(&cluster).terminate_child("report").await?;
+            assert_eq!(any(&cluster).cancel_runs("report", ..).await?, 1);
+            advance_to(&cluster, 20).await;
+            assert_eq!(report.finished(), [0; 0]);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_job_that_was_deleted_owes_nothing() {
+    seeds(1, async |cluster| {
+        cluster.start(2, Report::default().service(Release { is_broken: true, ..fees(true) })).await?;
+        advance_to(&cluster, 22).await;
+        any(&cluster).delete_child("report").await?;
+        cluster.advance(secs(11)).await;
+        assert_eq!((problems(&cluster).await?.contains("owes"), failing_jobs(&cluster).await?), (false, 0));
+        Ok(())
+    });
+}

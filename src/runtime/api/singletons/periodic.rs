@@ -182,7 +182,8 @@ impl ScopeBuilder {
     /// node reads the store's clock every 5 s, because the jobs follow that clock.
     ///
     /// Without a store, two other nodes that declare the job hold a copy of its progress, and the next run goes on from there. That costs
-    /// two small requests to each of them for each attempt. The progress is lost if those three nodes crash together, or all nodes stop.
+    /// two requests to each of them for each attempt, with about 3 kB, and up to 50 kB if the job owes many ticks. The progress is lost if
+    /// those three nodes crash together, or all nodes stop.
     ///
     /// # Stopping
     /// A job moves to a node that has joined only between its attempts. When the job gets its stop signal, for example because its node

@@ -61,8 +61,13 @@ impl Amender<'_> {
         if !self.is_stopped(id).await {
             return Ok(Ordered::NotHere);
         }
-        let Some((epoch, mut ticks)) = found else { return Ok(Ordered::Amended(0)) };
         let scope = self.scope;
+        let Some((epoch, mut ticks)) = found else {
+            // The job may have been deleted since this node has last seen its progress.
+            let id = id.clone();
+            self.dispatcher.tell_loop(move |access| access.with_jobs(scope, |jobs, _| jobs.forget_progress(&id)));
+            return Ok(Ordered::Amended(0));
+        };
         let now = self.dispatcher.in_loop(move |access| access.clocks(scope).store).await;
         let now = now.map_err(|error| error.to_string())?;
 

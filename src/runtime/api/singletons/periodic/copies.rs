@@ -1,7 +1,7 @@
 //! Without a store, other nodes hold copies of a job's progress, so that the next run can go on from there after a crash.
 //!
-//! One task sends the copies of all jobs that run on this node. Nothing is sent while neither the progress nor the members change. A job that
-//! is suspended or terminated has no run, so the holders of its copies pass them on when the members change.
+//! One task sends the copies of all jobs that run on this node. Nothing is sent while neither the progress nor the members change. A
+//! job that is suspended or terminated has no run, so the holders of its copies pass them on when the members change.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -23,6 +23,8 @@ use crate::status::MemberInfo;
 
 /// How many other nodes hold a copy. With two, one holder may be leaving at the time of a crash.
 const HOLDERS: usize = 2;
+/// How many members a run remembers as its recipients. Beyond that, it forgets those that are gone.
+const RECIPIENTS_MAX: usize = 64;
 /// About how many bytes one round of requests carries.
 const BATCH_BYTES: usize = 256 << 10;
 /// The pause before copies are sent again to a holder that has not answered.
@@ -78,18 +80,46 @@ struct State {
     entries: OrdMap<ChildId, Entry>,
     /// The jobs whose holders may lack the latest copy.
     unsent: OrdSet<ChildId>,
-    /// Whether a holder has not answered in the last round. No run waits for its copy then.
+    /// Whether a holder has not answered in the last round. No attempt waits for its copy then.
     has_silent_holder: bool,
 }
 
 struct Entry {
     copy: JobCopy,
+    /// The members that have been sent a copy from this run. One that was away gets copies again when it is back. Otherwise its copy
+    /// would grow old, and a run that went on from that copy would repeat ticks.
+    recipients: Vec<InstanceId>,
     /// The members that have confirmed this copy.
     holders: Vec<InstanceId>,
     /// Whether the copy is of a job without a run.
     is_relayed: bool,
     /// It is dropped at the end of the round that sends the copy.
     waiter: Option<oneshot::Sender<()>>,
+}
+
+impl Entry {
+    fn new(copy: JobCopy) -> Self {
+        Entry { copy, recipients: Vec::new(), holders: Vec::new(), is_relayed: false, waiter: None }
+    }
+
+    /// Returns the members that should have the copy: the recipients that are up, and further members if those are too few.
+    fn choose_recipients(&mut self, others: &[MemberInfo]) -> Vec<InstanceId> {
+        let is_up = |instance: &InstanceId| others.iter().any(|member| member.instance == *instance);
+        if self.recipients.len() > RECIPIENTS_MAX {
+            self.recipients.retain(is_up);
+        }
+        let mut chosen = Vec::from_iter(self.recipients.iter().copied().filter(is_up));
+        for member in others {
+            if chosen.len() >= HOLDERS {
+                break;
+            }
+            if !chosen.contains(&member.instance) && declares(member, &self.copy.id) {
+                chosen.push(member.instance);
+                self.recipients.push(member.instance);
+            }
+        }
+        chosen
+    }
 }
 
 /// What one round sends.
@@ -100,15 +130,20 @@ struct Batch {
 }
 
 impl Outbox {
-    /// Replaces the copy of a job. The result resolves when there is no more reason to wait for the holders.
+    /// Replaces the copy of a job. The result resolves when the holders have answered, or have had their time.
     pub(super) fn put(&self, copy: JobCopy) -> oneshot::Receiver<()> {
         let (waiter, sent) = oneshot::channel();
         let state = &mut *lock(&self.state);
-        let waiter = if state.has_silent_holder { None } else { Some(waiter) };
+        let earlier = state.entries.remove(&copy.id).filter(|entry| entry.copy.epoch == copy.epoch);
+        let recipients = earlier.map(|entry| entry.recipients).unwrap_or_default();
         state.unsent.insert(copy.id.clone());
-        state.entries.insert(copy.id.clone(), Entry { copy, holders: Vec::new(), is_relayed: false, waiter });
+        state.entries.insert(copy.id.clone(), Entry { recipients, waiter: Some(waiter), ..Entry::new(copy) });
         self.has_unsent.notify_one();
         sent
+    }
+
+    pub(super) fn has_silent_holder(&self) -> bool {
+        lock(&self.state).has_silent_holder
     }
 
     /// Forgets the copy of a run that has ended.
@@ -126,7 +161,7 @@ impl Outbox {
         scope: ScopeId,
         mut members: watch::Receiver<Vec<MemberInfo>>,
     ) {
-        let mut candidates = Vec::new();
+        let mut others = Vec::new();
         let mut retry_at = None;
         members.mark_changed();
         loop {
@@ -140,14 +175,15 @@ impl Outbox {
             let Some(admin) = admin_of(dispatcher, scope).await else { return };
             if checks_all {
                 retry_at = None;
-                update_candidates(&mut candidates, &members.borrow_and_update(), admin.home);
+                others.clone_from(&members.borrow_and_update());
+                others.retain(|member: &MemberInfo| Some(member.instance) != admin.home && !member.left);
                 let stopped = dispatcher
                     .in_loop(move |access| access.with_jobs(scope, |jobs, facts| jobs.copies_of_stopped(facts)));
                 self.relay(stopped.await.unwrap_or_default());
-                self.check_all(&candidates);
+                self.check_all(&others);
             }
 
-            let Batch { copies, waiters } = self.take_batch(&candidates);
+            let Batch { copies, waiters } = self.take_batch(&others);
             let confirmed = admin.send_job_copies(&copies).await;
             if !self.note_round(&copies, &confirmed) {
                 retry_at.get_or_insert(dispatcher.clock.now() + RETRY_PAUSE);
@@ -162,30 +198,30 @@ impl Outbox {
         entries.retain(|_, entry| !entry.is_relayed);
         for copy in copies {
             if !entries.contains_key(&copy.id) {
-                entries.insert(copy.id.clone(), Entry { copy, holders: Vec::new(), is_relayed: true, waiter: None });
+                entries.insert(copy.id.clone(), Entry { is_relayed: true, ..Entry::new(copy) });
             }
         }
     }
 
     /// Has the next rounds check for each job whether its holders have the copy.
-    fn check_all(&self, candidates: &[MemberInfo]) {
+    fn check_all(&self, others: &[MemberInfo]) {
         let state = &mut *lock(&self.state);
         for (id, entry) in state.entries.iter_mut() {
-            entry.holders.retain(|holder| candidates.iter().any(|member| member.instance == *holder));
+            entry.holders.retain(|holder| others.iter().any(|member| member.instance == *holder));
             state.unsent.insert(id.clone());
         }
     }
 
-    fn take_batch(&self, candidates: &[MemberInfo]) -> Batch {
+    fn take_batch(&self, others: &[MemberInfo]) -> Batch {
         let state = &mut *lock(&self.state);
         let mut batch = Batch::default();
         let mut bytes = 0;
         while let Some(id) = state.unsent.pop_first() {
             let Some(entry) = state.entries.get_mut(&id) else { continue };
             batch.waiters.extend(entry.waiter.take());
-            for holder in candidates.iter().filter(|member| declares(member, &id)).take(HOLDERS) {
-                if !entry.holders.contains(&holder.instance) {
-                    batch.copies.entry(holder.instance).or_default().push(entry.copy.clone());
+            for recipient in entry.choose_recipients(others) {
+                if !entry.holders.contains(&recipient) {
+                    batch.copies.entry(recipient).or_default().push(entry.copy.clone());
                     bytes += entry.copy.progress.len();
                 }
             }
@@ -210,17 +246,4 @@ impl Outbox {
         state.has_silent_holder = confirmed.len() < copies.len();
         !state.has_silent_holder
     }
-}
-
-/// Keeps the other members in the order in which this node has met them. So a holder stays one until it is gone, and no member is left
-/// with a copy that grows old.
-fn update_candidates(candidates: &mut Vec<MemberInfo>, members: &[MemberInfo], me: Option<InstanceId>) {
-    let mut others = Vec::from_iter(members.iter().filter(|member| Some(member.instance) != me && !member.left));
-    let known = std::mem::take(candidates);
-    for candidate in known {
-        if let Some(index) = others.iter().position(|member| member.instance == candidate.instance) {
-            candidates.push(others.remove(index).clone());
-        }
-    }
-    candidates.extend(others.into_iter().cloned());
 }

@@ -18,39 +18,42 @@ impl Schedule {
     /// feature `cron`.
     ///
     /// # Fields
-    /// An expression has five fields. With six, the first is the second. With seven, the last is the year.
+    /// An expression has five fields: the minute, the hour, the day of the month, the month and the day of the week. A sixth field in
+    /// front gives the seconds, and a seventh at the end gives the year.
     ///
     /// | field | values | further signs |
     /// |---|---|---|
     /// | second, minute | 0 to 59 | |
     /// | hour | 0 to 23 | |
-    /// | day of the month | 1 to 31 | `L` is the last day, and `15W` the working day nearest to the 15th. `?` means `*`. |
+    /// | day of the month | 1 to 31 | `L` is the last day. `15W` is the day from Monday to Friday nearest to the 15th. |
     /// | month | 1 to 12, or `JAN` to `DEC` | |
-    /// | day of the week | 0 to 7, or `SUN` to `SAT` | `FRIL` is the last Friday of the month, and `SUN#1` the first Sunday. `?` means `*`. |
-    /// | year | 1 to 5000 | |
+    /// | day of the week | 0 to 7, or `SUN` to `SAT` | `FRIL` is the last Friday of the month, and `SUN#1` the first Sunday. |
+    /// | year | 1970 to 5000 | |
     ///
-    /// Each field takes `*`, lists such as `1,15`, ranges such as `9-17`, and steps such as `*/5` or `2-23/8`. A range must not run
-    /// backwards, so write `22-23,0-2` for the hours around midnight. `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` stand for
-    /// whole expressions.
+    /// Each field takes `*`, lists such as `1,15`, ranges such as `9-17`, and steps such as `*/5` or `2-23/8`. In the two day fields, `?`
+    /// means `*`. A range must not run backwards, so write `22-23,0-2` for the hours around midnight. But a range may end with `SUN`.
+    /// `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly` stand for whole expressions.
     ///
     /// # Days
-    /// Both 0 and 7 are Sunday, and 1 is Monday, as in a crontab. If both fields for the day are restricted, either may match. To require
-    /// both, put `+` before the day of the week, as in `0 9 1-7 * +MON`.
+    /// Both 0 and 7 are Sunday, and 1 is Monday, as in a crontab. That also holds with six fields, so use names in a line from Quartz,
+    /// which counts from Sunday as 1. If both fields for the day are restricted, either may match. To require both,
+    /// put `+` before the day of the week, as in `0 9 1-7 * +MON`.
     ///
     /// Two forms are refused, because schedulers disagree about them:
     ///
-    /// - Seven fields with a number for the day of the week. Quartz counts from Sunday as 1, so use names.
+    /// - Seven fields with a number for the day of the week. Use names.
     /// - A day field that begins with `*/` while the other day field is restricted too, as in `30 4 1-7 * */7`. Write `SUN#1`, or use `+`.
     ///
     /// # Daylight saving time
-    /// If the minute and the hour have no `*`, each time of day has exactly one tick on a day when daylight saving time begins or ends. That
-    /// includes steps: `15 2-23/8 * * *` ticks like `15 2,10,18 * * *`. The times that the change skips share one tick right after the
-    /// change, and a time that occurs twice ticks the first time.
+    /// If the minute and the hour have no `*`, each time of day has exactly one tick on a day when daylight saving time begins or ends.
+    /// That includes steps: `15 2-23/8 * * *` ticks like `15 2,10,18 * * *`. The times that the change skips share one tick right after
+    /// the change, and a time that occurs twice ticks the first time.
     ///
-    /// With a `*` in the minute or the hour, as in `0 * * * *` or `0 */2 * * *`, the schedule ticks whenever the clock shows a matching time.
-    /// So it has no tick in the hour that is skipped, and ticks in both passes of the hour that is repeated.
+    /// With a `*` in the minute or the hour, as in `0 * * * *` or `0 */2 * * *`, the schedule ticks whenever the clock shows a matching
+    /// time. So it has no tick in the hour that is skipped, and ticks in both passes of the hour that is repeated.
     ///
-    /// The rules of the zone are read from the system once, in this call. `UTC` needs none. Windows has none, so they are compiled in there.
+    /// The rules of the zone are read from the system once, in this call. Windows has none, so they are compiled in there. `UTC` needs no
+    /// rules.
     ///
     /// # Errors
     /// [`ScheduleError`] if the expression is invalid or ambiguous, if it names a date that does not exist, or if the system does not know
@@ -120,6 +123,7 @@ fn find_zone(name: &str) -> Result<TimeZone, ScheduleError> {
         return Err(ScheduleError::LocalZone(name.into()));
     }
     match TimeZone::get(name) {
+        Ok(zone) if zone.is_unknown() => Err(ScheduleError::Zone(name.into())),
         Ok(zone) => Ok(zone),
         Err(_) if jiff::tz::db().is_definitively_empty() => Err(ScheduleError::NoZones(name.into())),
         Err(_) => Err(ScheduleError::Zone(name.into())),

@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
+use tracing::warn;
 
 use super::copies::{self, Outbox};
 use super::ticks::Ticks;
 use crate::error::{BoxError, LoadError, SaveError};
+use crate::logging::{Escaped, target};
 use crate::proto::Time;
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::state::reserved::ReservedState;
@@ -31,6 +34,8 @@ pub(super) struct Keeper {
     is_loaded: bool,
     /// The revision of the progress that the store has, or the outbox if there is no store.
     saved: Option<u64>,
+    /// It resolves when the holders have had the latest copy.
+    copy_sent: Option<oneshot::Receiver<()>>,
     /// Whether the last load or save has failed or was too slow. Only a job that is not exclusive goes on then.
     is_store_away: bool,
     /// When a late load may next delay a tick.
@@ -50,6 +55,7 @@ impl Keeper {
             outbox,
             is_loaded: false,
             saved: None,
+            copy_sent: None,
             is_store_away: false,
             next_late_load: Time::ZERO,
         };
@@ -63,6 +69,10 @@ impl Keeper {
             };
             if may_have_later_copy {
                 ticks = Ticks::later(copies::collect(&ctx).await, ticks);
+            }
+            if may_have_later_copy && ticks.is_none() {
+                let job = Escaped(ctx.id());
+                warn!(target: target::SCOPE, %job, "no member has the progress of a periodic job, so ticks may be lost; check its last ticks");
             }
             return Ok((keeper, ticks));
         }
@@ -100,6 +110,26 @@ impl Keeper {
     /// Whether this progress is saved. Without a store, that means that its copies are on their way.
     pub(super) fn has(&self, ticks: &Ticks) -> bool {
         self.saved == Some(ticks.revision())
+    }
+
+    /// Whether this progress would survive a crash, as far as the store or the holders can be reached.
+    pub(super) fn has_secured(&mut self, ticks: &Ticks) -> bool {
+        self.copy_sent.take_if(|sent| sent.try_recv() != Err(TryRecvError::Empty));
+        self.has(ticks) && self.copy_sent.is_none()
+    }
+
+    /// Like [`save`](Self::save), but also waits for the holders if there is no store. A silent holder makes that take up to 2 s.
+    pub(super) async fn secure(&mut self, ticks: &Ticks) -> Result<(), SaveError> {
+        self.save(ticks).await?;
+        self.await_copy().await;
+        Ok(())
+    }
+
+    async fn await_copy(&mut self) {
+        if let Some(sent) = &mut self.copy_sent {
+            _ = sent.await;
+            self.copy_sent = None;
+        }
     }
 
     async fn load(&mut self) -> Result<Option<Ticks>, BoxError> {
@@ -166,8 +196,9 @@ impl Keeper {
     pub(super) async fn save_within(&mut self, ticks: &Ticks, within: Duration) -> Result<(), SaveError> {
         let ctx = self.ctx.clone();
         if !self.has_store() {
-            if let Some(sent) = self.send_copy(ticks) {
-                _ = ctx.dispatcher().timers.timeout(within.min(COPY_WAIT), sent).await;
+            self.send_copy(ticks);
+            if !self.outbox.has_silent_holder() {
+                _ = ctx.dispatcher().timers.timeout(within.min(COPY_WAIT), self.await_copy()).await;
             }
             return Ok(());
         }
@@ -178,14 +209,14 @@ impl Keeper {
         result
     }
 
-    /// Returns a signal for when the copy has been sent, or `None` if this progress has been sent before.
-    fn send_copy(&mut self, ticks: &Ticks) -> Option<oneshot::Receiver<()>> {
+    fn send_copy(&mut self, ticks: &Ticks) {
         if self.has(ticks) {
-            return None;
+            return;
         }
         self.saved = Some(ticks.revision());
-        let copy = copies::encode(self.ctx.id(), self.ctx.epoch(), ticks)?;
-        Some(self.outbox.put(copy))
+        if let Some(copy) = copies::encode(self.ctx.id(), self.ctx.epoch(), ticks) {
+            self.copy_sent = Some(self.outbox.put(copy));
+        }
     }
 
     /// Leaves the last progress of a run without a store on its node, where it can be amended if the job is suspended.

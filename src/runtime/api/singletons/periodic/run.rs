@@ -44,6 +44,7 @@ struct JobRun {
     order_sender: mpsc::Sender<Order>,
     /// The requests that are acknowledged when the progress is saved, each with its result.
     unconfirmed: Vec<(Receipt, Ordered)>,
+    started: SystemTime,
     /// Whether the claim of this run says that its last attempt has failed.
     has_claimed_failure: bool,
     /// Why and when the stop signal came, if an attempt has been running since.
@@ -107,6 +108,7 @@ impl JobRun {
         };
 
         let (order_sender, orders) = mpsc::channel(ORDERS_MAX);
+        let started = ctx.now();
         let mut run = JobRun {
             ctx,
             job,
@@ -115,6 +117,7 @@ impl JobRun {
             orders,
             order_sender,
             unconfirmed: Vec::new(),
+            started,
             has_claimed_failure: false,
             stop: None,
         };
@@ -269,7 +272,7 @@ impl JobRun {
                     wants_save = true;
                 }
                 // An error must not end the attempt. The save at its end meets the same error.
-                _ = self.keeper.save(&self.ticks), if wants_save => wants_save = false,
+                _ = self.keeper.secure(&self.ticks), if wants_save => wants_save = false,
             }
             self.confirm_orders();
             self.publish();
@@ -299,8 +302,8 @@ impl JobRun {
             JobChange::Run => self.ticks.request_run(now).map(|()| Ordered::Done),
             JobChange::Repeat(tick) => self.ticks.request_repeat(schedule, tick).map(|()| Ordered::Done),
             JobChange::Adopt(tick) => self.ticks.adopt_tick(tick).map(|()| Ordered::Done),
-            JobChange::AdoptOwed(owed) => {
-                self.ticks.adopt_owed(schedule, owed);
+            JobChange::MergeOwed(other) => {
+                self.ticks.merge_owed(schedule, self.started, &other);
                 Ok(Ordered::Done)
             }
             JobChange::Amend(amendment) => Ok(Ordered::Amended(self.ticks.amend(amendment, now))),
@@ -317,7 +320,7 @@ impl JobRun {
     }
 
     fn confirm_orders(&mut self) {
-        if !self.keeper.has(&self.ticks) {
+        if !self.keeper.has_secured(&self.ticks) {
             return;
         }
         for (receipt, ordered) in self.unconfirmed.drain(..) {
@@ -339,8 +342,10 @@ impl JobRun {
         }
         if self.keeper.is_store_away() {
             self.keeper.save_within(&self.ticks, time_left).await?;
-        } else {
+        } else if self.unconfirmed.is_empty() {
             self.keeper.save(&self.ticks).await?;
+        } else {
+            self.keeper.secure(&self.ticks).await?;
         }
         self.confirm_orders();
         Ok(())
@@ -371,14 +376,14 @@ impl JobRun {
         members.borrow().iter().any(|member| *member.name != *self.ctx.node() && can_run(member))
     }
 
-    /// Passes the ticks that are due or owed to the duplicate that replaces this run. Without a store, that run may have begun without
-    /// a copy of this one's progress.
+    /// Passes the ticks that are due or owed to the duplicate that replaces this run. Without a store, that run knows nothing of what this
+    /// one has done since the two were parted.
     fn pass_on_ticks(&self) {
         let due = self.ticks.unfinished(self.ctx.now());
         let mut changes = Vec::from_iter(due.into_iter().map(|tick| (tick, JobChange::Adopt(tick))));
-        if let owed @ [oldest, ..] = self.ticks.owed() {
-            changes.push((oldest.tick, JobChange::AdoptOwed(owed.to_vec())));
-        }
+        let account = self.ticks.account(self.started);
+        let oldest = account.listed.first().map_or(account.done_until, |owed| owed.tick);
+        changes.push((oldest, JobChange::MergeOwed(account)));
         let dispatcher = self.ctx.dispatcher().clone();
         let scope = self.ctx.scope_id();
         let id = self.ctx.id().clone();

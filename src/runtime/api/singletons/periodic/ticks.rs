@@ -1,5 +1,6 @@
 //! The progress of a periodic job: which tick or requested run comes next, and when. This file reads no clock and runs nothing.
 
+mod duplicates;
 mod owed;
 mod requests;
 #[cfg(test)]
@@ -512,7 +513,7 @@ impl Ticks {
 impl Ticks {
     fn give_up(&mut self, schedule: &Schedule, due: Due, now: SystemTime, error: &str) {
         // A tick of the schedule stays one if its repeat fails too, so that a later tick can still settle it.
-        let is_manual = self.owed.find(due.tick).map_or(due.is_manual, |owed| owed.is_manual);
+        let is_manual = self.request_index(due).is_some_and(|index| !self.requests[index].is_scheduled);
         let error = abridged_to(error, ERROR_BYTES_MAX);
         let entry = OwedTick { tick: due.tick, is_manual, given_up_at: now, error };
         self.given_up.push(entry.clone());
@@ -529,10 +530,6 @@ impl Ticks {
         if !schedule.catches_up {
             self.owed.keep_latest(self.finished_tick);
         }
-    }
-
-    pub(super) fn owed(&self) -> &[OwedTick] {
-        self.owed.listed()
     }
 
     /// Returns the ticks that were given up since the last call.

@@ -128,9 +128,12 @@ impl Watcher {
                 reads += 1;
                 match self.dispatcher.timers.timeout(READ_TIMEOUT, store.get(id.as_bytes())).await {
                     Ok(Ok(state)) => {
+                        let is_deleted = state.is_none();
                         found = state.and_then(|state| stored_progress(job, state.bytes(), now));
                         let id = id.clone();
-                        self.dispatcher.tell_loop(move |access| access.with_jobs(scope, |jobs, _| jobs.note_read(&id)));
+                        self.dispatcher.tell_loop(move |access| {
+                            access.with_jobs(scope, |jobs, _| jobs.note_read(&id, is_deleted))
+                        });
                     }
                     Ok(Err(_)) | Err(_) => states = None,
                 }

@@ -27,7 +27,7 @@ const FIELDS: [Field; 7] = [
     Field { name: "day of the month", numbers: ["1", "31"], names: None },
     Field { name: "month", numbers: ["1", "12"], names: Some(["JAN", "DEC"]) },
     Field { name: "day of the week", numbers: ["0", "7"], names: Some(["SUN", "SAT"]) },
-    Field { name: "year", numbers: ["1", "5000"], names: None },
+    Field { name: "year", numbers: ["1970", "5000"], names: None },
 ];
 
 /// The text of each field. A field that is left out is `None`, and all are `None` in an expression such as `@daily`.
@@ -77,12 +77,13 @@ impl<'a> Fields<'a> {
         if pattern.days.values().len() == 31 && pattern.days_of_week.values().len() == 7 {
             return None;
         }
-        let stepped =
-            [DAY, WEEKDAY].iter().filter_map(|index| self.0[*index]).find(|text| text.starts_with(['*', '?']))?;
+        let is_stepped = |index: &usize| self.0[*index].is_some_and(|text| text.starts_with(['*', '?']));
+        let index = [DAY, WEEKDAY].into_iter().find(is_stepped)?;
+        let stepped = self.0[index]?;
+        let ranged = stepped.replace(['*', '?'], &FIELDS[index].numbers.join("-"));
         Some(format!(
             "because of {stepped:?}, a crontab needs both day fields to match, and other schedulers need only one; write SUN#1 for the \
-             first Sunday of the month, put + before the day of the week to need both, or write the step with a range, such as 1-31/2, \
-             to need only one"
+             first Sunday of the month, put + before the day of the week to need both, or write {ranged} to need only one"
         ))
     }
 
@@ -95,10 +96,18 @@ impl<'a> Fields<'a> {
             if let Some(advice) = explain_backward_range(index, item) {
                 return format!("the range {item:?} in its {name} runs backwards, so {advice}");
             }
+            if let Some(written) = with_range(index, item) {
+                return format!("the step {item:?} in its {name} needs a range, so write {written}");
+            }
+            let signs = match index {
+                DAY => ", as well as L for the last day, and W as in 15W",
+                WEEKDAY => ", as well as #1 to #5 as in SUN#1, and L as in FRIL",
+                _ => "",
+            };
             let names = names.map(|[first, last]| format!(" or {first} to {last}")).unwrap_or_default();
             return format!(
                 "{item:?} is invalid in its {name}, which takes {min} to {max}{names}, *, lists with commas, ranges with -, and steps \
-                 after * or a range, such as */2"
+                 after * or a range, such as */2{signs}"
             );
         }
         error.to_string()
@@ -112,9 +121,18 @@ fn is_valid(index: usize, text: &str) -> bool {
     CronParser::new().parse(&fields.join(" ")).is_ok()
 }
 
+/// Returns the form with a range for a step that has only a start, as Quartz allows.
+fn with_range(index: usize, item: &str) -> Option<String> {
+    let (start, step) = item.split_once('/')?;
+    let [_, max] = FIELDS[index].numbers;
+    let written = format!("{start}-{max}/{step}");
+    is_valid(index, &written).then_some(written)
+}
+
 /// Returns what to write instead of an invalid range, if the reverse range is valid.
 fn explain_backward_range(index: usize, item: &str) -> Option<String> {
     let (range, step) = item.split_once('/').unwrap_or((item, ""));
+    let sign = if range.starts_with('+') { "+" } else { "" };
     let (start, end) = range.trim_start_matches('+').split_once('-')?;
     if is_valid(index, range) || !is_valid(index, &format!("{end}-{start}")) {
         return None;
@@ -129,5 +147,5 @@ fn explain_backward_range(index: usize, item: &str) -> Option<String> {
     let [min, max] = field.names.filter(|_| start.starts_with(char::is_alphabetic)).unwrap_or(field.numbers);
     let span =
         |from: &str, to: &str| if from.eq_ignore_ascii_case(to) { from.to_owned() } else { format!("{from}-{to}") };
-    Some(format!("write {},{}", span(start, max), span(min, end)))
+    Some(format!("write {sign}{},{}", span(start, max), span(min, end)))
 }

@@ -38,6 +38,10 @@ impl Owed {
 
     /// Lists a tick, or replaces its entry. If the list is full, its oldest tick is only counted from then on.
     pub(super) fn add(&mut self, entry: OwedTick) {
+        // The repeat of a tick that is only counted must not count a second time.
+        if self.find(entry.tick).is_none() && self.unlisted.is_some_and(|unlisted| unlisted.spans(entry.tick)) {
+            return;
+        }
         self.remove(entry.tick);
         let index = self.listed.partition_point(|owed| owed.tick < entry.tick);
         self.listed.insert(index, entry);
@@ -50,6 +54,11 @@ impl Owed {
         unlisted.count = unlisted.count.saturating_add(1);
         unlisted.first = unlisted.first.min(oldest);
         unlisted.last = unlisted.last.max(oldest);
+    }
+
+    /// Takes the count of another run, unless this one has a count of its own.
+    pub(super) fn adopt_unlisted(&mut self, unlisted: UnlistedTicks) {
+        self.unlisted.get_or_insert(unlisted);
     }
 
     pub(super) fn remove(&mut self, tick: SystemTime) {

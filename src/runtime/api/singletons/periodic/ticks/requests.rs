@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::tries::Tries;
 use super::{Due, Ticks};
-use crate::admin::{AttemptOutcome, OwedTick};
+use crate::admin::AttemptOutcome;
 use crate::runtime::api::singletons::periodic::schedule::Schedule;
 use crate::runtime::child::kinds::guarded;
 use crate::runtime::job_orders::{Amendment, TickRange};
@@ -34,7 +34,7 @@ pub(super) struct Request {
 }
 
 impl Request {
-    fn new(tick: SystemTime, is_manual: bool, is_scheduled: bool) -> Self {
+    pub(super) fn new(tick: SystemTime, is_manual: bool, is_scheduled: bool) -> Self {
         Request { tick, is_manual, is_scheduled, has_begun: false, tries: Tries::default() }
     }
 
@@ -61,7 +61,7 @@ impl Ticks {
         self.requests.iter().position(|request| request.due() == due)
     }
 
-    fn add_request(&mut self, request: Request) -> Result<(), String> {
+    pub(super) fn add_request(&mut self, request: Request) -> Result<(), String> {
         if self.request_index(request.due()).is_some() {
             return Ok(());
         }
@@ -137,31 +137,8 @@ impl Ticks {
         // The user's function may not expect the time that an operator has typed.
         let next = guarded(|| Ok(schedule.after(before)?)).ok()??;
         let tick = matching(&[next], time)?;
-        let may_be_owed = (unlisted.first..=unlisted.last).contains(&tick) && !self.has_succeeded(tick);
+        let may_be_owed = unlisted.spans(tick) && !self.has_succeeded(tick);
         may_be_owed.then_some(tick)
-    }
-}
-
-// Taking over from a duplicate of the job.
-impl Ticks {
-    /// Whether a tick is from before this progress began, and has not been done since.
-    fn is_unknown(&self, tick: SystemTime) -> bool {
-        self.began.is_some_and(|began| tick <= began) && self.finished_tick != Some(tick)
-    }
-
-    /// Takes a tick that the duplicate has left unfinished, unless this progress has covered that tick.
-    pub(in super::super) fn adopt_tick(&mut self, tick: SystemTime) -> Result<(), String> {
-        if self.is_unknown(tick) { self.add_request(Request::new(tick, false, true)) } else { Ok(()) }
-    }
-
-    /// Takes the work that the duplicate has given up, except for the ticks that this progress has covered.
-    pub(in super::super) fn adopt_owed(&mut self, schedule: &Schedule, owed: Vec<OwedTick>) {
-        for entry in owed {
-            if (entry.is_manual || self.is_unknown(entry.tick)) && !self.has_succeeded(entry.tick) {
-                self.owe(schedule, entry);
-                self.revision += 1;
-            }
-        }
     }
 }
 
@@ -195,7 +172,7 @@ impl Ticks {
     }
 
     /// Stops counting the job as failing, if nothing that has failed is still owed or retried. Returns whether that is a change.
-    fn end_failure_without_work(&mut self) -> bool {
+    pub(super) fn end_failure_without_work(&mut self) -> bool {
         let is_retried = self.awaits_retry() || self.requests.iter().any(|request| request.tries.has_failed());
         if !self.is_failing() || is_retried || self.owed.count() > 0 {
             return false;

@@ -308,7 +308,7 @@ fn fail_due(ticks: &mut Ticks, schedule: &Schedule, now: u64) {
 }
 
 fn owed(ticks: &Ticks) -> Vec<u64> {
-    ticks.owed().iter().map(|owed| second(owed.tick)).collect()
+    ticks.owed.listed().iter().map(|owed| second(owed.tick)).collect()
 }
 
 const DISMISS_ALL: Amendment = Amendment::Dismiss((Unbounded, Unbounded));
@@ -363,6 +363,9 @@ fn the_ticks_beyond_the_list_are_counted_and_the_progress_still_fits_into_a_copy
     assert!(state_codec::write(&ticks, None, COPY_BYTES_MAX / 2).is_ok());
 
     assert!(ticks.request_repeat(&schedule, at(15)).is_err() && ticks.request_repeat(&schedule, at(0)).is_err());
+    ticks.request_repeat(&schedule, at(10)).unwrap();
+    fail_due(&mut ticks, &schedule, 2_500);
+    assert_eq!(ticks.owed.count(), 250);
     ticks.request_repeat(&schedule, at(10)).unwrap();
     ticks.request_repeat(&schedule, at(1_510)).unwrap();
     assert_eq!(run_due(&mut ticks, &schedule, 2_500), [10, 1_510]);
