@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use haulout::Node;
 use haulout::admin::AttemptOutcome;
 use haulout::singletons::{ChildOptions, Schedule};
-use haulout::testing::{Host, Test, TestNode};
+use haulout::testing::{Cluster, Host, Test, TestNode};
 
 use super::app::{any, problems};
 use super::periodic::{Release, Report, advance_to, every, outcomes, second};
@@ -15,6 +15,17 @@ use crate::{millis, secs, seeds};
 
 fn without_store(release: Release) -> Release {
     Release { has_store: false, ..release }
+}
+
+/// Waits until the sides of a partition have met, and have had time to stop their duplicates.
+async fn await_one_cluster(cluster: &Cluster) {
+    let nodes = cluster.nodes();
+    let deadline = cluster.now() + secs(120);
+    while nodes.iter().any(|node| node.supervisor().members().borrow().len() < nodes.len()) {
+        assert!(cluster.now() < deadline, "the sides have not met");
+        cluster.advance(secs(1)).await;
+    }
+    cluster.advance(secs(10)).await;
 }
 
 /// Method: the node fails just before the second tick, during that tick, or after it.
@@ -99,7 +110,7 @@ fn the_ticks_that_are_owed_survive_partitions() {
             cluster.partition([node]);
             cluster.advance(secs(20)).await;
             cluster.heal();
-            cluster.advance(secs(40)).await;
+            await_one_cluster(&cluster).await;
             assert_eq!(owed(&cluster).await?, [20]);
         }
         Ok(())
@@ -147,7 +158,7 @@ fn what_was_settled_in_a_partition_is_not_owed_again() {
             assert_eq!(operator.dismiss_ticks("report", at(40)..).await?, 2);
             cluster.advance(secs(1)).await;
             cluster.heal();
-            advance_to(&cluster, 110).await;
+            await_one_cluster(&cluster).await;
             assert_eq!(owed(&cluster).await?, [0; 0]);
             Ok(())
         });

@@ -16,7 +16,7 @@ use super::{Job, admin_of, declares};
 use crate::admin::{AttemptOutcome, OwedTick};
 use crate::error::BoxError;
 use crate::logging::{Escaped, target};
-use crate::proto::{ChildEvent, Progress};
+use crate::proto::{ChildEvent, Identity, Progress};
 use crate::runtime::child::context::ChildContext;
 use crate::runtime::child::error_text::ERROR_BYTES_MAX;
 use crate::runtime::child::monitoring::handler_monitor::{abridged, abridged_to, with_sources};
@@ -45,6 +45,8 @@ struct JobRun {
     /// The requests that are acknowledged when the progress is saved, each with its result.
     unconfirmed: Vec<(Receipt, Ordered)>,
     started: SystemTime,
+    /// The node's identity at that time. It changes when the node rejoins after a partition.
+    identity: Identity,
     /// Whether the claim of this run says that its last attempt has failed.
     has_claimed_failure: bool,
     /// Why and when the stop signal came, if an attempt has been running since.
@@ -109,6 +111,7 @@ impl JobRun {
 
         let (order_sender, orders) = mpsc::channel(ORDERS_MAX);
         let started = ctx.now();
+        let identity = ctx.dispatcher().read(|node| node.identity()).await?;
         let mut run = JobRun {
             ctx,
             job,
@@ -118,6 +121,7 @@ impl JobRun {
             order_sender,
             unconfirmed: Vec::new(),
             started,
+            identity,
             has_claimed_failure: false,
             stop: None,
         };
@@ -378,7 +382,10 @@ impl JobRun {
 
     /// Passes the ticks that are due or owed to the duplicate that replaces this run. Without a store, that run knows nothing of what this
     /// one has done since the two were parted.
-    fn pass_on_ticks(&self) {
+    ///
+    /// After a partition, the duplicate's node may ask for the job before this node has heard of the duplicate. The stop then looks like a
+    /// move, but the state that this run hands over is dropped.
+    fn pass_on_ticks(&self, is_move: bool) {
         let due = self.ticks.unfinished(self.ctx.now());
         let mut changes = Vec::from_iter(due.into_iter().map(|tick| (tick, JobChange::Adopt(tick))));
         let account = self.ticks.account(self.started);
@@ -387,7 +394,12 @@ impl JobRun {
         let dispatcher = self.ctx.dispatcher().clone();
         let scope = self.ctx.scope_id();
         let id = self.ctx.id().clone();
+        let identity = self.identity;
         let pass_on = async move {
+            let has_rejoined = dispatcher.read(move |node| node.identity() != identity).await.unwrap_or(false);
+            if is_move && !has_rejoined {
+                return;
+            }
             let Some(admin) = admin_of(&dispatcher, scope).await else { return };
             for (tick, change) in changes {
                 if let Err(error) = admin.order_job(id.clone(), change).await {
@@ -422,8 +434,9 @@ impl Drop for JobRun {
 
         if !self.keeper.has_store() {
             self.keeper.leave_copy(&self.ticks);
-            if matches!(reason, Some(StopReason::Superseded { .. })) {
-                self.pass_on_ticks();
+            let is_move = matches!(reason, Some(StopReason::Moved { .. }));
+            if is_move || matches!(reason, Some(StopReason::Superseded { .. })) {
+                self.pass_on_ticks(is_move);
             }
         }
         self.stop = None;
