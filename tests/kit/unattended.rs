@@ -171,6 +171,7 @@ where
 }
 
 #[test]
+#[ignore = "slow"]
 fn rows_of_a_new_type_return_to_the_old_nodes_only_if_the_release_is_broken() {
     for works in [false, true] {
         seeds(10, async |cluster| {

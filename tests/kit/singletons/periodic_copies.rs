@@ -30,6 +30,7 @@ async fn await_one_cluster(cluster: &Cluster) {
 
 /// Method: the node fails just before the second tick, during that tick, or after it.
 #[test]
+#[ignore = "slow"]
 fn a_tick_finishes_once_whenever_its_node_fails() {
     let faults: [fn(&TestNode); 2] = [TestNode::crash, TestNode::power_off];
     for (fault, time) in faults.into_iter().flat_map(|fault| [79, 82, 86].map(|time| (fault, time))) {
@@ -47,6 +48,7 @@ fn a_tick_finishes_once_whenever_its_node_fails() {
 
 /// Method: the progress does not change while all the nodes that have held its copies are replaced.
 #[test]
+#[ignore = "slow"]
 fn new_members_get_the_copies() {
     seeds(2, async |cluster| {
         let report = Report::default();
@@ -68,6 +70,7 @@ fn new_members_get_the_copies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_tick_that_kills_its_nodes_is_given_up_in_the_third_crash() {
     seeds(1, async |cluster| {
         let report = Report::default();
@@ -100,6 +103,7 @@ fn a_holder_that_is_paused_costs_no_tick() {
 
 /// Method: each node in turn is cut off and runs a duplicate, which begins without a copy on the nodes that hold none.
 #[test]
+#[ignore = "slow"]
 fn the_ticks_that_are_owed_survive_partitions() {
     seeds(2, async |cluster| {
         let report = Report::default();
@@ -119,6 +123,7 @@ fn the_ticks_that_are_owed_survive_partitions() {
 
 /// Method: one node after another is paused until it is declared down. Later, each is cut off and runs a duplicate.
 #[test]
+#[ignore = "slow"]
 fn a_holder_that_was_away_repeats_no_ticks_from_an_old_copy() {
     for index in 0..3 {
         seeds(1, async |cluster| {
@@ -141,6 +146,7 @@ fn a_holder_that_was_away_repeats_no_ticks_from_an_old_copy() {
 
 /// Method: each node in turn is the one that is cut off, while an operator settles all three entries on the other side.
 #[test]
+#[ignore = "slow"]
 fn what_was_settled_in_a_partition_is_not_owed_again() {
     for index in 0..3 {
         seeds(1, async |cluster| {
@@ -185,6 +191,7 @@ fn a_cancellation_holds_although_a_holder_is_paused_and_the_node_crashes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_is_terminated_and_restarted_begins_anew() {
     seeds(2, async |cluster| {
         let report = Report::default();

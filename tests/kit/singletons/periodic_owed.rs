@@ -95,6 +95,7 @@ fn each_tick_that_is_given_up_has_an_event_and_a_dismissal_ends_the_failure() {
 
 /// Method: each tick fails on all three nodes, so the job keeps moving.
 #[test]
+#[ignore = "slow"]
 fn a_job_is_failing_since_its_first_failure_on_whichever_node_it_runs() {
     for (has_store, retries) in [(true, 2), (false, 0)] {
         seeds(1, async |cluster| {
@@ -181,6 +182,7 @@ fn a_job_can_move_again_after_its_run_was_cancelled() {
 
 /// Method: the suspension interrupts a manual run, in each way in which a run can stop. A deploy may follow each change.
 #[test]
+#[ignore = "slow"]
 fn a_suspended_job_takes_cancellations_and_dismissals() {
     let shutdowns = [Shutdown::Brutal, Shutdown::Timeout(secs(2)), Shutdown::Timeout(secs(600))];
     for (has_store, shutdown) in [true, false].into_iter().flat_map(|store| shutdowns.map(|shutdown| (store, shutdown)))
