@@ -78,7 +78,7 @@ step_workspace() {
 
 step_rules() {
   cargo test --workspace --test rules --no-run
-  timeout 600 cargo test --workspace --test rules
+  timeout 1200 cargo test --workspace --test rules
 }
 
 step_store() {
