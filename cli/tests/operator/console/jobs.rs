@@ -60,7 +60,7 @@ async fn a_job_is_run_repeated_aborted_dismissed_and_cancelled_and_a_singleton_i
     confirm(&mut browser, "Abort", "Abort this attempt").await;
     browser.shows("aborted (manual)").await;
     confirm(&mut browser, "Dismiss", "That work will not be done").await;
-    browser.lacks("Dismiss").await;
+    browser.until("!document.body.innerText.includes('Dismiss')").await;
     confirm(&mut browser, "Run now", "Run report").await;
     confirm(&mut browser, "Cancel run", "It will not be retried").await;
     browser.shows("cancelled (manual)").await;
